@@ -1,7 +1,10 @@
 //! The calls of the Rust client against four replicas.
 
 use quorate::DevLedger;
-use quorate_client::{Change, Client, ClientError, ErrorCode, Operation, Operations};
+use quorate_client::{
+    AccessChange, Change, Client, ClientError, Ed25519Signer, ErrorCode, Operation, Operations, RegistryMode,
+    Session,
+};
 use std::time::{Duration, Instant};
 
 /// How long a test waits for a change. All keys that expire do so earlier.
@@ -122,4 +125,21 @@ async fn input_outside_of_the_limits_costs_no_transaction() {
         assert_eq!(error.code(), ErrorCode::LimitExceeded, "{error}");
     }
     assert_eq!(client.session().take().unwrap().1, before.next(), "no number was used");
+}
+
+/// Operators can make a ledger private later. A client then signs its requests, although the genesis
+/// does not ask for it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_outcome_can_be_the_first_read_of_a_ledger_that_became_private() {
+    let ledger = DevLedger::start("kv", Vec::new()).unwrap();
+    let client = ledger.client().await.unwrap();
+    let id = client.kv().put("a", "1").await.unwrap().committed().unwrap().verified.id;
+    let key = ledger.genesis().with_file_name("keys").join("operator.pem");
+    let operator = client.signing_as(Ed25519Signer::read_file(&key, None).unwrap(), Session::random());
+    let change = vec![AccessChange::SetRegistry(RegistryMode::Private)];
+    let made = operator.access().propose(change).await.unwrap().committed().unwrap();
+    assert!(operator.access().settle(made.verified.height.get()).await.is_empty());
+
+    let late = ledger.client().await.unwrap();
+    assert_eq!(late.outcome(id, LONG).await.unwrap().committed().unwrap().verified.id, id);
 }

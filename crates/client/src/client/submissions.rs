@@ -268,8 +268,11 @@ impl Client {
         let wait_ms = u32::try_from(wait.as_millis()).unwrap_or(u32::MAX);
         let request = v1::GetOutcomeRequest { txid: id.0.to_vec(), wait_ms };
         let endpoint = &gateway.url;
-        let mut api = gateway.waiting_api();
-        let answer = tokio::time::timeout(wait + ANSWER_MARGIN, api.get_outcome(request)).await;
+        let ask = || {
+            let (mut api, request) = (gateway.waiting_api(), request.clone());
+            async move { api.get_outcome(request).await }
+        };
+        let answer = gateway.call(wait + ANSWER_MARGIN, ask).await;
         let answer = answer.map_err(|_| ClientError::Unreachable(format!("{endpoint}: no answer")))?;
         let answer = answer
             .map_err(|status| ClientError::Unreachable(format!("{endpoint}: {}", status.message())))?

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::error::Elapsed;
 use tonic::transport::Channel;
 
 /// How long a connection may take to open.
@@ -125,6 +126,26 @@ impl Gateway {
         self.invalid_answers.load(Ordering::Relaxed)
     }
 
+    /// Sends a request. If the gateway refuses it because operators have made the ledger private,
+    /// sends it once more, with an access token.
+    pub(crate) async fn call<T, F>(
+        &self,
+        timeout: Duration,
+        request: impl Fn() -> F,
+    ) -> Result<Result<T, tonic::Status>, Elapsed>
+    where
+        F: Future<Output = Result<T, tonic::Status>>,
+    {
+        let had_token = self.credentials.are_sent();
+        let answer = tokio::time::timeout(timeout, request()).await;
+        match &answer {
+            Ok(Err(status)) if !had_token && needs_token(status) && self.credentials.send() => {
+                tokio::time::timeout(timeout, request()).await
+            }
+            _ => answer,
+        }
+    }
+
     /// Sends a request, and repeats it once if the connection breaks. Nodes close all connections
     /// at the end of an epoch.
     pub(crate) async fn ask<T, F>(&self, timeout: Duration, request: impl Fn(Api) -> F) -> Result<T, String>
@@ -134,13 +155,11 @@ impl Gateway {
         let mut attempts_left = 2;
         loop {
             attempts_left -= 1;
-            let had_token = self.credentials.are_sent();
-            match tokio::time::timeout(timeout, request(self.api())).await {
+            match self.call(timeout, || request(self.api())).await {
                 Ok(Ok(answer)) => return Ok(answer.into_inner()),
                 Ok(Err(status)) if attempts_left > 0 && connection_broke(&status) => {
                     tokio::time::sleep(RECONNECT_DELAY).await;
                 }
-                Ok(Err(status)) if !had_token && needs_token(&status) && self.credentials.send() => {}
                 Ok(Err(status)) => return Err(reason(&self.url, &status)),
                 Err(_) => return Err(format!("no answer within {timeout:?}")),
             }

@@ -2,7 +2,7 @@
 
 use super::auth::Api;
 use super::clock::Clock;
-use super::gateway::{Gateway, needs_token};
+use super::gateway::Gateway;
 use super::hedging::HedgeDelay;
 use super::trust::Trust;
 use crate::error::ClientError;
@@ -110,16 +110,7 @@ impl Pool {
         F: Future<Output = Result<tonic::Response<W>, tonic::Status>>,
     {
         let (endpoint, start) = (gateway.url.clone(), Instant::now());
-        let had_token = gateway.credentials.are_sent();
-        let mut answer = tokio::time::timeout(READ_TIMEOUT, ask(gateway.api())).await;
-        if let Ok(Err(status)) = &answer
-            && !had_token
-            && needs_token(status)
-            && gateway.credentials.send()
-        {
-            answer = tokio::time::timeout(READ_TIMEOUT, ask(gateway.api())).await;
-        }
-        match answer {
+        match gateway.call(READ_TIMEOUT, || ask(gateway.api())).await {
             Ok(Ok(answer)) => {
                 let wire = answer.into_inner();
                 let epoch = header(&wire).map_or(0, |header| header.epoch);
