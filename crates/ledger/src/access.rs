@@ -156,16 +156,16 @@ impl GovernanceCall<'_> {
     }
 
     /// Adds the sender's approval to a proposal about clients and operators. Makes its changes if it
-    /// then has enough approvals.
+    /// then has enough approvals. `approvals` are those that the proposal has so far.
     pub(crate) fn approve_access(
         &self,
         proposal: TransactionId,
+        mut approvals: Vec<PublicKey>,
         state: &BlockState<'_>,
     ) -> Result<Changes, Refusal> {
         let rules = self.active.access.ok_or(Refusal::NoSuchProposal)?;
         let key = StateKey::AccessProposal(proposal).to_bytes();
         let leaf = state.get(&key).ok_or(Refusal::NoSuchProposal)?;
-        let mut approvals = PendingAccess::without_changes(&leaf).map_err(unreadable)?.approvals;
         self.need_new_approval(&approvals, state)?;
         approvals.push(self.sender);
         approvals.sort_unstable();

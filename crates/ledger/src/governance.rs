@@ -141,8 +141,8 @@ impl GovernanceCall<'_> {
             }
             Governance::Approve { proposal, ready } => {
                 self.need_operator(state)?;
-                if self.pending_access(&proposal, state).is_some() {
-                    return self.approve_access(proposal, state);
+                if let Some(pending) = self.pending_access(&proposal, state) {
+                    return self.approve_access(proposal, pending.approvals, state);
                 }
                 let mut pending = self.pending(&proposal, state)?;
                 self.need_new_approval(&pending.approvals, state)?;

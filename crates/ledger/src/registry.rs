@@ -24,9 +24,9 @@ pub(crate) fn read_record(leaf: &[u8]) -> KeyRecord {
     KeyRecord::from_bytes(leaf).expect("execution must have written a valid key record")
 }
 
-/// Who may send transactions and read, in this state.
-pub(crate) fn registry_mode(leaves: &impl Lookup, config: &LedgerConfig) -> RegistryMode {
-    let leaf = leaves.leaf(&StateKey::Registry);
+/// Who may send transactions and read: the mode in `leaf`, or that of the genesis if there is no
+/// leaf.
+pub(crate) fn registry_mode(leaf: Option<&[u8]>, config: &LedgerConfig) -> RegistryMode {
     leaf.and_then(|leaf| RegistryMode::from_byte(*leaf.first()?)).unwrap_or(config.registry)
 }
 
@@ -63,7 +63,7 @@ pub(crate) fn is_registered(
     if record.is_some_and(|leaf| !read_record(leaf).may_send_at(time)) {
         return false;
     }
-    match registry_mode(leaves, config) {
+    match registry_mode(leaves.leaf(&StateKey::Registry), config) {
         RegistryMode::Open => true,
         RegistryMode::Closed | RegistryMode::Private => {
             [StateKey::Client(*sender), StateKey::Operator(*sender)]

@@ -197,7 +197,7 @@ impl State {
 
     /// Who may send transactions and read.
     pub fn registry_mode(&self) -> RegistryMode {
-        registry_mode(self.leaves(), &self.config)
+        registry_mode(self.get(&StateKey::Registry), &self.config)
     }
 
     /// How long replicas wait for a primary (V6).

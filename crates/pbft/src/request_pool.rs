@@ -344,7 +344,12 @@ impl RequestPool {
 
     /// Removes all requests for a number that was used up (C2, F15).
     pub(crate) fn remove_nonce(&mut self, number: &TransactionNonce) {
-        while let Some((_, order)) = self.by_nonce.range((*number, 0)..=(*number, u64::MAX)).next() {
+        self.remove_between(*number, *number);
+    }
+
+    /// Removes all requests with nonces from `first` to `last`.
+    fn remove_between(&mut self, first: TransactionNonce, last: TransactionNonce) {
+        while let Some((_, order)) = self.by_nonce.range((first, 0)..=(last, u64::MAX)).next() {
             let id = self.requests[order].transaction.id();
             self.remove(&id);
         }
@@ -362,11 +367,7 @@ impl RequestPool {
             session: SessionId::new(session),
             number: Number::new(number),
         };
-        let all = (nonce(0, 0), 0)..=(nonce(u64::MAX, u64::MAX), u64::MAX);
-        while let Some((_, order)) = self.by_nonce.range(all.clone()).next() {
-            let id = self.requests[order].transaction.id();
-            self.remove(&id);
-        }
+        self.remove_between(nonce(0, 0), nonce(u64::MAX, u64::MAX));
     }
 
     /// Removes all requests (T4).

@@ -222,15 +222,10 @@ pub fn parse(text: &str) -> Result<Genesis, GenesisFileError> {
         let why = format!("{} is not {}", file.ledger.format, quorate_types::limits::GENESIS_FORMAT);
         return Err(GenesisFileError::Value { key: "ledger.format", why });
     }
-    let registry = match file.registry.mode.as_str() {
-        "closed" => RegistryMode::Closed,
-        "open" => RegistryMode::Open,
-        "private" => RegistryMode::Private,
-        other => {
-            let why = format!("{other:?} is not \"closed\", \"open\" or \"private\"");
-            return Err(GenesisFileError::Value { key: "registry.mode", why });
-        }
-    };
+    let registry = RegistryMode::from_name(&file.registry.mode).ok_or_else(|| {
+        let why = format!("{:?} is not \"closed\", \"open\" or \"private\"", file.registry.mode);
+        GenesisFileError::Value { key: "registry.mode", why }
+    })?;
     let members = file
         .member
         .iter()
@@ -295,13 +290,7 @@ pub fn print(genesis: &Genesis) -> String {
         client: named(&genesis.clients),
         operator: named(&genesis.operators),
         governance: Some(GovernanceSection { approvals: genesis.approvals }),
-        registry: RegistrySection {
-            mode: match genesis.registry {
-                RegistryMode::Closed => "closed".to_owned(),
-                RegistryMode::Open => "open".to_owned(),
-                RegistryMode::Private => "private".to_owned(),
-            },
-        },
+        registry: RegistrySection { mode: genesis.registry.name().to_owned() },
     };
     toml::to_string(&file).expect("a genesis must have a TOML form")
 }

@@ -126,15 +126,13 @@ impl Clients {
     /// Submits a governance call of the operator.
     pub(crate) fn governance_call(&mut self, cluster: &Cluster, asked: &Governance) {
         let operator = self.workload.clients;
-        let number = self.next[operator];
-        self.next[operator] += 1;
-        let transaction = cluster.governance_call(number, asked);
-        self.waiting.insert((operator, number, 0), Waiting { transaction, again: cluster.now() });
+        let transaction = cluster.governance_call(self.next[operator], asked);
+        self.ask(cluster, operator, transaction);
     }
 
     /// Whether a governance call has no outcome yet.
     pub(crate) fn awaits_governance(&self) -> bool {
-        self.waiting.keys().any(|(client, _, _)| *client == self.workload.clients)
+        self.is_busy(self.workload.clients)
     }
 
     /// Handles answers, starts new transactions, and repeats transactions that are due.

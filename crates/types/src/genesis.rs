@@ -99,6 +99,20 @@ impl RegistryMode {
             _ => None,
         }
     }
+
+    /// The name of this mode in the genesis file and in the API.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Closed => "closed",
+            Self::Open => "open",
+            Self::Private => "private",
+        }
+    }
+
+    /// The mode with this name, if there is one.
+    pub fn from_name(name: &str) -> Option<Self> {
+        [Self::Closed, Self::Open, Self::Private].into_iter().find(|mode| mode.name() == name)
+    }
 }
 
 /// Configuration that is the same on all replicas, since the genesis fixes it.

@@ -18,9 +18,7 @@ use crate::output::time;
 use council::Council;
 use quorate_client::{Client, KeyRights, ProvenOutcome};
 use quorate_crypto::{Signer, public_key_to_text};
-use quorate_types::{
-    AccessChange, AccessRequest, ErrorCode, Governance, NamedKey, PublicKey, TransactionId, access,
-};
+use quorate_types::{AccessChange, ErrorCode, NamedKey, PublicKey, TransactionId};
 use serde_json::{Value, json};
 use std::path::Path;
 
@@ -125,9 +123,7 @@ async fn rotate(context: &Context, to: &Path, at_once: bool) -> Result {
         )
         .fix("create the next key: quorate key new --out FILE"));
     }
-    let proof = next.sign(&access::rotation_bytes(&client.trust().ledger(), &old, &new));
-    let call = AccessRequest::Rotate { new, proof, at_once }.to_payload();
-    let done = submit_call(context, &client, call).await?;
+    let done = submit_call(context, client.access().rotate(&next, at_once)).await?;
     let height = done.verified.height;
     settle(context, &client, height.get()).await;
     let document = json!({
@@ -164,9 +160,8 @@ pub(crate) async fn approve(context: &Context, client: &Client, proposal: Transa
     })?;
     let names = KeyNames::of(client, words::keys_in(&pending.changes)).await;
     let words = words::changes(&pending.changes, &names);
-    let call = Governance::Approve { proposal, ready: None };
-    let done = submit_call(context, client, call.to_payload()).await?;
-    Council::of(context, client.clone()).await?.report(proposal, &done, &words, json!({})).await
+    let done = submit_call(context, client.access().approve(proposal)).await?;
+    Council::of(context, client.clone()).await?.report(&[proposal], &done, &words, json!({})).await
 }
 
 /// What a key may do, as a quorum of members has signed it.
@@ -192,7 +187,7 @@ pub(crate) fn rights_document(schema: &str, rights: &KeyRights) -> Value {
         "changed": record.map(|record| record.changed.get()),
         "ends": record.and_then(|record| record.ends).map(|ends| time(ends.0)),
         "first": record.map(|record| key(record.first)), "newest": record.map(|record| key(record.newest)),
-        "registry": words::mode(rights.registry), "height": rights.height.get(), "block_time": time(rights.time.0),
+        "registry": rights.registry.name(), "height": rights.height.get(), "block_time": time(rights.time.0),
     })
 }
 

@@ -4,12 +4,12 @@ use crate::args::Block;
 use crate::commands::outcome::{fail_text, void_text};
 use crate::commands::pages::tell_rest;
 use crate::commands::tx::operation_text;
-use crate::commands::watch::blocks;
+use crate::commands::watch::{blocks, senders};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::output::{short, time};
-use quorate_client::{Client, PublicKey, TransactionResult, VerifiedBlock};
+use quorate_client::{Client, TransactionResult, VerifiedBlock};
 use serde_json::{Value, json};
 
 pub(crate) async fn run(context: &Context, command: Block) -> Result {
@@ -105,11 +105,6 @@ fn signers(client: &Client, block: &VerifiedBlock) -> Vec<String> {
     let Some((certificate, signers)) = &block.certificate else { return Vec::new() };
     let Some(members) = trust.members_of(certificate.epoch) else { return Vec::new() };
     signers.iter().filter_map(|signer| members.get(*signer)).map(|member| member.name.clone()).collect()
-}
-
-/// The clients that sent the transactions of a block.
-fn senders(block: &VerifiedBlock) -> impl Iterator<Item = PublicKey> {
-    block.transactions.iter().map(|(_, signed, _)| signed.transaction.sender)
 }
 
 fn result_text(result: &TransactionResult) -> String {

@@ -236,11 +236,7 @@ fn document(trust: &TrustRoot) -> Value {
         "clients": genesis.clients.len(),
         "operators": operators,
         "approvals": genesis.approvals,
-        "registry": match genesis.registry {
-            RegistryMode::Open => "open",
-            RegistryMode::Closed => "closed",
-            RegistryMode::Private => "private",
-        },
+        "registry": genesis.registry.name(),
     })
 }
 

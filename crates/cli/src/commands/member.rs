@@ -12,13 +12,13 @@ use crate::context::{Context, load_config};
 use crate::failure::{Failure, Result};
 use crate::names::{check_new, word};
 use list::{KnownMembers, arithmetic, in_words};
-use quorate_client::{Client, Outcome, ProvenOutcome};
+use quorate_client::{Client, ClientError, Outcome, ProvenOutcome};
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_node::{FileConfig, StoreAt};
 use quorate_types::genesis::address::{api_fault, peer_fault};
 use quorate_types::{
-    AccessChange, Change, ErrorCode, FailReason, Governance, Joiner, Pending, Ready, Refusal, Seat,
-    Signature, StoreId, TransactionId, TransactionResult, governance,
+    AccessChange, Change, ErrorCode, Governance, Joiner, Pending, Ready, Refusal, Seat, Signature, StoreId,
+    TransactionId, governance,
 };
 use serde_json::json;
 use std::path::Path;
@@ -69,7 +69,8 @@ pub(crate) fn as_operator(context: &Context) -> Context {
 
 /// Submits a governance transaction. If the ledger refuses it, the failure says why.
 async fn submit(context: &Context, client: &Client, call: &Governance) -> Result<ProvenOutcome> {
-    let submitted = submit_call(context, client, call.to_payload()).await;
+    let signed = client.sign_payload(governance::APP, call.to_payload())?;
+    let submitted = submit_call(context, client.submit(signed)).await;
     submitted.map_err(|failure| match call {
         Governance::Approve { .. } if failure.is_why(Refusal::NotReady) => failure.fix(
             "run on the joining node's machine: quorate member ready --dir DIR; then approve again, with \
@@ -79,19 +80,15 @@ async fn submit(context: &Context, client: &Client, call: &Governance) -> Result
     })
 }
 
-/// Submits a payload for the ledger's own application. If the ledger refuses it, the failure says
-/// why.
+/// Waits for a transaction of the ledger's own application. If the ledger refuses it, the failure
+/// says why.
 pub(crate) async fn submit_call(
     context: &Context,
-    client: &Client,
-    payload: Vec<u8>,
+    submitted: impl Future<Output = std::result::Result<Outcome, ClientError>>,
 ) -> Result<ProvenOutcome> {
-    let signed = client.sign_payload(governance::APP, payload)?;
-    let outcome = with_progress(context, client.submit(signed)).await?;
+    let outcome = with_progress(context, submitted).await?;
     if let Outcome::Failed(done) = &outcome
-        && let TransactionResult::Failed { reason: FailReason::Application, output, .. } =
-            &done.verified.result
-        && let Some(refusal) = output.first().and_then(|code| Refusal::from_code(*code))
+        && let Some(refusal) = done.refusal()
     {
         return Err(Failure::new(ErrorCode::ChangeRefused).why(refusal.to_string()).txid(done.verified.id));
     }

@@ -4,7 +4,7 @@ use crate::args::Watch;
 use crate::context::Context;
 use crate::failure::Result;
 use crate::key_names::KeyNames;
-use quorate_client::{Client, ClientError, VerifiedBlock};
+use quorate_client::{Client, ClientError, PublicKey, VerifiedBlock};
 use std::time::Duration;
 
 /// Pause before the next try, if no gateway can be reached.
@@ -20,6 +20,11 @@ pub(crate) async fn first_height(client: &Client, watch: Watch) -> Result<u64> {
             Err(error) => Err(error.into()),
         },
     }
+}
+
+/// The clients that sent the transactions of a block.
+pub(crate) fn senders(block: &VerifiedBlock) -> impl Iterator<Item = PublicKey> {
+    block.transactions.iter().map(|(_, signed, _)| signed.transaction.sender)
 }
 
 /// Calls `of` for each block, and `show` for everything that `of` finds, in order. `show` also gets
@@ -38,9 +43,7 @@ pub(crate) async fn blocks<T>(
         let block = after_outages(context, async || blocks.next().await).await?;
         let found = of(&block);
         if !found.is_empty() && context.output.shows_names() {
-            names
-                .add(client, block.transactions.iter().map(|(_, signed, _)| signed.transaction.sender))
-                .await;
+            names.add(client, senders(&block)).await;
         }
         for found in found {
             show(&block, found, &names);

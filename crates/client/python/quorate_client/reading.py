@@ -371,13 +371,17 @@ class Reading:
         except TimeoutError:
             raise ClientError(too_few) from None
 
+    async def _known_height(self) -> int:
+        """The lowest height that an answer may have. Without a quorum of gateways, any height will do."""
+        return await self._current_height() if len(self.gateways) >= self._trust.members.quorum else 0
+
     async def newest(self, key: bytes) -> tuple[int, bytes | None]:
         """A key of the state, and the height of the state.
 
         If the client knows too few gateways to find out which state is the newest, this takes the state of one
         gateway, which is proven too.
         """
-        height = await self._current_height() if len(self.gateways) >= self._trust.members.quorum else 0
+        height = await self._known_height()
         state = (await self._read([key], height, 0, _BLOCK_WAIT_S)).state
         return state.header.height, state.leaves[0][0]
 

@@ -98,10 +98,6 @@ class Registry(Reading):
     async def _access(self, kind: str, name: str = "") -> list[Any]:
         return await read_access(self, kind, name, await self._known_height())
 
-    async def _known_height(self) -> int:
-        """The lowest height that a list may have. Without a quorum of gateways, any height will do."""
-        return await self._current_height() if len(self.gateways) >= self._trust.members.quorum else 0
-
     async def rights(self, key: Key | bytes) -> KeyRights:
         """Proves what a public key may do, also after its client was removed.
 

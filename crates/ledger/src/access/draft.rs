@@ -3,7 +3,7 @@
 use super::own_proposals;
 use crate::governance::{self, GovernanceCall};
 use crate::namespace::BlockState;
-use crate::registry::{approvals, person, read_record};
+use crate::registry::{approvals, person, read_record, registry_mode};
 use crate::tree::Changes;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::rules::AccessRules;
@@ -289,8 +289,8 @@ impl<'s, 'b> Draft<'s, 'b> {
     }
 
     fn is_open(&self) -> bool {
-        let mode = self.get(&StateKey::Registry).and_then(|leaf| RegistryMode::from_byte(*leaf.first()?));
-        mode.unwrap_or(self.call.config.registry) == RegistryMode::Open
+        let leaf = self.get(&StateKey::Registry);
+        registry_mode(leaf.as_deref(), self.call.config) == RegistryMode::Open
     }
 
     /// A9: changes the addresses of a member in this epoch and in the next one.

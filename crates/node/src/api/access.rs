@@ -8,7 +8,7 @@ use quorate_api::v1;
 use quorate_api::v1::get_access_request::List;
 use quorate_ledger::State;
 use quorate_pbft::Phase;
-use quorate_types::{KeyRecord, PendingAccess, PublicKey, RegistryMode, StateKey, limits};
+use quorate_types::{KeyRecord, PendingAccess, PublicKey, StateKey, limits};
 use serde_json::json;
 use std::collections::BTreeMap;
 use tonic::Status;
@@ -36,21 +36,12 @@ fn list_name(list: &List) -> &'static str {
     }
 }
 
-/// The name of a registry mode, as in the genesis.
-pub(crate) fn mode_name(mode: RegistryMode) -> &'static str {
-    match mode {
-        RegistryMode::Closed => "closed",
-        RegistryMode::Open => "open",
-        RegistryMode::Private => "private",
-    }
-}
-
 fn access(state: &State, list: Option<&List>) -> v1::Access {
     let timeouts = state.view_timeouts();
     let mut access = v1::Access {
         height: state.height().get(),
         block_time_ms: state.time().0,
-        registry: mode_name(state.registry_mode()).to_owned(),
+        registry: state.registry_mode().name().to_owned(),
         approvals: u32::from(state.approvals()),
         rules: state.versions().ledger,
         view_timeout_ms: timeouts.first_ms,

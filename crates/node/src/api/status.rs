@@ -1,7 +1,7 @@
 //! Reports the status of this node to `quorate status` and `quorate why`, and what the node waits
 //! for to `quorate why`.
 
-use crate::api::access::{mode_name, spare_operator_keys};
+use crate::api::access::spare_operator_keys;
 use crate::api::health::why_not_ready;
 use crate::api::service::Service;
 use crate::diagnostics::metrics::process_usage;
@@ -43,7 +43,7 @@ impl Service {
         // can wait for itself for ever.
         let (ledger_time_ms, registry, spare_operator_keys) = {
             let state = shared.state.read();
-            (state.time().0, mode_name(state.registry_mode()), spare_operator_keys(&state))
+            (state.time().0, state.registry_mode().name(), spare_operator_keys(&state))
         };
         v1::Status {
             node: shared.member_name(shared.me).to_owned(),

@@ -1,7 +1,7 @@
 //! `quorate client add`: registers one client, or those of a file.
 
-use super::council::{Council, what_next};
-use super::{outcome, settle, words};
+use super::council::{Council, proposed_already};
+use super::words;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
@@ -55,34 +55,15 @@ pub(super) async fn run(context: &Context, clients: Vec<NamedKey>) -> Result {
         last = Some(done);
     }
     let done = last.expect("there is at least one chunk");
-    if let [proposal] = proposals[..] {
+    let mut more = json!({ "clients": new.len(), "skipped": skipped });
+    let text = if proposals.len() == 1 {
         let changes: Vec<AccessChange> = new.iter().cloned().map(AccessChange::AddClient).collect();
-        let text = words::changes(&changes, &KeyNames::default());
-        let more = json!({ "clients": new.len(), "skipped": skipped });
-        return council.report(proposal, &done, &text, more).await;
-    }
-    let waits = council.approvals(done.verified.id, &done).await?;
-    if waits.is_none() {
-        settle(context, &council.client, done.verified.height.get()).await;
-    }
-    let need = council.settings.approvals;
-    let counts = (waits.map(|(have, _)| have), need);
-    let text = format!("{} clients may write", new.len());
-    let mut document = outcome("quorate.access.change.v1", (done.verified.id, &done), counts);
-    document["change"] = text.clone().into();
-    document["clients"] = new.len().into();
-    document["skipped"] = skipped.into();
-    document["proposals"] = proposals.iter().map(TransactionId::to_string).collect();
-    context.output.data(&document, || match waits {
-        None => format!("{text} (from block {} on)", done.verified.height.next()),
-        Some((have, until)) => {
-            let missing = usize::from(need).saturating_sub(have);
-            let next =
-                proposals.iter().map(|proposal| format!("\n  {}", what_next(*proposal, missing, until)));
-            format!("proposed in {} parts: {text}{}", proposals.len(), next.collect::<String>())
-        }
-    });
-    Ok(())
+        words::changes(&changes, &KeyNames::default())
+    } else {
+        more["proposals"] = proposals.iter().map(TransactionId::to_string).collect();
+        format!("{} clients may write", new.len())
+    };
+    council.report(&proposals, &done, &text, more).await
 }
 
 /// The failure of a command that has added only some of the clients.
@@ -134,14 +115,12 @@ fn nothing_to_do(
     waiting: Option<TransactionId>,
 ) -> Result {
     if let Some(id) = waiting {
-        return Err(Failure::new(ErrorCode::ChangeRefused)
-            .what(if total == 1 {
-                "the client is proposed already"
-            } else {
-                "all new clients are proposed already"
-            })
-            .why(format!("other operators have not approved the proposal {id} yet"))
-            .fix(format!("let each of them run: quorate operator approve {id} --key FILE")));
+        let what = if total == 1 {
+            "the client is proposed already"
+        } else {
+            "all new clients are proposed already"
+        };
+        return Err(proposed_already(what, id));
     }
     let text =
         if total == 1 { "the client may write already" } else { "all these clients may write already" };

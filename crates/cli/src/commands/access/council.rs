@@ -9,7 +9,7 @@ use crate::key_names::KeyNames;
 use crate::output::time;
 use quorate_client::{AccessSettings, Client, OperatorKey, ProvenOutcome};
 use quorate_crypto::{Signer, public_key_to_text};
-use quorate_types::{AccessChange, AccessRequest, ErrorCode, PublicKey, TransactionId, rules};
+use quorate_types::{AccessChange, ErrorCode, PublicKey, TransactionId, rules};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -75,13 +75,10 @@ impl Council {
         let words = words::changes(&changes, &names);
         let waiting = self.waiting().await?;
         if let Some((id, _)) = waiting.iter().find(|(_, waiting)| *waiting == changes) {
-            return Err(Failure::new(ErrorCode::ChangeRefused)
-                .what(format!("this change is proposed already: {words}"))
-                .why(format!("other operators have not approved the proposal {id} yet"))
-                .fix(format!("let each of them run: quorate operator approve {id} --key FILE")));
+            return Err(proposed_already(format!("this change is proposed already: {words}"), *id));
         }
         let done = self.propose(changes).await?;
-        self.report(done.verified.id, &done, &words, json!({})).await
+        self.report(&[done.verified.id], &done, &words, json!({})).await
     }
 
     /// The changes that wait for approvals. There are none if one operator decides alone.
@@ -94,7 +91,7 @@ impl Council {
     }
 
     pub(super) async fn propose(&self, changes: Vec<AccessChange>) -> Result<ProvenOutcome> {
-        submit_call(&self.context, &self.client, AccessRequest::Propose { changes }.to_payload()).await
+        submit_call(&self.context, self.client.access().propose(changes)).await
     }
 
     /// How many persons have approved a proposal that still waits; `None` if it has taken effect.
@@ -104,24 +101,20 @@ impl Council {
         done: &ProvenOutcome,
     ) -> Result<Option<(usize, u64)>> {
         let pending = self.client.access().proposal(proposal, done.verified.height.get()).await?;
-        Ok(pending.map(|pending| (self.persons(&pending.approvals), pending.until.0)))
+        Ok(pending.map(|pending| (persons_of(&self.operators, &pending.approvals), pending.until.0)))
     }
 
-    /// How many persons have these keys. Keys of former operators do not count.
-    fn persons(&self, keys: &[PublicKey]) -> usize {
-        let present = self.operators.iter().filter(|operator| keys.contains(&operator.key));
-        present.map(|operator| operator.person).collect::<BTreeSet<_>>().len()
-    }
-
-    /// Tells whether a change has taken effect, or what the other operators must do. `more` has further
+    /// Tells whether a change has taken effect, or what the other operators must do. A long list of
+    /// changes has several proposals, and `done` is the outcome of the last one. `more` has further
     /// fields for the JSON document.
     pub(super) async fn report(
         &self,
-        proposal: TransactionId,
+        proposals: &[TransactionId],
         done: &ProvenOutcome,
         words: &str,
         more: Value,
     ) -> Result {
+        let proposal = *proposals.last().expect("there must be a proposal");
         let waits = self.approvals(proposal, done).await?;
         if waits.is_none() {
             settle(&self.context, &self.client, done.verified.height.get()).await;
@@ -135,13 +128,35 @@ impl Council {
         }
         self.context.output.data(&document, || match waits {
             None => format!("{words} (from block {} on)", done.verified.height.next()),
-            Some((have, until)) => format!(
-                "proposed {proposal}: {words}\n  approved by {have} of {need} operators; {}",
-                what_next(proposal, usize::from(need).saturating_sub(have), until)
-            ),
+            Some((have, until)) => {
+                let next = |proposal| what_next(proposal, usize::from(need).saturating_sub(have), until);
+                if let [proposal] = *proposals {
+                    let next = next(proposal);
+                    return format!(
+                        "proposed {proposal}: {words}\n  approved by {have} of {need} operators; {next}"
+                    );
+                }
+                let all: String =
+                    proposals.iter().map(|proposal| format!("\n  {}", next(*proposal))).collect();
+                format!("proposed in {} parts: {words}{all}", proposals.len())
+            }
         });
         Ok(())
     }
+}
+
+/// Refuses a change that waits for approvals already.
+pub(super) fn proposed_already(what: impl Into<String>, proposal: TransactionId) -> Failure {
+    Failure::new(ErrorCode::ChangeRefused)
+        .what(what)
+        .why(format!("other operators have not approved the proposal {proposal} yet"))
+        .fix(format!("let each of them run: quorate operator approve {proposal} --key FILE"))
+}
+
+/// How many persons have these keys. Keys of former operators do not count.
+pub(super) fn persons_of(operators: &[OperatorKey], keys: &[PublicKey]) -> usize {
+    let present = operators.iter().filter(|operator| keys.contains(&operator.key));
+    present.map(|operator| operator.person).collect::<BTreeSet<_>>().len()
 }
 
 /// What other operators must do so that a proposal takes effect.

@@ -1,6 +1,6 @@
 //! Shows clients, operators and settings.
 
-use super::council::what_next;
+use super::council::{persons_of, what_next};
 use super::{keys, rights_document, rights_text, words};
 use crate::clock::wall_ms;
 use crate::context::Context;
@@ -35,7 +35,7 @@ pub(super) async fn clients(context: &Context, former: bool) -> Result {
     if context.output.is_json() {
         document = json!({
             "schema": "quorate.client.list.v1", "height": settings.height,
-            "registry": words::mode(settings.registry), "clients": clients.iter().map(entry).collect::<Vec<_>>(),
+            "registry": settings.registry.name(), "clients": clients.iter().map(entry).collect::<Vec<_>>(),
         });
     } else {
         let row = |client: &ClientKey| {
@@ -78,7 +78,7 @@ pub(super) async fn operators(context: &Context) -> Result {
     let timeouts = settings.view_timeouts;
     let document = json!({
         "schema": "quorate.operator.list.v1", "height": settings.height,
-        "approvals_needed": settings.approvals, "registry": words::mode(settings.registry),
+        "approvals_needed": settings.approvals, "registry": settings.registry.name(),
         "view_timeout_ms": timeouts.first_ms, "view_timeout_max_ms": timeouts.longest_ms,
         "operators": operators.iter().map(operator_document).collect::<Vec<_>>(),
         "proposals": proposals.iter().map(|one| proposal_document(one, &names)).collect::<Vec<_>>(),
@@ -115,7 +115,7 @@ fn text(
     let (need, timeouts) = (settings.approvals, settings.view_timeouts);
     let mut lines = vec![
         format!("{need} of {} operators must approve a change", persons.len()),
-        format!("the ledger is {}: {}", words::mode(settings.registry), words::meaning(settings.registry)),
+        format!("the ledger is {}: {}", settings.registry.name(), words::meaning(settings.registry)),
         format!(
             "members replace a primary after {} ms; each failed attempt doubles this time, up to {} ms",
             timeouts.first_ms, timeouts.longest_ms
@@ -127,8 +127,7 @@ fn text(
         lines.push(format!("{:<12} {}{spare}", word(&operator.name), public_key_to_text(&operator.key)));
     }
     for AccessProposal { id, pending, .. } in proposals {
-        let approving = operators.iter().filter(|operator| pending.approvals.contains(&operator.key));
-        let have = approving.map(|operator| operator.person).collect::<BTreeSet<_>>().len();
+        let have = persons_of(operators, &pending.approvals);
         lines.push(format!(
             "proposed {id}: {}\n  by {}, approved by {have} of {need}; {}",
             words::changes(&pending.changes, names),

@@ -33,15 +33,6 @@ fn known(key: &PublicKey, names: &KeyNames) -> String {
     }
 }
 
-/// The name of a registry mode, as in the genesis.
-pub(super) fn mode(mode: RegistryMode) -> &'static str {
-    match mode {
-        RegistryMode::Closed => "closed",
-        RegistryMode::Private => "private",
-        RegistryMode::Open => "open",
-    }
-}
-
 /// Who may do what in a registry mode.
 pub(super) fn meaning(mode: RegistryMode) -> &'static str {
     match mode {
@@ -67,7 +58,7 @@ pub(super) fn change(change: &AccessChange, names: &KeyNames) -> String {
         AccessChange::RemoveOperator(operator) => format!("operator {} leaves", known(operator, names)),
         AccessChange::SetApprovals(1) => "one operator must approve each change".to_owned(),
         AccessChange::SetApprovals(number) => format!("{number} operators must approve each change"),
-        AccessChange::SetRegistry(to) => format!("the ledger becomes {}: {}", mode(*to), meaning(*to)),
+        AccessChange::SetRegistry(to) => format!("the ledger becomes {}: {}", to.name(), meaning(*to)),
         AccessChange::SetMemberAddress { member, peer, api } => {
             let addresses = [("members", peer), ("clients", api)];
             let told = addresses

@@ -232,7 +232,7 @@ async fn pages(
 fn of_genesis(genesis: &Genesis, list: Option<List>) -> v1::Access {
     let timeouts = genesis.parameters.view_timeouts();
     let answer = v1::Access {
-        registry: mode_name(genesis.registry).to_owned(),
+        registry: genesis.registry.name().to_owned(),
         approvals: u32::from(genesis.approvals.max(1)),
         rules: rules::FIRST,
         view_timeout_ms: timeouts.first_ms,
@@ -262,19 +262,11 @@ fn of_genesis(genesis: &Genesis, list: Option<List>) -> v1::Access {
     }
 }
 
-const MODES: [(RegistryMode, &str); 3] =
-    [(RegistryMode::Closed, "closed"), (RegistryMode::Open, "open"), (RegistryMode::Private, "private")];
-
-fn mode_name(mode: RegistryMode) -> &'static str {
-    MODES.iter().find(|(known, _)| *known == mode).map_or("", |(_, name)| name)
-}
-
 fn read_settings(found: &v1::Access) -> Result<AccessSettings, ClientError> {
-    let mode = MODES.iter().find(|(_, name)| *name == found.registry).ok_or_else(unreadable)?;
     Ok(AccessSettings {
         height: found.height,
         rules: found.rules,
-        registry: mode.0,
+        registry: RegistryMode::from_name(&found.registry).ok_or_else(unreadable)?,
         approvals: found.approvals.try_into().map_err(|_| unreadable())?,
         view_timeouts: ViewTimeouts {
             first_ms: found.view_timeout_ms,

@@ -19,8 +19,8 @@ use axum::response::{IntoResponse, Response};
 use input::{Encoding, Expected, NoParameters, Wait};
 use problem::{Json as JsonBody, Path, Problem, Query};
 use quorate_api::v1;
-use quorate_proof::StateProof;
-use quorate_types::{ErrorCode, Signature, StateKey, Transaction};
+use quorate_proof::{ProvenState, StateProof};
+use quorate_types::{ErrorCode, Handover, Signature, StateKey, Transaction};
 use serde::Deserialize;
 use shapes::{Explained, Outcome, Standing, Submitted};
 use std::net::IpAddr;
@@ -153,18 +153,27 @@ async fn proof(
         wait_ms: asked.wait_ms,
         asked_ms: 0,
     };
-    let state = service.prove_state(request).await.map_err(|status| match status.code() {
-        tonic::Code::FailedPrecondition => ErrorCode::TooOld.into(),
-        _ => Problem::from(status),
-    })?;
-    let state = quorate_api::proven_state_from(state).map_err(|_| ErrorCode::Internal)?;
-    let handovers = service.shared.trust.handovers_to(state.certificate.epoch);
+    let (state, handovers) = proven(&service, request).await?;
     let headers = [
         (header::CONTENT_TYPE.as_str(), "application/json".to_owned()),
         ("quorate-consistency", "proven".to_owned()),
         ("quorate-height", state.header.height.to_string()),
     ];
     Ok((headers, StateProof { key, state, handovers }.to_json()).into_response())
+}
+
+/// The proven state that a request asks for, and the handovers to the epoch of its certificate.
+async fn proven(
+    service: &Service,
+    request: v1::ProveStateRequest,
+) -> Result<(ProvenState, Vec<Handover>), Problem> {
+    let state = service.prove_state(request).await.map_err(|status| match status.code() {
+        tonic::Code::FailedPrecondition => ErrorCode::TooOld.into(),
+        _ => Problem::from(status),
+    })?;
+    let state = quorate_api::proven_state_from(state).map_err(|_| ErrorCode::Internal)?;
+    let handovers = service.shared.trust.handovers_to(state.certificate.epoch);
+    Ok((state, handovers))
 }
 
 /// Submits a signed transaction, as `quorate -o json tx submit --dry-run` prints it. Submitting the

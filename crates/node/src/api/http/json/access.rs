@@ -2,7 +2,6 @@
 
 use super::problem::{self, Path, Problem, Query};
 use super::shapes::Bytes;
-use crate::api::access::mode_name;
 use crate::api::service::Service;
 use axum::Json;
 use axum::extract::State;
@@ -11,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 use quorate_api::v1;
 use quorate_api::v1::get_access_request::List;
 use quorate_proof::{KeyProof, KeyRights};
-use quorate_types::{AccessChange, ErrorCode, KeyRecord, NamedKey, PendingAccess, PublicKey};
+use quorate_types::{AccessChange, KeyRecord, NamedKey, PendingAccess, PublicKey};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -138,12 +137,7 @@ pub(super) async fn client(
         at_least: asked.at_least,
         ..v1::ProveStateRequest::default()
     };
-    let state = service.prove_state(request).await.map_err(|status| match status.code() {
-        tonic::Code::FailedPrecondition => ErrorCode::TooOld.into(),
-        _ => Problem::from(status),
-    })?;
-    let state = quorate_api::proven_state_from(state).map_err(|_| ErrorCode::Internal)?;
-    let handovers = service.shared.trust.handovers_to(state.certificate.epoch);
+    let (state, handovers) = super::proven(&service, request).await?;
     let proof = KeyProof { key, state, handovers };
     Ok(([(header::CONTENT_TYPE, "application/json")], proof.to_json()).into_response())
 }
@@ -209,7 +203,7 @@ impl From<AccessChange> for Change {
             }
             AccessChange::RemoveOperator(key) => of("remove-operator", key),
             AccessChange::SetApprovals(number) => set("approvals", number.to_string()),
-            AccessChange::SetRegistry(mode) => set("registry", mode_name(mode).to_owned()),
+            AccessChange::SetRegistry(mode) => set("registry", mode.name().to_owned()),
             AccessChange::SetMemberAddress { member, peer, api } => {
                 let addresses = peer.into_iter().chain(api).collect::<Vec<_>>().join(" ");
                 Self { name: Some(Bytes::Text(member)), ..set("member-address", addresses) }
