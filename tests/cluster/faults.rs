@@ -137,6 +137,11 @@ impl Operator<'_> {
     /// nothing that contradicts it. For a fault of the whole ledger, the name of the member is
     /// empty.
     fn expect(&mut self, faults: &[(&'static str, &str)]) {
+        self.expect_while(faults, || ());
+    }
+
+    /// Like [`Operator::expect`], but calls `work` before each round of questions.
+    fn expect_while(&mut self, faults: &[(&'static str, &str)], work: impl Fn()) {
         let started = Instant::now();
         let rows: Vec<(Row, &str)> = faults
             .iter()
@@ -156,6 +161,7 @@ impl Operator<'_> {
         let alerts: BTreeSet<String> = rows.iter().flat_map(|(row, _)| row.alerts.clone()).collect();
         let mut scrapes = Vec::new();
         loop {
+            work();
             let said = self.ask(&mut scrapes);
             let outage = OUTAGES.iter().any(|alert| said.alerts.contains(*alert));
             // If there is no fault, no tool may report one.
@@ -227,11 +233,11 @@ fn all_tools_say_the_same_about_each_fault() {
     let [alice, bob, carol, dave] = set_up(&network, &Blocks::all(), prepare);
     let mut operator = Operator { machine: &alice, table: table(), wrong: Vec::new() };
     alice.run("quorate kv put flag up; for value in 1 2 3 4 5 6 7 8; do quorate kv put a $value; done");
-    operator.expect(&[
-        ("a disk is nearly full", "bob"),
-        ("a disk is slow", "bob"),
-        ("a clock is wrong", "carol"),
-    ]);
+    // The alert on a slow disk counts the syncs between two scrapes, and an idle replica makes none.
+    operator.expect_while(
+        &[("a disk is nearly full", "bob"), ("a disk is slow", "bob"), ("a clock is wrong", "carol")],
+        || drop(alice.run("quorate kv put a 9")),
+    );
     carol.run("unset LD_PRELOAD CLOCK_AHEAD");
     restart(&bob, "bob", "");
     restart(&carol, "carol", "");
