@@ -179,6 +179,17 @@ impl Net<'_> {
         serde_json::from_slice(&output.stdout).unwrap()
     }
 
+    /// Verifies the stored ledger of a node, and executes its blocks again if it has all of them.
+    /// Returns whether it has. A node that lags at a change of members fetches a state instead of
+    /// the blocks that it lacks (T1).
+    pub(crate) fn verify(&self, node: &str) -> bool {
+        let has_all = !self.dir().join(node).join("data/blocks/base").exists();
+        let replay: &[&str] = if has_all { &["--replay"] } else { &[] };
+        let verified = self.json(&[&["verify", node], replay].concat());
+        assert_eq!(verified["valid"], true, "{verified}");
+        has_all
+    }
+
     /// Runs `status`. Returns whether it succeeded, and its JSON document. It succeeds only if
     /// every replica votes.
     pub(crate) fn status(&self) -> (bool, Value) {

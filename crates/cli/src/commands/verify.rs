@@ -184,7 +184,10 @@ impl<'t> Verification<'t> {
         let chain = chain.map_err(|error| Invalid::Chain(error).failure(files, &Chain::new(&genesis)))?;
         if let Some(base) = base.as_ref().filter(|_| replay) {
             let what = format!("{} cannot be replayed", files.named.display());
-            let why = format!("its blocks up to {} were removed (retain-blocks)", base.header.height);
+            let why = format!(
+                "its blocks up to {} were removed: retain-blocks is set, or the replica has fetched a state",
+                base.header.height
+            );
             return Err(
                 Failure::input(what, why).fix("leave --replay out, or use a replica that keeps all blocks")
             );
