@@ -1,12 +1,16 @@
 //! Writes output: data to stdout, notes for people to stderr. With `-o json`, the data contains
 //! everything that the other formats show.
 
+mod list;
+
 use crate::failure::Failure;
 use clap::ValueEnum;
 use quorate_types::ErrorCode;
 use quorate_types::text_file::{self, is_control};
 use serde_json::{Value, json};
 use std::io::{IsTerminal, Write};
+
+pub(crate) use list::List;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
@@ -84,20 +88,21 @@ impl Output {
 
     /// Writes rows under column names to stdout, or the document if the format is JSON.
     pub(crate) fn table(self, document: &Value, columns: &[&str], rows: &[Vec<String>]) {
-        self.data(document, || match self.format {
-            Format::Table if std::io::stdout().is_terminal() => {
-                let mut table = comfy_table::Table::new();
-                table.load_style(comfy_table::presets::NOTHING).set_header(columns.iter().copied());
-                table.add_rows(rows.iter().map(|row| row.iter().map(|text| cell(text))));
-                table.to_string()
+        self.data(document, || self.rows(Some(columns), rows));
+    }
+
+    /// The text of a table. Without `columns`, the rows continue an earlier table.
+    fn rows(self, columns: Option<&[&str]>, rows: &[Vec<String>]) -> String {
+        let rows = rows.iter().map(|row| row.iter().map(|text| cell(text)).collect::<Vec<_>>());
+        if self.format == Format::Table && std::io::stdout().is_terminal() {
+            let mut table = comfy_table::Table::new();
+            if let Some(columns) = columns {
+                table.set_header(columns.iter().copied());
             }
-            _ => {
-                let head = columns.join("\t");
-                let cells = |row: &Vec<String>| row.iter().map(|text| cell(text)).collect::<Vec<_>>();
-                let rows = rows.iter().map(|row| cells(row).join("\t"));
-                std::iter::once(head).chain(rows).collect::<Vec<_>>().join("\n")
-            }
-        });
+            return table.load_style(comfy_table::presets::NOTHING).add_rows(rows).to_string();
+        }
+        let head = columns.map(|columns| columns.join("\t"));
+        head.into_iter().chain(rows.map(|row| row.join("\t"))).collect::<Vec<_>>().join("\n")
     }
 
     /// Writes a note for people to stderr, unless `--quiet` is given.

@@ -6,11 +6,11 @@ use crate::args::Kv;
 use crate::clock::millis;
 use crate::commands::checks::{has_keys, named};
 use crate::commands::outcome::{document, line, revision, write};
-use crate::commands::pages;
+use crate::commands::pages::{Pages, end};
 use crate::commands::receipt::write_proof;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::output::{bytes, quoted, shell_word, shown, time};
+use crate::output::{List, bytes, quoted, shell_word, shown, time};
 use crate::values;
 use quorate_client::v1;
 use quorate_client::v1::read_local_request::{KvKeys, KvList, Query};
@@ -245,44 +245,35 @@ async fn list(
         }
         (read, _) => Ok(read?),
     };
-    let read = pages::read(limit, page, ask, |answer| &mut answer.entries).await?;
-    let answer = &read.answer;
+    let mut pages = Pages::begin(limit, page, ask, |answer| &mut answer.entries).await?;
     context.output.note(format!(
         "local: state of {} at block {}; not proven, and perhaps not current",
-        read.endpoint, answer.height
+        pages.endpoint, pages.height
     ));
-    let entries: Vec<_> = answer
-        .entries
-        .iter()
-        .map(|entry| {
-            let mut object = json!({
-                "key": bytes(&entry.key), "revision": revision(entry.height, entry.index),
-                "expires": entry.expires_ms.map(time),
-            });
-            if !keys_only {
-                object["value"] = bytes(&entry.value);
-            }
-            object
-        })
-        .collect();
-    let mut document = json!({
-        "schema": "quorate.kv.list.v1", "height": answer.height, "consistency": "local", "entries": entries,
-    });
-    let last = answer.entries.last().filter(|_| answer.more == Some(true));
-    let next = last.map(|last| (bytes(&last.key), shell_word(&last.key)));
-    pages::tell_rest(context, &mut document, "--after", next);
-    let rows: Vec<Vec<String>> = answer
-        .entries
-        .iter()
-        .map(|entry| {
-            let mut row = vec![shown(&entry.key), revision(entry.height, entry.index)];
-            if !keys_only {
-                row.push(shown(&entry.value));
-            }
-            row
-        })
-        .collect();
+    let document = |entry: &v1::KvEntry| {
+        let mut object = json!({
+            "key": bytes(&entry.key), "revision": revision(entry.height, entry.index),
+            "expires": entry.expires_ms.map(time),
+        });
+        if !keys_only {
+            object["value"] = bytes(&entry.value);
+        }
+        object
+    };
+    let row = |entry: &v1::KvEntry| {
+        let mut row = vec![shown(&entry.key), revision(entry.height, entry.index)];
+        if !keys_only {
+            row.push(shown(&entry.value));
+        }
+        row
+    };
+    let head = json!({ "schema": "quorate.kv.list.v1", "height": pages.height, "consistency": "local" });
     let columns: &[&str] = if keys_only { &["KEY", "REVISION"] } else { &["KEY", "REVISION", "VALUE"] };
-    context.output.table(&document, columns, &rows);
+    let mut list = List::new(context.output, head, "entries", columns);
+    while let Some(entries) = pages.next().await? {
+        list.page(&entries, document, row);
+    }
+    let next = pages.last.filter(|_| pages.more).map(|last| (bytes(&last.key), shell_word(&last.key)));
+    end(context, Some(list), "--after", next);
     Ok(())
 }

@@ -2,11 +2,12 @@
 
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::output::List;
 use quorate_client::LocalRead;
 use quorate_client::v1::ReadLocalResponse;
 use quorate_client::v1::read_local_request::Query;
 use quorate_types::ErrorCode;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
 /// How long another gateway may take to reach the state from which the first gateway began the
@@ -19,46 +20,84 @@ const BEHIND_PAUSE: Duration = Duration::from_millis(50);
 /// room for more.
 const PAGE: usize = 1_000;
 
-/// Reads a list with as many requests as necessary, up to `limit` entries if there is a limit.
-///
-/// `page` builds a request from the last entry that was read and the number of entries still
-/// wanted, and `ask` sends it. `entries` selects the entries in an answer. The field `more` of the
-/// result says whether there are more entries.
-pub(crate) async fn read<E: PartialEq>(
-    limit: Option<u32>,
-    page: impl Fn(Option<&E>, u32) -> Query,
-    mut ask: impl AsyncFnMut(Query) -> Result<LocalRead>,
-    entries: impl Fn(&mut ReadLocalResponse) -> &mut Vec<E>,
-) -> Result<LocalRead> {
-    let limit = limit.map_or(usize::MAX, |limit| limit as usize);
-    // Ask for one entry beyond the limit, to find out whether there are more.
-    let size = |found: usize| {
-        u32::try_from(limit.saturating_add(1).saturating_sub(found).min(PAGE)).unwrap_or(u32::MAX)
-    };
-    let mut read = ask(page(None, size(0))).await?;
-    let mut is_last = read.answer.more == Some(false);
-    loop {
-        let found = entries(&mut read.answer);
-        let more = found.len() > limit;
-        found.truncate(limit);
-        let Some(last) = found.last().filter(|_| !more && !is_last) else {
-            read.answer.more = Some(more);
-            return Ok(read);
+/// Selects the entries in an answer.
+type Entries<E> = fn(&mut ReadLocalResponse) -> &mut Vec<E>;
+
+/// A list that a command reads page by page.
+pub(crate) struct Pages<E, Q, A> {
+    /// The gateway that sent the first page.
+    pub(crate) endpoint: String,
+    /// The height of the first page's state. Later pages may come from later states.
+    pub(crate) height: u64,
+    /// The last entry that [`Pages::next`] has returned.
+    pub(crate) last: Option<E>,
+    /// Whether the list has entries beyond the limit.
+    pub(crate) more: bool,
+    /// The first answer, until [`Pages::next`] takes it.
+    first: Option<ReadLocalResponse>,
+    /// How many more entries the limit allows.
+    left: usize,
+    has_ended: bool,
+    query: Q,
+    ask: A,
+    entries: Entries<E>,
+}
+
+impl<E, Q, A> Pages<E, Q, A>
+where
+    E: Clone + PartialEq,
+    Q: Fn(Option<&E>, u32) -> Query,
+    A: AsyncFnMut(Query) -> Result<LocalRead>,
+{
+    /// Asks for the first page of a list with up to `limit` entries. `query` builds a request from
+    /// the last entry that was read and the number of entries still wanted, and `ask` sends it.
+    pub(crate) async fn begin(limit: Option<u32>, query: Q, mut ask: A, entries: Entries<E>) -> Result<Self> {
+        let left = limit.map_or(usize::MAX, |limit| limit as usize);
+        let LocalRead { endpoint, answer } = ask(query(None, page_size(left))).await?;
+        let (height, first) = (answer.height, Some(answer));
+        Ok(Self {
+            endpoint,
+            height,
+            last: None,
+            more: false,
+            first,
+            left,
+            has_ended: false,
+            query,
+            ask,
+            entries,
+        })
+    }
+
+    /// The next page, which may be empty; `None` after the last one.
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<E>>> {
+        let mut answer = match self.first.take() {
+            Some(first) => first,
+            None if self.has_ended => return Ok(None),
+            None => {
+                let request = (self.query)(self.last.as_ref(), page_size(self.left));
+                not_before(self.height, &request, &mut self.ask).await?
+            }
         };
-        let request = page(Some(last), size(found.len()));
-        let mut next = not_before(read.answer.height, &request, &mut ask).await?;
-        let found = entries(&mut read.answer);
-        let further = std::mem::take(entries(&mut next));
+        let mut page = std::mem::take((self.entries)(&mut answer));
         // A node of an older version does not say whether there are more entries. Its list ends
         // when an answer has no new entry. Such an answer is empty. Or it repeats the only entry, if
         // its key is empty: an empty `after` asks for the list from its beginning.
-        if further.is_empty() || further.last() == found.last() {
-            is_last = true;
-            continue;
+        if page.last() == self.last.as_ref() {
+            page.clear();
         }
-        is_last = next.more == Some(false);
-        found.extend(further);
+        self.more = page.len() > self.left;
+        self.has_ended = self.more || page.is_empty() || answer.more == Some(false);
+        page.truncate(self.left);
+        self.left -= page.len();
+        self.last = page.last().cloned().or(self.last.take());
+        Ok(Some(page))
     }
+}
+
+/// How many entries to ask for: one beyond the limit, to find out whether there are more.
+fn page_size(left: usize) -> u32 {
+    u32::try_from(left.saturating_add(1).min(PAGE)).unwrap_or(u32::MAX)
 }
 
 /// Sends a request until the answer describes the state at this height or a later one. An older
@@ -84,6 +123,16 @@ async fn not_before(
     }
 }
 
+/// Ends the output of a list, unless it is raw, and tells how to go on as [`tell_rest`] does.
+pub(crate) fn end(context: &Context, list: Option<List<'_>>, option: &str, next: Option<(Value, String)>) {
+    if let Some(list) = list {
+        list.end(&json!({ "more": next.is_some(), "next": next.as_ref().map(|(value, _)| value) }));
+    }
+    if let Some((_, text)) = next {
+        note_rest(context, option, &text);
+    }
+}
+
 /// Tells how to go on with a list that ends before all entries were listed: in the document, and in
 /// a note. `next` is the value for `option` that continues the list.
 pub(crate) fn tell_rest(
@@ -95,21 +144,25 @@ pub(crate) fn tell_rest(
     document["more"] = Value::Bool(next.is_some());
     document["next"] = Value::Null;
     if let Some((value, text)) = next {
-        context.output.note(format!("the list goes on; to see the next part, add: {option} {text}"));
+        note_rest(context, option, &text);
         document["next"] = value;
     }
 }
 
+fn note_rest(context: &Context, option: &str, text: &str) {
+    context.output.note(format!("the list goes on; to see the next part, add: {option} {text}"));
+}
+
 #[cfg(test)]
 mod tests {
-    use super::read;
+    use super::Pages;
     use quorate_client::LocalRead;
     use quorate_client::v1::read_local_request::{Query, TopicRead};
     use quorate_client::v1::{ReadLocalResponse, TopicEntry};
 
     /// Reads a topic of `length` entries from a gateway that sends at most 400 of them in one
     /// answer. Returns the number of entries, whether there are more, and the number of requests.
-    fn list(length: u64, limit: Option<u32>, says_more: bool) -> (usize, Option<bool>, usize) {
+    fn list(length: u64, limit: Option<u32>, says_more: bool) -> (usize, bool, usize) {
         let page = |last: Option<&TopicEntry>, limit| {
             Query::TopicRead(TopicRead {
                 from: last.map_or(0, |last| last.index + 1),
@@ -134,22 +187,25 @@ mod tests {
             Ok(LocalRead { endpoint: String::new(), answer })
         };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime");
-        let read =
-            runtime.block_on(read(limit, page, ask, |answer| &mut answer.topic_entries)).expect("a list");
-        let entries = &read.answer.topic_entries;
+        let pages = Pages::begin(limit, page, ask, |answer| &mut answer.topic_entries);
+        let (mut pages, mut entries) = (runtime.block_on(pages).expect("a list"), Vec::new());
+        while let Some(page) = runtime.block_on(pages.next()).expect("a page") {
+            assert!(page.len() <= 400, "a page has the entries of only one answer");
+            entries.extend(page);
+        }
         assert!(entries.iter().zip(0..).all(|(entry, index)| entry.index == index), "in order, without gaps");
-        (entries.len(), read.answer.more, asked)
+        (entries.len(), pages.more, asked)
     }
 
     #[test]
     fn a_list_is_whole_or_says_that_there_is_more() {
-        assert_eq!(list(1_000, None, true), (1_000, Some(false), 3));
-        assert_eq!(list(1_000, None, false), (1_000, Some(false), 4));
-        assert_eq!(list(0, None, false), (0, Some(false), 1));
+        assert_eq!(list(1_000, None, true), (1_000, false, 3));
+        assert_eq!(list(1_000, None, false), (1_000, false, 4));
+        assert_eq!(list(0, None, false), (0, false, 1));
         for says_more in [true, false] {
-            assert_eq!(list(1_000, Some(150), says_more), (150, Some(true), 1));
-            assert_eq!(list(1_000, Some(999), says_more).1, Some(true));
-            assert_eq!(list(1_000, Some(1_000), says_more).1, Some(false));
+            assert_eq!(list(1_000, Some(150), says_more), (150, true, 1));
+            assert!(list(1_000, Some(999), says_more).1);
+            assert!(!list(1_000, Some(1_000), says_more).1);
             assert_eq!(list(1_000, Some(0), says_more).0, 0);
         }
     }

@@ -3,12 +3,12 @@
 use crate::args::{Topic, Watch};
 use crate::commands::checks::{has_keys, named};
 use crate::commands::outcome::{document, line, write};
-use crate::commands::pages;
+use crate::commands::pages::{Pages, end};
 use crate::commands::watch::blocks;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
-use crate::output::{bytes, quoted, shell_word, shown};
+use crate::output::{List, bytes, quoted, shell_word, shown};
 use crate::values;
 use quorate_client::v1;
 use quorate_client::v1::read_local_request::{Query, TopicList, TopicPage, TopicRead};
@@ -16,7 +16,7 @@ use quorate_client::{
     Appended, Client, ClientError, ErrorCode, LocalRead, Operation, OperationOutput, Operations, PublicKey,
     VerifiedBlock,
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
@@ -95,50 +95,54 @@ async fn read(context: &Context, topic: Vec<u8>, from: u64, limit: Option<u32>, 
     };
     // If a gateway lacks old blocks, the client asks another one.
     let ask = async |query| client.read_local(query).await.map_err(|error| incomplete(&topic, error));
-    let read = pages::read(limit, page, ask, |answer| &mut answer.topic_entries).await?;
-    note(context, &read);
-    let found = &read.answer.topic_entries;
-    let sender = |entry: &v1::TopicEntry| entry.sender[..].try_into().ok().map(PublicKey);
-    let shows_names = context.output.shows_names();
-    let names = KeyNames::of(&client, found.iter().filter(|_| shows_names).filter_map(sender)).await;
-    let entries: Vec<_> = found
-        .iter()
-        .map(|entry| {
-            let mut document = json!({
-                "index": entry.index, "entry": bytes(&entry.entry), "txid": hex::encode(&entry.txid),
-                "height": entry.height,
-            });
-            if let Some(sender) = sender(entry) {
-                names.add_sender(&mut document, &sender);
-            }
-            document
-        })
-        .collect();
-    let mut document = json!({
-        "schema": "quorate.topic.read.v1", "topic": bytes(&topic), "height": read.answer.height,
-        "consistency": "local", "entries": entries,
+    let mut pages = Pages::begin(limit, page, ask, |answer| &mut answer.topic_entries).await?;
+    note(context, &pages.endpoint, pages.height);
+    let head = json!({
+        "schema": "quorate.topic.read.v1", "topic": bytes(&topic), "height": pages.height,
+        "consistency": "local",
     });
-    if found.is_empty() {
+    let mut names = context.output.shows_names().then(KeyNames::default);
+    let columns = &["INDEX", "BLOCK", "ENTRY", "BY"][..if names.is_some() { 4 } else { 3 }];
+    let mut list = (!raw).then(|| List::new(context.output, head, "entries", columns));
+    while let Some(entries) = pages.next().await? {
+        let Some(list) = &mut list else {
+            entries.iter().for_each(|entry| context.output.bytes_of(&Value::Null, &entry.entry));
+            continue;
+        };
+        if let Some(names) = &mut names {
+            names.add(&client, entries.iter().filter_map(sender)).await;
+        }
+        let names = names.as_ref();
+        list.page(&entries, |entry| entry_document(entry, names), |entry| entry_row(entry, names));
+    }
+    let next = pages.last.as_ref().map_or(from, |last| last.index + 1);
+    end(context, list, "--from", pages.more.then(|| (json!(next), next.to_string())));
+    if pages.last.is_none() && !pages.more {
         context.output.note(format!("the topic {} has no entries from index {from} on", quoted(&topic)));
     }
-    let next = found.last().map_or(from, |last| last.index + 1);
-    let rest = (read.answer.more == Some(true)).then(|| (json!(next), next.to_string()));
-    pages::tell_rest(context, &mut document, "--from", rest);
-    if raw {
-        found.iter().for_each(|entry| context.output.bytes_of(&document, &entry.entry));
-        return Ok(());
-    }
-    let rows: Vec<Vec<String>> = found
-        .iter()
-        .map(|entry| {
-            let mut row = vec![entry.index.to_string(), entry.height.to_string(), shown(&entry.entry)];
-            row.extend(sender(entry).filter(|_| shows_names).map(|sender| names.author(&sender)));
-            row
-        })
-        .collect();
-    let columns = ["INDEX", "BLOCK", "ENTRY", "BY"];
-    context.output.table(&document, if shows_names { &columns } else { &columns[..3] }, &rows);
     Ok(())
+}
+
+/// The author of an entry. Nodes of earlier versions do not name it.
+fn sender(entry: &v1::TopicEntry) -> Option<PublicKey> {
+    entry.sender[..].try_into().ok().map(PublicKey)
+}
+
+fn entry_document(entry: &v1::TopicEntry, names: Option<&KeyNames>) -> Value {
+    let mut document = json!({
+        "index": entry.index, "entry": bytes(&entry.entry), "txid": hex::encode(&entry.txid),
+        "height": entry.height,
+    });
+    if let Some((names, sender)) = names.zip(sender(entry)) {
+        names.add_sender(&mut document, &sender);
+    }
+    document
+}
+
+fn entry_row(entry: &v1::TopicEntry, names: Option<&KeyNames>) -> Vec<String> {
+    let mut row = vec![entry.index.to_string(), entry.height.to_string(), shown(&entry.entry)];
+    row.extend(names.zip(sender(entry)).map(|(names, sender)| names.author(&sender)));
+    row
 }
 
 /// Reads a page of topics from a node of an earlier version, which lists only the first topics.
@@ -168,33 +172,26 @@ async fn list(context: &Context, prefix: Vec<u8>, after: Option<Vec<u8>>, limit:
         (Err(ClientError::Unreachable(_)), Query::TopicPage(asked)) => first_topics(&client, asked).await,
         (read, _) => Ok(read?),
     };
-    let read = pages::read(limit, page, ask, |answer| &mut answer.topics).await?;
-    note(context, &read);
-    let found = &read.answer.topics;
-    let topics: Vec<_> = found
-        .iter()
-        .map(|topic| {
-            json!({
-                "topic": bytes(&topic.topic), "length": topic.length, "running_hash": hex::encode(&topic.hash),
-            })
+    let mut pages = Pages::begin(limit, page, ask, |answer| &mut answer.topics).await?;
+    note(context, &pages.endpoint, pages.height);
+    let document = |topic: &v1::TopicInfo| {
+        json!({
+            "topic": bytes(&topic.topic), "length": topic.length, "running_hash": hex::encode(&topic.hash),
         })
-        .collect();
-    let mut document = json!({
-        "schema": "quorate.topic.list.v1", "height": read.answer.height, "consistency": "local", "topics": topics,
-    });
-    let last = found.last().filter(|_| read.answer.more == Some(true));
-    let next = last.map(|last| (bytes(&last.topic), shell_word(&last.topic)));
-    pages::tell_rest(context, &mut document, "--after", next);
-    let rows: Vec<Vec<String>> =
-        found.iter().map(|topic| vec![shown(&topic.topic), topic.length.to_string()]).collect();
-    context.output.table(&document, &["TOPIC", "ENTRIES"], &rows);
+    };
+    let head = json!({ "schema": "quorate.topic.list.v1", "height": pages.height, "consistency": "local" });
+    let mut list = List::new(context.output, head, "topics", &["TOPIC", "ENTRIES"]);
+    while let Some(topics) = pages.next().await? {
+        list.page(&topics, document, |topic| vec![shown(&topic.topic), topic.length.to_string()]);
+    }
+    let next = pages.last.filter(|_| pages.more).map(|last| (bytes(&last.topic), shell_word(&last.topic)));
+    end(context, Some(list), "--after", next);
     Ok(())
 }
 
-fn note(context: &Context, read: &LocalRead) {
+fn note(context: &Context, endpoint: &str, height: u64) {
     context.output.note(format!(
-        "local: state of {} at block {}; not proven, and perhaps not current. An entry is proven by the \
-         receipt of its transaction",
-        read.endpoint, read.answer.height
+        "local: state of {endpoint} at block {height}; not proven, and perhaps not current. An entry is \
+         proven by the receipt of its transaction"
     ));
 }
