@@ -12,7 +12,7 @@ use quorate_types::{
     Batch, Block, BlockCertificate, Digest, Epoch, Header, LedgerTime, ReplicaId, Seq, TransactionId,
     TransactionResult,
 };
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -76,6 +76,9 @@ pub enum Fault {
     /// The transaction was executed in an earlier block.
     #[error("transaction {0} was already executed in an earlier block")]
     Again(TransactionId),
+    /// The transaction was executed after its `valid_until`.
+    #[error("transaction {0} was executed although it had expired")]
+    Expired(TransactionId),
     /// The block's certificate has too few valid signatures.
     #[error("its certificate does not verify: {0}")]
     Certificate(CertificateError),
@@ -92,8 +95,9 @@ pub struct CheckedContents {
     hash: Digest,
     /// The transactions; `None` for the null batch (M5).
     batch: Option<Arc<HashedBatch>>,
-    /// The transactions that committed or failed in this block. Void transactions are left out.
-    outcomes: Vec<TransactionId>,
+    /// The transactions that committed or failed in this block, each with its `valid_until`. Void
+    /// transactions are left out.
+    outcomes: Vec<(LedgerTime, TransactionId)>,
 }
 
 impl CheckedContents {
@@ -159,8 +163,9 @@ fn check_hashes(
     if let Some(fault) = contents_fault(trust, header, batch.as_deref(), results) {
         return Err(ChainError { height: header.height, fault });
     }
-    let ids = batch.iter().flat_map(|batch| batch.ids());
-    let outcomes = ids.zip(results).filter(|(_, result)| result.is_outcome()).map(|(id, _)| *id).collect();
+    let transactions = batch.iter().flat_map(|batch| batch.transactions());
+    let executed = transactions.zip(results).filter(|(_, result)| result.is_outcome());
+    let outcomes = executed.map(|((id, signed), _)| (signed.transaction.valid_until, id)).collect();
     Ok(CheckedContents { header: header.clone(), hash: header_hash(header), batch, outcomes })
 }
 
@@ -270,8 +275,9 @@ pub struct Totals {
 
 /// A chain of checked blocks, from the genesis or from a later certified block.
 ///
-/// Its memory grows by 32 bytes for each block and each executed transaction. It keeps the ids of
-/// these transactions to find one that is executed twice, which C1 forbids.
+/// Its memory grows by 32 bytes for each block. It also keeps the id of each executed transaction
+/// until the transaction expires, to find one that is executed twice. C1 forbids this, and forbids
+/// the execution of an expired transaction.
 #[derive(Clone, Debug)]
 pub struct Chain {
     time: LedgerTime,
@@ -279,7 +285,7 @@ pub struct Chain {
     start: Seq,
     /// The header hash of every block from `start` on.
     hashes: Vec<Digest>,
-    outcomes: HashSet<TransactionId>,
+    outcomes: BTreeSet<(LedgerTime, TransactionId)>,
     /// Certificates for blocks that are not in the chain yet.
     early: BTreeMap<Seq, CheckedCertificate>,
     certified: Seq,
@@ -328,7 +334,7 @@ impl Chain {
             time: header.time,
             start: header.height,
             hashes: vec![header_hash(header)],
-            outcomes: HashSet::new(),
+            outcomes: BTreeSet::new(),
             early: BTreeMap::new(),
             certified: Seq::ZERO,
             signers: BTreeSet::new(),
@@ -375,8 +381,8 @@ impl Chain {
     /// Appends the next block.
     ///
     /// # Errors
-    /// If the block does not follow from the last one, executes a transaction again, or is not the
-    /// block for which an earlier call of [`Chain::certify`] has a certificate.
+    /// If the block does not follow from the last one, executes a transaction again or too late, or
+    /// is not the block for which an earlier call of [`Chain::certify`] has a certificate.
     pub fn link(&mut self, block: &CheckedContents) -> Result<(), ChainError> {
         let header = &block.header;
         let fault = |fault| ChainError { height: header.height, fault };
@@ -391,8 +397,14 @@ impl Chain {
         if header.time != time {
             return Err(fault(Fault::Time));
         }
-        for id in &block.outcomes {
-            if !self.outcomes.insert(*id) {
+        while self.outcomes.first().is_some_and(|(valid_until, _)| *valid_until < time) {
+            self.outcomes.pop_first();
+        }
+        for (valid_until, id) in &block.outcomes {
+            if *valid_until < time {
+                return Err(fault(Fault::Expired(*id)));
+            }
+            if !self.outcomes.insert((*valid_until, *id)) {
                 return Err(fault(Fault::Again(*id)));
             }
         }

@@ -331,3 +331,22 @@ fn g5_a_new_member_must_sign_with_both_of_its_keys() {
     let refused = contents(&block(proposal(true)), &[COMMITTED, COMMITTED]).expect_err("forged");
     assert_eq!(refused, Fault::Signature(1));
 }
+
+/// The transaction is valid until 900.
+#[test]
+fn c1_a_chain_forgets_an_expired_transaction_but_still_refuses_it() {
+    let trust = trust();
+    let genesis = genesis_header(&trust);
+    let mut chain = Chain::new(&genesis);
+    let first = block_after(&genesis, 5, vec![transaction(&trust, 0)], &[COMMITTED]);
+    chain.link(&contents(&first, &[COMMITTED]).expect("good")).expect("in order");
+    let id = quorate_crypto::transaction_id(&transaction(&trust, 0).transaction);
+    for (time, fault) in [(900, Fault::Again(id)), (901, Fault::Expired(id))] {
+        let again = block_after(&first.header, time, vec![transaction(&trust, 0)], &[COMMITTED]);
+        let linked = chain.clone().link(&contents(&again, &[COMMITTED]).expect("good"));
+        assert_eq!(linked.map_err(|error| error.fault), Err(fault));
+    }
+    let later = block_after(&first.header, 901, Vec::new(), &[]);
+    chain.link(&contents(&later, &[]).expect("good")).expect("in order");
+    assert!(chain.outcomes.is_empty());
+}
