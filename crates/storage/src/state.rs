@@ -1,6 +1,7 @@
 //! The state and the indexes on disk, in a redb database. A replica commits to it once per
 //! checkpoint (D1).
 
+mod buckets;
 mod parts;
 mod reader;
 mod replacing;
@@ -20,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use parts::StateInParts;
-pub use reader::{OpenedState, StateReader, open_state_file};
+pub use reader::{Leaf, OpenedState, StateReader, open_state_file};
 pub use replacing::StateDraft;
 
 const LEAVES: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("state_leaves");

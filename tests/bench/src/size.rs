@@ -70,6 +70,8 @@ fn measure(program: &Path, keys: u64, size: usize) -> Result<Vec<Figure>, String
     let (seconds, mib) = peak(net.spawn(&["backup", "create", "copy", "--dir", "node0"])?)?;
     add("`backup create`, s", seconds);
     add("`backup create`, peak MiB", mib);
+    let (_, mib) = peak(net.spawn(&["backup", "verify", "copy"])?)?;
+    add("`backup verify`, peak MiB", mib);
     let (seconds, mib) = peak(net.spawn(&["kv", "list"])?)?;
     add("`kv list` of all keys, s", seconds);
     add("`kv list` of all keys, peak MiB", mib);

@@ -4,6 +4,7 @@
 mod compare;
 pub(crate) mod files;
 mod removed;
+mod state;
 
 use crate::args::{Verify as Command, VerifyWhat};
 use crate::context::Context;
@@ -11,7 +12,7 @@ use crate::failure::{Failure, Result};
 use crate::progress::Progress;
 use files::LedgerFiles;
 use quorate_client::ErrorCode;
-use quorate_ledger::{LedgerError, Machine, StoredState, UnknownRules, applications, genesis_header};
+use quorate_ledger::{LedgerError, Machine, UnknownRules, applications, genesis_header};
 use quorate_proof::TrustRoot;
 use quorate_proof::chain::{
     Chain, ChainError, CheckedCertificate, CheckedContents, check_certificate, check_certificates,
@@ -20,9 +21,9 @@ use quorate_proof::chain::{
 use quorate_storage::RealDisk;
 use quorate_storage::blocks::audit::{AuditError, Tail, read_entries};
 use quorate_storage::blocks::{Base, Entry};
-use quorate_storage::state::StateFile;
 use quorate_types::{Header, Seq};
 use serde_json::{Value, json};
+use state::FoundState;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
@@ -54,8 +55,8 @@ pub(super) fn audit<'t>(
     trust: &'t TrustRoot,
     files: &LedgerFiles,
     (replay, jobs): (bool, Option<u8>),
-) -> Result<(Verification<'t>, StateFile, Tail)> {
-    let state = files.state()?;
+) -> Result<(Verification<'t>, FoundState, Tail)> {
+    let state = FoundState::read(files)?;
     let progress = Progress::bytes(context.output, files.bytes());
     let base = files.base(trust)?;
     let mut verification = Verification::new(trust, files, base, &state, replay)?;
@@ -172,7 +173,7 @@ impl<'t> Verification<'t> {
         trust: &'t TrustRoot,
         files: &LedgerFiles,
         base: Option<Base>,
-        state: &StateFile,
+        state: &FoundState,
         replay: bool,
     ) -> Result<Self> {
         let genesis = genesis_header(trust.genesis()).map_err(unusable)?;
@@ -194,10 +195,7 @@ impl<'t> Verification<'t> {
         }
         let machine = || Machine::genesis(trust.genesis(), applications());
         let machine = replay.then(machine).transpose().map_err(unusable)?;
-        let state_height = match state {
-            StateFile::State(state, _) => Some(state.height),
-            _ => None,
-        };
+        let state_height = state.summary.as_ref().map(|state| state.height);
         let start = base.map_or(genesis, |base| base.header);
         let state_header = Some(start).filter(|header| state_height == Some(header.height));
         Ok(Self { trust, chain, machine, state_header, state_height })
@@ -258,27 +256,25 @@ impl<'t> Verification<'t> {
     }
 
     /// Checks that the stored state matches the state root of the block that it names.
-    fn check_state(&self, state: &StateFile) -> Result<(), Invalid> {
-        let StateFile::State(state, _) = state else { return Ok(()) };
+    fn check_state(&self, state: &FoundState) -> Result<(), Invalid> {
+        let Some(state) = &state.summary else { return Ok(()) };
         let height = self.chain.height();
         let wrong = |why| Err(Invalid::Beside(height, why));
         let Some(header) = &self.state_header else {
             return wrong(format!("the blocks end at {height}, but the state is of block {}", state.height));
         };
-        match Machine::restore(self.trust.genesis(), applications(), StoredState::clone(state), header) {
-            // `restore` compares the state root before it looks at the rules, so the state is right
-            // even if this program does not know the rules.
-            Ok(_) | Err(LedgerError::Rules(_)) => Ok(()),
-            Err(error) => wrong(error.to_string()),
+        if !state.matches(header) {
+            return wrong(LedgerError::StateMismatch { height: state.height }.to_string());
         }
+        Ok(())
     }
 
-    fn print(&self, context: &Context, state: &StateFile, tail: Tail, took: Duration) {
+    fn print(&self, context: &Context, state: &FoundState, tail: Tail, took: Duration) {
         let (chain, totals) = (&self.chain, self.chain.totals());
         let (height, certified) = (chain.height(), chain.certified());
         let head = chain.hash_at(certified).expect("a certified block is in the chain").to_string();
-        let removed = removed::clients(state, self.machine.as_ref());
-        let state = state_text(state);
+        let replayed = self.machine.as_ref().map(removed::in_machine);
+        let removed = replayed.or_else(|| Some(state.summary.as_ref()?.removed.clone()));
         let found = json!({
             "schema": "quorate.verify.v1",
             "valid": true,
@@ -292,7 +288,7 @@ impl<'t> Verification<'t> {
             "signatures": totals.signatures,
             "fewest_signatures": totals.fewest,
             "signers": self.signers(),
-            "state": state,
+            "state": state.text,
             "removed_clients": removed.as_ref().map(|all| all.iter().map(removed::Removed::document).collect::<Vec<_>>()),
             "replayed": self.machine.is_some(),
             "torn_bytes": tail.torn,
@@ -375,15 +371,6 @@ impl<'t> Verification<'t> {
         lines
             .push(format!("  valid: certified up to block {} {head}, in {seconds:.1} s", found["certified"]));
         lines.join("\n")
-    }
-}
-
-fn state_text(state: &StateFile) -> String {
-    match state {
-        StateFile::State(state, _) => format!("after block {}", state.height),
-        StateFile::Empty => "none is stored".to_owned(),
-        StateFile::InUse => "a running node has the file open".to_owned(),
-        StateFile::NotClosed => "the file was not closed; the node repairs it when it starts".to_owned(),
     }
 }
 

@@ -64,8 +64,12 @@ pub fn part_with<'a>(
     index: usize,
     leaves: impl IntoIterator<Item = (&'a [u8], &'a [u8])>,
 ) -> Option<Part> {
-    let mut hashes: Vec<(Digest, Digest)> =
-        leaves.into_iter().map(|(key, value)| (key_hash(key), sha256(value))).collect();
+    let hashes = leaves.into_iter().map(|(key, value)| (key_hash(key), sha256(value)));
+    part_with_hashes(depth, index, hashes.collect())
+}
+
+/// Like [`part_with`], for pairs of a key's hash and a value's hash.
+pub fn part_with_hashes(depth: usize, index: usize, mut hashes: Vec<(Digest, Digest)>) -> Option<Part> {
     hashes.sort_unstable();
     let distinct = hashes.windows(2).all(|pair| pair[0].0 != pair[1].0);
     let here = hashes.iter().all(|(key, _)| part_of_key(key, depth) == index);

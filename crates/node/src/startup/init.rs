@@ -63,7 +63,8 @@ fn mark_restored(draft: &Path, identity: &Identity, application: &str) -> Result
         && let Some(proof) = state.proof().map_err(BackupError::from)?
     {
         let (height, header_hash) = state.position();
-        let leaves = state.leaves_below(&StateKey::RULES_VERSIONS).map_err(BackupError::from)?;
+        let leaves = state.leaves_below(&StateKey::RULES_VERSIONS).and_then(Iterator::collect);
+        let leaves = leaves.map_err(BackupError::from)?;
         let versions = StoredState { height, header_hash, leaves };
         let Versions { ledger, application: own } = Versions::in_stored(&versions, application);
         let mut directory = DataDirectory::open(draft, std::slice::from_ref(identity))?;

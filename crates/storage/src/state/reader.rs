@@ -3,11 +3,15 @@
 use super::{LEAVES, StateError, StateInParts, caught, stored_position, stored_proof, stored_state};
 use quorate_ledger::{StateProof, StoredState};
 use quorate_types::{Digest, Seq};
-use redb::{DatabaseError, ReadOnlyDatabase, ReadableDatabase};
+use redb::{Database, DatabaseError, ReadOnlyDatabase, ReadableDatabase};
 use std::path::Path;
 
 /// A key of the state, with its value.
-type Leaf = (Vec<u8>, Vec<u8>);
+pub type Leaf = (Vec<u8>, Vec<u8>);
+
+/// The size of redb's page cache. A reader goes through the keys in order, and needs most pages
+/// only once.
+const CACHE_BYTES: usize = 4 << 20;
 
 /// The result of [`open_state_file`].
 #[derive(Debug)]
@@ -43,7 +47,7 @@ pub fn open_state_file(path: &Path) -> Result<OpenedState, StateError> {
         return Ok(OpenedState::Empty);
     }
     caught(|| {
-        let database = match ReadOnlyDatabase::open(path) {
+        let database = match Database::builder().set_cache_size(CACHE_BYTES).open_read_only(path) {
             Ok(database) => database,
             Err(DatabaseError::DatabaseAlreadyOpen) => return Ok(OpenedState::InUse),
             Err(DatabaseError::RepairAborted) => return Ok(OpenedState::NotClosed),
@@ -77,23 +81,38 @@ impl StateReader {
         caught(|| stored_state(&self.database))
     }
 
-    /// The keys that begin with `prefix`, with their values.
+    /// The keys that begin with `prefix`, with their values, in order.
+    ///
+    /// # Errors
+    /// If the file is damaged or cannot be read. The caller must stop at the first item that is an
+    /// error.
+    pub fn leaves_below(
+        &self,
+        prefix: &[u8],
+    ) -> Result<impl Iterator<Item = Result<Leaf, StateError>>, StateError> {
+        let mut range = caught(|| Ok(self.database.begin_read()?.open_table(LEAVES)?.range(prefix..)?))?;
+        let mut next = move || {
+            let leaf = range.next().transpose()?.filter(|(key, _)| key.value().starts_with(prefix));
+            Ok(leaf.map(|(key, value)| (key.value().to_vec(), value.value().to_vec())))
+        };
+        Ok(std::iter::from_fn(move || caught(&mut next).transpose()))
+    }
+
+    /// Whether the state has this key.
     ///
     /// # Errors
     /// If the file is damaged or cannot be read.
-    pub fn leaves_below(&self, prefix: &[u8]) -> Result<Vec<Leaf>, StateError> {
-        caught(|| {
-            let read = self.database.begin_read()?;
-            let mut found = Vec::new();
-            for leaf in read.open_table(LEAVES)?.range(prefix..)? {
-                let (key, value) = leaf?;
-                if !key.value().starts_with(prefix) {
-                    break;
-                }
-                found.push((key.value().to_vec(), value.value().to_vec()));
-            }
-            Ok(found)
-        })
+    pub fn contains(&self, key: &[u8]) -> Result<bool, StateError> {
+        caught(|| Ok(self.database.begin_read()?.open_table(LEAVES)?.get(key)?.is_some()))
+    }
+
+    /// Computes the root of the state from all keys and values. A large state needs a nameless file
+    /// in `folder`, with 64 bytes for each key.
+    ///
+    /// # Errors
+    /// If the state file is damaged, or a disk fails.
+    pub fn root(&self, folder: &Path) -> Result<Digest, StateError> {
+        caught(|| super::parts::root(&self.database, folder))
     }
 
     /// Cuts the state into parts, which are kept in a nameless file in `folder`.

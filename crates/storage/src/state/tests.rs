@@ -141,6 +141,24 @@ fn a_state_is_cut_and_replaced_without_being_in_memory() {
     assert_eq!(std::fs::read_dir(place.path()).unwrap().count(), 1, "the parts are in a file without a name");
     drop((in_file, store));
     let OpenedState::Open(reader) = open_state_file(&path).unwrap() else { panic!("a state") };
-    assert_eq!(reader.leaves_below(&[0, 0, 1]).unwrap().len(), 256);
+    assert_eq!(reader.leaves_below(&[0, 0, 1]).unwrap().map(Result::unwrap).count(), 256);
     assert_eq!(reader.in_parts(place.path()).unwrap().unwrap().parts(), in_memory.parts());
+}
+
+/// The hashes of 3,000 leaves do not fit into the memory that tests allow.
+#[test]
+fn the_root_of_a_state_file_is_that_of_its_tree() {
+    for count in [0, 1, 2, 3_000_u32] {
+        let place = tempfile::tempdir().unwrap();
+        let path = place.path().join("state.redb");
+        let leaves: Vec<_> =
+            (0..count).map(|key| (key.to_be_bytes().to_vec(), key.to_string().into())).collect();
+        let root = quorate_ledger::tree::Tree::from_leaves(leaves.clone()).root();
+        let stored = StoredState { leaves, ..state(9, &[]) };
+        RedbStateStore::open(&path).unwrap().replace(stored, &proof(9)).unwrap();
+        let OpenedState::Open(reader) = open_state_file(&path).unwrap() else { panic!("a state") };
+        assert_eq!(reader.root(place.path()).unwrap(), root, "{count} leaves");
+        let without_folder = reader.root(&place.path().join("missing")).map_err(|error| error.is_of_disk());
+        assert_eq!(without_folder, if count < 3_000 { Ok(root) } else { Err(true) });
+    }
 }

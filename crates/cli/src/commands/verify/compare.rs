@@ -5,18 +5,16 @@ mod blocks;
 mod difference;
 
 use super::files::LedgerFiles;
-use super::state_text;
+use super::state::state_text;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::output::shown;
 use blocks::{Comparison, Side};
 use quorate_client::ErrorCode;
-use quorate_ledger::StoredState;
 use quorate_proof::TrustRoot;
-use quorate_storage::state::StateFile;
+use quorate_storage::state::{Leaf, OpenedState, StateReader};
 use quorate_types::Seq;
 use serde_json::json;
-use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Compares the ledgers in two directories.
@@ -76,22 +74,19 @@ fn compare_blocks(sides: &[LedgerFiles; 2], trust: &TrustRoot) -> Result<Seq> {
 
 /// Compares the stored states, if both can be read and belong to the same block.
 fn compare_states(files: &[LedgerFiles; 2]) -> Result<String> {
-    let unread = |files: &LedgerFiles, state: &StateFile| {
+    let unread = |files: &LedgerFiles, state: &OpenedState| {
         Ok(format!("not compared: in {}, {}", files.named.display(), state_text(state)))
     };
-    let (left, right) = match (files[0].state()?, files[1].state()?) {
-        (StateFile::State(left, _), StateFile::State(right, _)) => (left, right),
-        (StateFile::State(..), right) => return unread(&files[1], &right),
+    let (left, right) = match (files[0].open_state()?, files[1].open_state()?) {
+        (OpenedState::Open(left), OpenedState::Open(right)) => (left, right),
+        (OpenedState::Open(_), right) => return unread(&files[1], &right),
         (left, _) => return unread(&files[0], &left),
     };
-    if left.height != right.height {
-        return Ok(format!(
-            "not compared: one state is from block {}, the other from block {}",
-            left.height, right.height
-        ));
+    let (height, other) = (left.position().0, right.position().0);
+    if height != other {
+        return Ok(format!("not compared: one state is from block {height}, the other from block {other}"));
     }
-    let height = left.height;
-    let Some((key, values)) = first_key(left, right) else {
+    let Some((key, values)) = first_key([leaves(&files[0], &left)?, leaves(&files[1], &right)?])? else {
         return Ok(format!("equal after block {height}"));
     };
     let [a, b] = values.map(|value| value.map_or("nothing".to_owned(), hex::encode));
@@ -104,11 +99,22 @@ fn compare_states(files: &[LedgerFiles; 2]) -> Result<String> {
 type DifferentKey = (Vec<u8>, [Option<Vec<u8>>; 2]);
 
 /// The first key whose values differ, with the value of each side; `None` if the states are equal.
-fn first_key(left: StoredState, right: StoredState) -> Option<DifferentKey> {
-    let [left, right]: [BTreeMap<Vec<u8>, Vec<u8>>; 2] =
-        [left, right].map(|state| state.leaves.into_iter().collect());
-    let key = left.keys().chain(right.keys()).filter(|key| left.get(*key) != right.get(*key)).min()?;
-    Some((key.clone(), [left.get(key).cloned(), right.get(key).cloned()]))
+fn first_key([mut left, mut right]: [impl Iterator<Item = Result<Leaf>>; 2]) -> Result<Option<DifferentKey>> {
+    loop {
+        let pair = [left.next().transpose()?, right.next().transpose()?];
+        let Some(lower) = pair.iter().flatten().map(|(key, _)| key).min() else { return Ok(None) };
+        if pair[0] != pair[1] {
+            let lower = lower.clone();
+            let values = pair.map(|leaf| leaf.filter(|(key, _)| *key == lower).map(|(_, value)| value));
+            return Ok(Some((lower, values)));
+        }
+    }
+}
+
+/// All keys of a state with their values, in order.
+fn leaves(files: &LedgerFiles, state: &StateReader) -> Result<impl Iterator<Item = Result<Leaf>>> {
+    let unreadable = |error| files.unreadable_state(&error);
+    Ok(state.leaves_below(&[]).map_err(unreadable)?.map(move |leaf| leaf.map_err(unreadable)))
 }
 
 #[cfg(test)]

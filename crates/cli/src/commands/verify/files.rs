@@ -4,7 +4,7 @@ use crate::failure::{Failure, Result};
 use quorate_client::ErrorCode;
 use quorate_proof::TrustRoot;
 use quorate_storage::blocks::{Base, read_base};
-use quorate_storage::state::{OpenedState, StateError, StateFile, open_state_file, read_state_file};
+use quorate_storage::state::{OpenedState, StateError, open_state_file};
 use quorate_storage::{Handovers, RealDisk};
 use std::path::{Path, PathBuf};
 
@@ -71,16 +71,18 @@ impl LedgerFiles {
         read_base(&disk, trust.ledger()).map_err(|error| Failure::io(&self.blocks, &error))
     }
 
-    pub(crate) fn state(&self) -> Result<StateFile> {
-        read_state_file(&self.state).map_err(|error| self.unreadable_state(&error))
-    }
-
     /// Opens the state file without reading the whole state.
     pub(crate) fn open_state(&self) -> Result<OpenedState> {
         open_state_file(&self.state).map_err(|error| self.unreadable_state(&error))
     }
 
-    fn unreadable_state(&self, error: &StateError) -> Failure {
+    pub(super) fn unreadable_state(&self, error: &StateError) -> Failure {
+        if error.is_of_disk() {
+            return Failure::new(ErrorCode::Io)
+                .what(format!("{} cannot be checked", self.state.display()))
+                .why(error.to_string())
+                .fix("check the permissions and the disk; TMPDIR names the folder for temporary files");
+        }
         Failure::new(ErrorCode::LedgerInvalid)
             .what(format!("{} cannot be read", self.state.display()))
             .why(error.to_string())

@@ -3,10 +3,9 @@
 use crate::names::word;
 use quorate_crypto::public_key_to_text;
 use quorate_ledger::Machine;
-use quorate_storage::state::StateFile;
+use quorate_storage::state::{StateError, StateReader};
 use quorate_types::{KeyRecord, PublicKey, StateKey};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 
 /// A key of a removed client. The key is not registered, and can never be registered again.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,34 +29,34 @@ impl Removed {
     }
 }
 
-/// The keys of removed clients, in the order in which they were removed; `None` if there is no state to
-/// read them from. The caller must have checked that members signed the state.
-pub(super) fn clients(stored: &StateFile, replayed: Option<&Machine>) -> Option<Vec<Removed>> {
-    if let Some(machine) = replayed {
-        let state = machine.state();
-        let records = state.of_kind(&StateKey::KEY_RECORDS, &[]);
-        let is_registered = |key: &PublicKey| state.get(&StateKey::Client(*key)).is_some();
-        return Some(removed(records, is_registered));
-    }
-    let StateFile::State(state, _) = stored else { return None };
-    let of_kind = |kind: [u8; 2]| {
-        let leaves = state.leaves.iter();
-        leaves.filter_map(move |(key, value)| Some((key.strip_prefix(&kind[..])?, value.as_slice())))
-    };
-    let registered: BTreeSet<&[u8]> = of_kind(StateKey::CLIENTS).map(|(key, _)| key).collect();
-    Some(removed(of_kind(StateKey::KEY_RECORDS), |key| registered.contains(&key.0[..])))
+/// The keys of removed clients in a machine's state, in the order in which they were removed.
+pub(super) fn in_machine(machine: &Machine) -> Vec<Removed> {
+    let state = machine.state();
+    let records = state.of_kind(&StateKey::KEY_RECORDS, &[]).filter_map(|(key, value)| of_record(key, value));
+    sorted(records.filter(|removed| state.get(&StateKey::Client(removed.key)).is_none()).collect())
 }
 
-fn removed<'s>(
-    records: impl Iterator<Item = (&'s [u8], &'s [u8])>,
-    is_registered: impl Fn(&PublicKey) -> bool,
-) -> Vec<Removed> {
-    let removed = records.filter_map(|(key, value)| {
-        let key = PublicKey(key.try_into().ok()?);
-        let record = KeyRecord::from_bytes(value).ok().filter(|record| record.removed)?;
-        (!is_registered(&key)).then(|| Removed { key, name: record.name, block: record.changed.get() })
-    });
-    let mut removed: Vec<Removed> = removed.collect();
+/// Like [`in_machine`], for a state file.
+pub(super) fn in_file(state: &StateReader) -> Result<Vec<Removed>, StateError> {
+    let mut found = Vec::new();
+    for leaf in state.leaves_below(&StateKey::KEY_RECORDS)? {
+        let (key, value) = leaf?;
+        if let Some(removed) = of_record(&key[StateKey::KEY_RECORDS.len()..], &value)
+            && !state.contains(&StateKey::Client(removed.key).to_bytes())?
+        {
+            found.push(removed);
+        }
+    }
+    Ok(sorted(found))
+}
+
+/// The client with this key, if its record says that it was removed.
+fn of_record(key: &[u8], record: &[u8]) -> Option<Removed> {
+    let record = KeyRecord::from_bytes(record).ok().filter(|record| record.removed)?;
+    Some(Removed { key: PublicKey(key.try_into().ok()?), name: record.name, block: record.changed.get() })
+}
+
+fn sorted(mut removed: Vec<Removed>) -> Vec<Removed> {
     removed.sort_by_key(|removed| (removed.block, removed.key));
     removed
 }
@@ -65,7 +64,8 @@ fn removed<'s>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_ledger::StoredState;
+    use quorate_ledger::{Checkpointed, StateStore};
+    use quorate_storage::state::{OpenedState, RedbStateStore, open_state_file};
     use quorate_types::{Digest, Seq};
 
     #[test]
@@ -79,8 +79,13 @@ mod tests {
         };
         let client = |id: u8| (StateKey::Client(key(id)).to_bytes(), b"client".to_vec());
         let leaves = vec![client(1), client(2), record(2, false, 5), record(3, true, 9), record(4, true, 7)];
-        let state = StoredState { height: Seq::new(9), header_hash: Digest([0; 32]), leaves };
-        let found = clients(&StateFile::State(state, None), None).unwrap();
+        let changes = leaves.into_iter().map(|(key, value)| (key, Some(value.into()))).collect();
+        let after = Checkpointed { height: Seq::new(9), header_hash: Digest([0; 32]), proof: None };
+        let place = tempfile::tempdir().unwrap();
+        let path = place.path().join("state.redb");
+        RedbStateStore::open(&path).unwrap().commit(after, &changes).unwrap();
+        let OpenedState::Open(state) = open_state_file(&path).unwrap() else { panic!("a state") };
+        let found = in_file(&state).unwrap();
         let found: Vec<_> = found.iter().map(|removed| (removed.name.as_str(), removed.block)).collect();
         assert_eq!(found, [("client4", 7), ("client3", 9)]);
     }

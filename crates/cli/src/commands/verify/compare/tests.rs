@@ -1,6 +1,6 @@
 use super::*;
 use quorate_crypto::{Ed25519Signer, HashedBatch, Signer, header_hash, members_hash, merkle_root};
-use quorate_ledger::{StateProof, StateStore};
+use quorate_ledger::{StateProof, StateStore, StoredState};
 use quorate_storage::{BlockStore, RealDisk, RedbStateStore, StoredBlock};
 use quorate_types::{
     Batch, Block, BlockCertificate, CertificateKind, Digest, Epoch, Genesis, GenesisMember, Header,
@@ -260,4 +260,18 @@ fn states_are_compared_if_both_files_were_closed() {
     assert!(compared().contains("b, the file was not closed"), "{}", compared());
     std::fs::copy(&sides[0].state, &sides[1].state).unwrap();
     assert_eq!(compared(), "equal after block 1");
+}
+
+#[test]
+fn the_first_key_that_differs_is_found() {
+    let first = |sides: [&[(u8, u8)]; 2]| {
+        let leaf = |(key, value): &(u8, u8)| Ok((vec![*key], vec![*value]));
+        let found = first_key(sides.map(|side| side.iter().map(leaf))).unwrap();
+        found.map(|(key, values)| (key[0], values.map(|value| value.map(|value| value[0]))))
+    };
+    let state = [(1, 10), (3, 30), (4, 40)];
+    assert_eq!(first([&state, &state]), None);
+    assert_eq!(first([&state, &[(1, 10), (3, 31)]]), Some((3, [Some(30), Some(31)])));
+    assert_eq!(first([&state, &[(1, 10), (2, 20), (3, 30)]]), Some((2, [None, Some(20)])));
+    assert_eq!(first([&state, &state[..2]]), Some((4, [Some(40), None])));
 }

@@ -1,0 +1,60 @@
+//! What `quorate verify` needs to know of a stored state.
+
+use super::files::LedgerFiles;
+use super::removed::{self, Removed};
+use crate::failure::Result;
+use quorate_crypto::header_hash;
+use quorate_storage::state::{OpenedState, StateError, StateReader};
+use quorate_types::{Digest, Header, Seq};
+
+/// The result of reading a state file.
+pub(crate) struct FoundState {
+    /// Says to which block the state belongs, or why there is none.
+    pub(super) text: String,
+    pub(super) summary: Option<Summary>,
+}
+
+/// A stored state without its keys and values.
+pub(super) struct Summary {
+    pub(super) height: Seq,
+    header_hash: Digest,
+    /// The root that the stored keys and values give.
+    root: Digest,
+    pub(super) removed: Vec<Removed>,
+}
+
+impl FoundState {
+    /// Reads the state file and closes it, so that the node can start while its blocks are verified.
+    pub(super) fn read(files: &LedgerFiles) -> Result<Self> {
+        let opened = files.open_state()?;
+        let summary = match &opened {
+            OpenedState::Open(state) => {
+                Some(Summary::of(state).map_err(|error| files.unreadable_state(&error))?)
+            }
+            _ => None,
+        };
+        Ok(Self { text: state_text(&opened), summary })
+    }
+}
+
+impl Summary {
+    fn of(state: &StateReader) -> Result<Self, StateError> {
+        let (height, header_hash) = state.position();
+        let root = state.root(&std::env::temp_dir())?;
+        Ok(Self { height, header_hash, root, removed: removed::in_file(state)? })
+    }
+
+    /// Whether this is the state after the block with this header.
+    pub(super) fn matches(&self, header: &Header) -> bool {
+        (self.header_hash, self.root) == (header_hash(header), header.state_root)
+    }
+}
+
+pub(super) fn state_text(state: &OpenedState) -> String {
+    match state {
+        OpenedState::Open(state) => format!("after block {}", state.position().0),
+        OpenedState::Empty => "none is stored".to_owned(),
+        OpenedState::InUse => "a running node has the file open".to_owned(),
+        OpenedState::NotClosed => "the file was not closed; the node repairs it when it starts".to_owned(),
+    }
+}
