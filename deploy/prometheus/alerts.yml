@@ -1,5 +1,5 @@
 # Alert rules. For each alert, docs/troubleshooting.md says what to do. The test
-# tests/cluster/faults.rs causes faults and checks that the right alerts fire.
+# tests/cluster/waiting/faults.rs causes faults and checks that the right alerts fire.
 groups:
   - name: quorate
     rules:

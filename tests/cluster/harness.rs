@@ -1,23 +1,13 @@
 //! Runs `quorate` commands and testnets of real processes.
 
+use crate::turns::{Kind, Turn};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 
 /// The time limit of every wait.
 pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(60);
-
-/// Decides which tests run in parallel. Tests that measure time run alone, because the load of
-/// other clusters would change their results. Tests that only wait for conditions run together.
-static MACHINE: RwLock<()> = RwLock::new(());
-
-#[expect(dead_code, reason = "held until the test is over")]
-enum Turn {
-    Alone(RwLockWriteGuard<'static, ()>),
-    Beside(RwLockReadGuard<'static, ()>),
-}
 
 /// A temporary directory in which a test runs its commands. It also contains their home directory.
 pub(crate) struct Place {
@@ -32,16 +22,22 @@ impl Place {
     /// Waits until no other test runs, and keeps others from starting. The replicas listen on
     /// 127.77.`number`.1.
     pub(crate) fn new(number: u8) -> Self {
-        Self::with(Turn::Alone(MACHINE.write().unwrap_or_else(PoisonError::into_inner)), number)
+        Self::with(Kind::Alone, number)
     }
 
     /// Like [`Place::new`], but for a test whose result does not depend on time. Such tests may run
     /// at the same time, so each needs a `number` of its own.
     pub(crate) fn beside_others(number: u8) -> Self {
-        Self::with(Turn::Beside(MACHINE.read().unwrap_or_else(PoisonError::into_inner)), number)
+        Self::with(Kind::Busy, number)
     }
 
-    fn with(turn: Turn, number: u8) -> Self {
+    /// Like [`Place::beside_others`], but only other tests that mostly wait run at the same time.
+    pub(crate) fn waiting(number: u8) -> Self {
+        Self::with(Kind::Waiting, number)
+    }
+
+    fn with(kind: Kind, number: u8) -> Self {
+        let turn = Turn::take(kind);
         let (dir, address) = (tempfile::tempdir().unwrap(), format!("127.77.{number}.1"));
         Self { _turn: turn, dir, address, environment: Vec::new() }
     }

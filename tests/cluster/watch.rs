@@ -1,7 +1,7 @@
 //! Tests commands that watch the ledger.
 
 use crate::harness::{Place, is_alive, until};
-use crate::held_commands::{hold, written_numbers};
+use crate::waiting::held_commands::{hold, written_numbers};
 use serde_json::Value;
 use std::fs::File;
 use std::process::Stdio;

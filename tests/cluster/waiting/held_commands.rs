@@ -26,7 +26,7 @@ pub(crate) fn written_numbers(path: &Path, holder: &mut Child) -> Vec<u64> {
 
 #[test]
 fn a_signal_ends_the_command_and_what_it_started() {
-    let place = Place::new(110);
+    let place = Place::waiting(110);
     let net = place.testnet(&[]);
     for (name, number) in [("HUP", 1), ("INT", 2), ("QUIT", 3), ("TERM", 15)] {
         let script = format!("sleep 1000 & echo $$ $! > new.{name}; mv new.{name} {name}; wait");
@@ -47,7 +47,7 @@ fn a_signal_ends_the_command_and_what_it_started() {
 /// `timeout` starts its command in a new process group, and `setsid` in a new session.
 #[test]
 fn what_the_command_started_in_other_groups_ends_with_the_lock() {
-    let place = Place::beside_others(105);
+    let place = Place::waiting(105);
     let net = place.testnet(&[]);
     for name in ["TERM", "KILL"] {
         let worker = |with: &str| {
@@ -72,7 +72,7 @@ fn what_the_command_started_in_other_groups_ends_with_the_lock() {
 
 #[test]
 fn a_lost_lease_ends_a_command_that_ignores_signals() {
-    let place = Place::new(111);
+    let place = Place::waiting(111);
     let net = place.testnet(&[]);
     let script = "trap '' TERM; sleep 1000 & echo $$ $! > new; mv new pids; wait; wait";
     let mut holder = hold(&net, &[&["lock", "job"], &TTL[..]].concat(), script).spawn().unwrap();
@@ -89,7 +89,7 @@ fn a_lost_lease_ends_a_command_that_ignores_signals() {
 /// command must end before the other replicas grant the lock to the next client.
 #[test]
 fn a_command_that_is_cut_off_ends_before_another_starts() {
-    let place = Place::new(112);
+    let place = Place::waiting(112);
     let net = place.testnet_with_links();
     let script = |who: &str| {
         format!(
@@ -111,7 +111,7 @@ fn a_command_that_is_cut_off_ends_before_another_starts() {
 
 #[test]
 fn the_loss_of_any_one_replica_keeps_the_lease() {
-    let place = Place::new(113);
+    let place = Place::waiting(113);
     let net = place.testnet(&[]);
     let script = "echo $QUORATE_FENCE > new; mv new fence; sleep 1000";
     let mut holder = hold(&net, &["lock", "job", "--ttl", "8s"], script).spawn().unwrap();
@@ -133,7 +133,7 @@ fn the_loss_of_any_one_replica_keeps_the_lease() {
 /// here waits for the first time, the other waits again after it lost the lock.
 #[test]
 fn a_waiting_client_that_is_stopped_starts_no_command() {
-    let place = Place::new(114);
+    let place = Place::waiting(114);
     let net = place.testnet(&[]);
     let count = "echo $$ >> new; cp new first.new; mv first.new first; while :; do sleep 0.1; done";
     let elect = [&["elect", "job", "--restart"], &TTL[..]].concat();
@@ -166,7 +166,7 @@ fn a_waiting_client_that_is_stopped_starts_no_command() {
 /// partition, too little time is left to start the command.
 #[test]
 fn a_grant_that_comes_late_is_renewed_before_the_command_starts() {
-    let place = Place::new(115);
+    let place = Place::waiting(115);
     let net = place.testnet_with_links();
     net.succeed(&["testnet", "partition", "0,1|2,3"]);
     let script = "echo $$ >> runs; sleep 0.5";
@@ -180,7 +180,7 @@ fn a_grant_that_comes_late_is_renewed_before_the_command_starts() {
 
 #[test]
 fn the_command_gets_its_arguments_and_input_unchanged() {
-    let place = Place::beside_others(116);
+    let place = Place::waiting(116);
     let net = place.testnet(&[]);
     let printed = net.run(&["lock", "job", "--", "printf", "%s|", "-v", "--help", "a  b", "$HOME"]);
     assert_eq!(String::from_utf8_lossy(&printed.stdout), "-v|--help|a  b|$HOME|");
@@ -195,7 +195,7 @@ fn the_command_gets_its_arguments_and_input_unchanged() {
 /// wait.
 #[test]
 fn a_client_that_can_never_get_the_lock_fails_at_once() {
-    let place = Place::beside_others(117);
+    let place = Place::waiting(117);
     let net = place.testnet(&[]);
     net.succeed(&["key", "new", "--out", "stranger.pem"]);
     let long = "n".repeat(256);

@@ -43,7 +43,7 @@ impl Drop for Waiting {
 
 #[test]
 fn replicas_that_are_down_are_named_with_the_blocked_slots() {
-    let place = Place::beside_others(37);
+    let place = Place::waiting(37);
     let net = place.testnet(&[]);
     net.json(&["kv", "put", "a", "b"]);
     until("all replicas have the same blocks", || all_equal(&net));
@@ -83,7 +83,7 @@ fn replicas_that_are_down_are_named_with_the_blocked_slots() {
 
 #[test]
 fn a_frozen_replica_and_one_that_may_not_vote_yet_are_named() {
-    let place = Place::beside_others(38);
+    let place = Place::waiting(38);
     let net = place.testnet(&[]);
     net.json(&["kv", "put", "a", "b"]);
     net.succeed(&["testnet", "pause", "1"]);
@@ -104,7 +104,7 @@ fn a_frozen_replica_and_one_that_may_not_vote_yet_are_named() {
 /// `why` names the links that fail, even if a replica fails at the same time.
 #[test]
 fn links_that_fail_are_named() {
-    let place = Place::beside_others(48);
+    let place = Place::waiting(48);
     let net = place.testnet_with_links();
     net.json(&["kv", "put", "a", "b"]);
     until_found(&net, &[]);
@@ -308,7 +308,7 @@ const FAULTS: [Fault; 12] = [
 /// `why` names each fault with its cause and an action, and no longer names it once it is undone.
 #[test]
 fn twelve_faults_are_named() {
-    let place = Place::beside_others(58);
+    let place = Place::waiting(58);
     let net = place.testnet_with_links();
     net.json(&["kv", "put", "a", "b"]);
     for fault in FAULTS {
@@ -330,7 +330,7 @@ fn twelve_faults_are_named() {
 /// must not vote.
 #[test]
 fn a_replica_that_forgot_its_votes_is_named() {
-    let place = Place::beside_others(39);
+    let place = Place::waiting(39);
     let net = place.testnet(&[]);
     let operations = r#"{"operations": [{"put": {"key": "a", "value": "1"}}]}"#;
     std::fs::write(net.dir().join("operations.json"), operations).unwrap();

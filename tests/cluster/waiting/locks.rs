@@ -2,7 +2,7 @@
 //! holder is killed or paused.
 
 use crate::harness::{Net, Place, end, is_alive, signal, until};
-use crate::held_commands::{hold, written_numbers};
+use crate::waiting::held_commands::{hold, written_numbers};
 use std::process::Child;
 use std::time::{Duration, Instant};
 
@@ -29,7 +29,7 @@ fn held(net: &Net<'_>, file: &str, holder: &mut Child) -> (u64, u64) {
 
 #[test]
 fn a_lock_runs_one_command_at_a_time_and_returns_its_exit_code() {
-    let place = Place::new(83);
+    let place = Place::waiting(83);
     let net = place.testnet(&[]);
     assert_eq!(hold(&net, &["lock", "job", "--ttl", SHORT], "exit 7").status().unwrap().code(), Some(7));
     let missing = net.command(&["lock", "job", "--", "./nowhere"]).output().unwrap();
@@ -56,7 +56,7 @@ fn a_lock_runs_one_command_at_a_time_and_returns_its_exit_code() {
 /// gets the lock when the lease expires.
 #[test]
 fn a_standby_takes_over_from_one_that_is_killed() {
-    let place = Place::new(84);
+    let place = Place::waiting(84);
     let net = place.testnet(&[]);
     let mut first = holder(&net, SHORT, "first");
     let (first_fence, pid) = held(&net, "first", &mut first);
@@ -73,7 +73,7 @@ fn a_standby_takes_over_from_one_that_is_killed() {
 /// The ledger protects the data: it refuses writes with the old fencing token.
 #[test]
 fn a_paused_holder_is_refused_by_its_fencing_token() {
-    let place = Place::new(85);
+    let place = Place::waiting(85);
     let net = place.testnet(&[]);
     let mut first = holder(&net, SHORT, "first");
     let (old, pid) = held(&net, "first", &mut first);
@@ -97,7 +97,7 @@ fn a_paused_holder_is_refused_by_its_fencing_token() {
 
 #[test]
 fn an_elected_command_runs_again_after_it_ends() {
-    let place = Place::beside_others(86);
+    let place = Place::waiting(86);
     let net = place.testnet(&[]);
     let script = "echo $QUORATE_FENCE >> terms; sleep 0.2";
     let elected = hold(&net, &["elect", "job", "--restart", "--ttl", LONG], script).spawn().unwrap();

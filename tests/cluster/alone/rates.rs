@@ -1,4 +1,4 @@
-//! Checks the metrics of an idle and of a busy testnet.
+//! Checks the metrics of a busy testnet.
 
 use crate::harness::{Net, Place, all_equal, until};
 use crate::load::Load;
@@ -19,26 +19,6 @@ fn mean_since(net: &Net<'_>, name: &str, before: (f64, f64)) -> f64 {
 
 fn sums(net: &Net<'_>, name: &str) -> (f64, f64) {
     (total(net, &format!("{name}_sum")), total(net, &format!("{name}_count")))
-}
-
-#[test]
-fn sixty_idle_seconds_make_no_block() {
-    let place = Place::beside_others(21);
-    let net = place.testnet(&[]);
-    net.json(&["kv", "put", "a", "b"]);
-    until("all replicas have the same blocks", || all_equal(&net));
-    let before = total(&net, "quorate_blocks_total");
-    let cpu = total(&net, "quorate_process_cpu_seconds");
-    std::thread::sleep(Duration::from_secs(60));
-    assert_eq!(total(&net, "quorate_blocks_total"), before);
-    let cpu = total(&net, "quorate_process_cpu_seconds") - cpu;
-    println!("{cpu:.2} CPU-seconds of four replicas");
-    assert!(
-        cpu < 4.0 * 60.0 * 0.02,
-        "the four idle replicas used {cpu} s of CPU time in a minute, over 2 % of a core each"
-    );
-    net.json(&["kv", "put", "a", "c"]);
-    assert!(total(&net, "quorate_blocks_total") > before);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 
 #[test]
 fn health_checks_one_replica_and_the_whole_ledger() {
-    let place = Place::beside_others(47);
+    let place = Place::waiting(47);
     let net = place.testnet(&[]);
     until("all replicas have the same blocks", || all_equal(&net));
     let document = net.json(&["health", "--deep"]);
@@ -46,7 +46,7 @@ fn health_checks_one_replica_and_the_whole_ledger() {
 /// this, and the replica goes on.
 #[test]
 fn a_full_disk_is_reported() {
-    let place = Place::beside_others(62);
+    let place = Place::waiting(62);
     let net = place.testnet(&[]);
     let config = net.dir().join("node1/quorate.toml");
     let text = std::fs::read_to_string(&config).unwrap();
@@ -73,7 +73,7 @@ fn a_full_disk_is_reported() {
 /// --deep` fails and names node1.
 #[test]
 fn a_halted_replica_is_not_healthy() {
-    let place = Place::beside_others(87);
+    let place = Place::waiting(87);
     let net = place.testnet(&[]);
     net.json(&["kv", "put", "flag", "up"]);
     let config = net.dir().join("node1/quorate.toml");

@@ -31,7 +31,7 @@ struct Row {
 
 /// The rows of the table in docs/troubleshooting.md, by fault.
 fn table() -> BTreeMap<&'static str, Row> {
-    let page = include_str!("../../docs/troubleshooting.md");
+    let page = include_str!("../../../docs/troubleshooting.md");
     let (_, rest) = page.split_once("| fault |").unwrap();
     let rows = rest.lines().skip(2).take_while(|line| line.starts_with('|'));
     rows.map(|row| {
@@ -53,7 +53,7 @@ fn table() -> BTreeMap<&'static str, Row> {
 
 /// The name and the expression of each alert.
 fn alerts() -> Vec<(&'static str, &'static str)> {
-    let rules = include_str!("../../deploy/prometheus/alerts.yml");
+    let rules = include_str!("../../../deploy/prometheus/alerts.yml");
     let alerts = rules.split("- alert: ").skip(1).map(|rule| {
         let (name, rest) = rule.split_once('\n').unwrap();
         (name, rest.trim_start().strip_prefix("expr: ").unwrap().lines().next().unwrap())
@@ -214,7 +214,7 @@ const CORRUPT: &str = "[testnet]\nfault-injection = true\ncorrupt-key = \"flag\"
 
 #[test]
 fn all_tools_say_the_same_about_each_fault() {
-    let place = Place::beside_others(133);
+    let place = Place::waiting(133);
     let network = Network::new(&place);
     let clock = compile_shim(&place);
     let clock = |ahead: i64| format!("export LD_PRELOAD={} CLOCK_AHEAD={ahead}", clock.display());

@@ -1,0 +1,7 @@
+//! Tests that measure time or rates, for which they need the whole machine. Tests start in the order
+//! of their names, so these come first, and need not wait for long tests to end.
+
+mod chaos;
+mod old_image;
+mod rates;
+mod two_results;

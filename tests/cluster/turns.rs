@@ -1,0 +1,55 @@
+//! Decides which tests run at the same time.
+
+use std::sync::{Condvar, Mutex};
+
+/// How a test uses the machine. Only tests of the same kind run together.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Kind {
+    /// The test measures time, so no other test may run.
+    Alone,
+    /// The test keeps the cores busy, and its result does not depend on time.
+    Busy,
+    /// The test mostly waits for timeouts, which busy tests would disturb.
+    Waiting,
+}
+
+struct Tests {
+    running: Vec<Kind>,
+    queued: Vec<Kind>,
+}
+
+impl Tests {
+    /// A test joins running tests of its kind. On a free machine, the lowest queued kind starts.
+    fn allow(&self, kind: Kind) -> bool {
+        match self.running.first() {
+            Some(running) => *running == kind && kind != Kind::Alone,
+            None => self.queued.iter().all(|other| kind <= *other),
+        }
+    }
+}
+
+static TESTS: Mutex<Tests> = Mutex::new(Tests { running: Vec::new(), queued: Vec::new() });
+static TEST_ENDED: Condvar = Condvar::new();
+
+/// A test's permission to run. The turn ends when this value is dropped.
+pub(crate) struct Turn(());
+
+impl Turn {
+    /// Waits until a test of this kind may run.
+    pub(crate) fn take(kind: Kind) -> Self {
+        let mut tests = TESTS.lock().unwrap();
+        tests.queued.push(kind);
+        let mut tests = TEST_ENDED.wait_while(tests, |tests| !tests.allow(kind)).unwrap();
+        let place = tests.queued.iter().position(|other| *other == kind).unwrap();
+        tests.queued.remove(place);
+        tests.running.push(kind);
+        Self(())
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        TESTS.lock().unwrap().running.pop();
+        TEST_ENDED.notify_all();
+    }
+}
