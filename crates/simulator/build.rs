@@ -32,8 +32,8 @@ fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// The value of the field `name` in one package of `Cargo.lock`. If the field is an array, all its
-/// strings.
+/// The value of the field `name` in one package of `Cargo.lock`. Returns all its strings if the
+/// field is an array.
 fn values<'lock>(package: &'lock str, name: &str) -> Vec<&'lock str> {
     let Some((_, after)) = package.split_once(&format!("\n{name} = ")) else { return Vec::new() };
     let end = if after.starts_with('[') { after.find(']') } else { after.find('\n') };

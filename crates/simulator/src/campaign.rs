@@ -14,10 +14,10 @@ use std::path::Path;
 /// A hash of the sources that determine what a seed does; `build.rs` computes it.
 pub const CODE: &str = env!("QUORATE_CODE");
 
-/// From this number of seeds on, a run must reach [`MIN_SHARES_PERCENT`].
+/// A run with at least this many seeds must reach [`MIN_SHARES_PERCENT`].
 const MIN_SEEDS_FOR_SHARES: u64 = 1_000;
 
-/// From this number of seeds on, each rare event of `quorate_types::probes` must have occurred.
+/// In a run with at least this many seeds, each rare event of `quorate_types::probes` must occur.
 const MIN_SEEDS_FOR_PROBES: u64 = 20_000;
 
 /// Events, each with the minimum percentage of seeds in which it must occur.
@@ -42,7 +42,8 @@ pub struct Total {
     lies: BTreeMap<u16, u64>,
     probes: BTreeMap<String, u64>,
     states: Distinct,
-    /// Pairs of a number of seeds and the estimated number of distinct states after them.
+    /// How coverage grew. Each pair holds the number of seeds run so far and the estimated number
+    /// of distinct states that they reached.
     growth: Vec<(u64, u64)>,
     /// The running time in milliseconds, and the number of threads in the last part of the
     /// campaign.
@@ -113,7 +114,7 @@ impl Total {
         reached.map_or(0, |(height, _)| *height)
     }
 
-    /// The main figures as a Markdown table, for a page. [`Total::text`] has all of them.
+    /// The main figures as a Markdown table for the documentation. [`Total::text`] has all figures.
     pub fn table(&self) -> String {
         let [median, low, high] = [50, 10, 90].map(|share| self.height_at(share));
         let mut table = format!("| seeds | {} passed |\n|---|---|\n", self.seeds());
@@ -174,8 +175,8 @@ impl Total {
     }
 
     /// The reasons why these seeds do not count as a campaign: too few blocks, too few faults, or
-    /// rare events that never occurred. Fewer than 1,000 seeds are not checked, so the list is
-    /// empty.
+    /// rare events that never occurred. The list is always empty for a run of fewer than 1,000
+    /// seeds.
     pub fn shortfalls(&self) -> Vec<String> {
         if self.seeds() < MIN_SEEDS_FOR_SHARES {
             return Vec::new();
@@ -201,7 +202,7 @@ impl Total {
 /// A campaign that runs in parts. After each part it saves its sums to a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Campaign {
-    /// The value of [`CODE`] when its seeds ran: the same for all of them.
+    /// The value of [`CODE`] with which all seeds of the campaign ran.
     code: String,
     /// The first seed.
     from: u64,

@@ -1,6 +1,6 @@
-//! Simulated clients. Each keeps several transactions in flight, retries at random gateways until
-//! it learns the outcome, and sometimes sends invalid transactions, or two different ones with the
-//! same number.
+//! Simulated clients. Each keeps several transactions in flight, and retries at random gateways
+//! until it learns their outcomes. Sometimes a client sends invalid transactions, or two different
+//! ones with the same number.
 
 use crate::cluster::{Cluster, StoredOutcome};
 use crate::random::Random;
@@ -22,8 +22,8 @@ pub struct Workload {
     pub keys: u64,
     /// The number of bytes added to every value.
     pub value_bytes: usize,
-    /// The rate of new transactions for which the client also signs a rival with the same number
-    /// (behaviour 43).
+    /// The rate of new transactions for which the client also signs a rival, a different
+    /// transaction with the same number (behaviour 43).
     pub rivals: u64,
     /// The rate of submissions that go to two gateways at once.
     pub copies: u64,
@@ -71,23 +71,23 @@ impl Clients {
         &self.workload
     }
 
-    /// Adds a sender of transactions. Returns the sender's place among all senders.
+    /// Adds a sender of transactions. Returns the sender's index among all senders.
     pub(crate) fn join(&mut self) -> usize {
         self.next.push(0);
         self.next.len() - 1
     }
 
-    /// The number of the next transaction of the sender at this place.
+    /// The number of the next transaction of the sender at index `place`.
     pub(crate) fn next_number(&self, place: usize) -> u64 {
         self.next[place]
     }
 
-    /// Whether the sender at this place has a transaction without an outcome.
+    /// Whether the sender at index `place` has a transaction without an outcome.
     pub(crate) fn is_busy(&self, place: usize) -> bool {
         self.waiting.range((place, 0, 0)..=(place, u64::MAX, u8::MAX)).next().is_some()
     }
 
-    /// Submits the next transaction of the sender at this place.
+    /// Submits the next transaction of the sender at index `place`.
     pub(crate) fn ask(&mut self, cluster: &Cluster, place: usize, transaction: SignedTransaction) {
         let number = self.next[place];
         self.next[place] += 1;
@@ -105,15 +105,15 @@ impl Clients {
         self.next.clone()
     }
 
-    /// The transactions that still need an outcome. If a sender has no right to send transactions,
-    /// like a removed client, its transactions need none.
+    /// The transactions that still need an outcome. Transactions of unauthorized senders, such as
+    /// removed clients, need no outcome.
     fn entitled(&self, cluster: &Cluster) -> impl Iterator<Item = &(usize, u64, u8)> {
         let may_send = |waiting: &Waiting| cluster.may_send(&waiting.transaction.transaction.sender);
         self.waiting.iter().filter(move |(_, waiting)| may_send(waiting)).map(|(key, _)| key)
     }
 
-    /// The number of transactions that were started before [`Self::marks`] returned `marks` and
-    /// still need an outcome.
+    /// The number of earlier transactions that still need an outcome. A transaction counts if its
+    /// client started it before [`Self::marks`] returned `marks`.
     pub(crate) fn waiting_since(&self, cluster: &Cluster, marks: &[u64]) -> usize {
         self.entitled(cluster).filter(|(client, number, _)| *number < marks[*client]).count()
     }

@@ -133,9 +133,9 @@ pub struct Cluster {
     pub(crate) script: Option<Script>,
     pub network: Network,
     pub random: Random,
-    /// Random numbers that choose which messages get expensive checks, and which installations of a
-    /// state a kill interrupts. They are separate from `random`, so that these choices change
-    /// nothing else in the run.
+    /// Random numbers that choose which messages get expensive checks, and which state
+    /// installations are interrupted by a kill. This stream is separate from `random`, so that
+    /// these choices change nothing else in the run.
     samples: Random,
     /// Virtual time in microseconds.
     now: u64,
@@ -148,7 +148,7 @@ pub struct Cluster {
     caps: Caps,
     cache: Cache,
     /// Whether each receiver verifies messages itself and remembers valid signatures in `cache`, as
-    /// nodes do. Otherwise all receivers of a message share the result of the first check.
+    /// nodes do. If false, all receivers of a message share the result of the first check.
     remembers: bool,
     pub checkers: Checkers,
     /// Answers to clients, oldest first. Each has the token that [`Self::submit`] returned.
@@ -157,7 +157,8 @@ pub struct Cluster {
     /// Recorded events; `None` records nothing.
     pub story: Option<Vec<StoryEvent>>,
     next_token: u64,
-    /// The replicas that crash in their next log sync: at which point, and how.
+    /// The replicas that will crash in their next log sync, each with the point and the kind of its
+    /// crash.
     planned_crashes: BTreeMap<ReplicaId, (CrashPoint, CrashKind)>,
     /// The cost of work; `None` if work takes no time.
     costs: Option<Costs>,
@@ -231,8 +232,8 @@ impl Cluster {
         self.now
     }
 
-    /// Sets the permille of sent messages for which the simulator checks that the sender would not
-    /// contradict them after a crash.
+    /// Sets the permille of sent messages that get a restart check. The check verifies that the
+    /// sender would not contradict the message after a crash.
     pub fn set_durability_checks(&mut self, permille: u64) {
         self.durability_checks = permille;
     }
@@ -276,7 +277,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Returns why the member does not start: its disks are damaged, or it is not a member of the
-    /// epoch on them.
+    /// epoch that they record.
     pub fn try_start(&mut self, member: ReplicaId) -> Result<(), String> {
         if self.is_up(member) {
             return Ok(());
@@ -372,7 +373,7 @@ impl Cluster {
         }
     }
 
-    /// Plays the log thread: syncs the records of all waiting outboxes once, then releases their
+    /// Acts as the log thread: syncs the records of all waiting outboxes once, then releases their
     /// effects (D1).
     fn sync(&mut self, member: ReplicaId) {
         let planned = self.planned_crashes.remove(&member);

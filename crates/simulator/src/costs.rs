@@ -1,6 +1,5 @@
-//! Gives the work of replicas a duration. With [`Costs`], each replica does one thing after the
-//! other and sends over a line of limited bandwidth. Without [`Costs`], computing and sending take
-//! no time.
+//! Gives the work of replicas a duration. With [`Costs`], each replica does one task at a time and
+//! sends over a link of limited bandwidth. Without [`Costs`], computing and sending take no time.
 
 use quorate_types::{Message, Signature, SignedTransaction};
 use std::collections::BTreeSet;
@@ -43,8 +42,8 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// Lets the replica do this work after all its earlier work. Returns the time at which the work
-    /// is done, in microseconds.
+    /// Queues `nanoseconds` of work behind the replica's earlier work. Returns the time at which
+    /// the work is done, in microseconds.
     pub(crate) fn work(&mut self, now: u64, nanoseconds: u64) -> u64 {
         self.spent += nanoseconds;
         self.busy_until = self.busy_until.max(now * 1_000) + nanoseconds;

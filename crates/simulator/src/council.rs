@@ -10,17 +10,17 @@ use quorate_types::{
     AccessChange, AccessRequest, Governance, NamedKey, PublicKey, RegistryMode, governance, operation,
 };
 
-/// The rules with which clients and operators can change.
+/// The version of the rules that allows changes of clients and operators.
 const RULES: u32 = 3;
-/// The session in which all people of this file send their transactions. Other transactions of the
-/// same keys have other sessions.
+/// The session in which every `Person` sends transactions. Other modules use different sessions for
+/// the same keys.
 const SESSION: u64 = 1 << 40;
 
 /// Someone with a key. The key may be stolen, removed or not yet registered.
 #[derive(Clone, Debug)]
 struct Person {
     key: TestSigner,
-    /// The place of this person among the [`Clients`].
+    /// The index of this person among the [`Clients`].
     place: usize,
     /// Whether the person sends the requests of an operator, with or without the right to do so.
     operates: bool,
@@ -36,7 +36,7 @@ pub(crate) struct Council {
 }
 
 impl Council {
-    /// The clients and the operator of the genesis. With a rate of zero, they do nothing.
+    /// Starts with the clients and the operator of the genesis. If `rate` is zero, they do nothing.
     pub(crate) fn new(cluster: &Cluster, clients: &mut Clients, rate: u64, longest_timeout_ms: u64) -> Self {
         let mut council = Self { rate, people: Vec::new(), longest_timeout_ms };
         if rate > 0 {
@@ -50,8 +50,8 @@ impl Council {
         self.people.push(Person { key, place: clients.join(), operates });
     }
 
-    /// Lets a random person do something, unless the person still waits for an answer. First, the
-    /// operator raises the ledger to the rules that allow these changes.
+    /// Lets a random person do something, unless the person still waits for an answer. Before
+    /// anyone else acts, the operator raises the ledger's rules to version `RULES`.
     pub(crate) fn act(&mut self, cluster: &mut Cluster, clients: &mut Clients) {
         if self.rate == 0 {
             return;
@@ -145,8 +145,8 @@ impl Council {
                 api: random.permille(500).then(|| "https://api".to_owned()),
             },
             _ => {
-                // The longest timeout stays that of the genesis, because the run computes from it
-                // how soon clients must get answers.
+                // Keep the longest timeout of the genesis, because the run derives the deadline for
+                // answers to clients from that timeout.
                 let longest_ms = self.longest_timeout_ms;
                 AccessChange::SetViewTimeouts { first_ms: longest_ms / random.pick(&[2, 4, 8]), longest_ms }
             }

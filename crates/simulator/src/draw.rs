@@ -40,7 +40,7 @@ pub struct Draw {
     pub faults: LinkFaults,
     /// The rate of crashes of a replica by a power cut.
     pub crashes: u64,
-    /// The rate of additional crashes in those steps in which some member is in a view change.
+    /// The additional rate of crashes while some member is in a view change.
     pub view_change_crashes: u64,
     /// The rate of kills of a process.
     pub kills: u64,
@@ -64,7 +64,8 @@ pub struct Draw {
     pub full_disks: u64,
     /// The rate of changes of a member's keys. There is no second change while one is pending.
     pub changes: u64,
-    /// The rate at which clients and operators write or change who may write (A).
+    /// The rate at which clients and operators act: they write data, or they change who may write
+    /// (A).
     pub access_changes: u64,
     /// Attacks on changes of members: behaviours 35, 36 and 37 (docs/assurance.md).
     pub membership_attacks: Vec<u16>,
@@ -77,13 +78,14 @@ pub struct Draw {
     pub liars: Vec<(ReplicaId, Vec<u16>)>,
     /// Members with faulty disks or memory.
     pub faulty_hardware: Vec<(ReplicaId, HardwareFault)>,
-    /// Members that stay down in the healing phase, which follows the phase with faults. Together
-    /// with the faulty members, they are at most f.
+    /// Members that stay down in the healing phase, which follows the phase with faults. At most f
+    /// members stay down or are faulty.
     pub dead: Vec<ReplicaId>,
     /// The bytes that a replica may send in answer to one STATUS (R1). Some seeds draw so few that
     /// repair takes many rounds.
     pub repair_bytes: usize,
-    /// How many waiting requests are enough for a block while another one is in flight (N1).
+    /// How many requests must be waiting before the primary proposes a block while another block is
+    /// in flight (N1).
     pub gather_requests: usize,
     /// The number of blocks that each member keeps below its durable state; `None` keeps all. A
     /// replica that needs older blocks must fetch a state (T).
@@ -97,9 +99,9 @@ pub struct Draw {
     /// Members whose NEW-VIEW messages are lost even in the healing phase. Seeds draw no such
     /// members; only the tests of the liveness check set them.
     pub no_new_views_of: Vec<ReplicaId>,
-    /// Whether more than f members are Byzantine. The ledger may then fork. The run checks that
-    /// signed statements convict more than f members of a fork, and that replicas neither panic nor
-    /// exceed their memory bounds.
+    /// Whether more than f members are Byzantine. The ledger may then fork. After a fork, signed
+    /// statements must convict more than f members. The run also checks that replicas neither panic
+    /// nor exceed their memory bounds.
     pub too_many_liars: bool,
     /// Whether the run has no faults at all.
     pub calm: bool,
@@ -159,8 +161,8 @@ fn with_memory_faults(
     faulty_hardware.into_iter().map(|(member, fault)| (member, drawn(fault))).collect()
 }
 
-/// Gives the first Byzantine replica, if there is one, the behaviours that have random streams of
-/// their own.
+/// Adds behaviours to the first Byzantine replica, if there is one. These behaviours are drawn from
+/// separate random streams.
 fn add_separate_behaviours(
     seed: u64,
     membership_attacks: &[u16],
@@ -169,8 +171,8 @@ fn add_separate_behaviours(
 ) {
     let old_times = leases(seed) > 0 && Random::new(seed ^ 0x01D7_13E5).permille(400);
     if old_times {
-        // Behaviour 55 proposes old times. The longer the view timeout, the older the times that
-        // backups accept without suspecting the primary (N2). So the timeout is long here.
+        // Behaviour 55 proposes old times. With a longer view timeout, backups accept older times
+        // without suspecting the primary (N2). So the timeout is long here.
         (parameters.view_timeout_ms, parameters.view_timeout_max_ms) = (1_000, 8_000);
     }
     let one_signer = Random::new(seed ^ 0x051A_6E12).permille(80);
@@ -196,8 +198,8 @@ fn cluster_size(random: &mut Random) -> u16 {
     u16::try_from(n).unwrap_or(4)
 }
 
-/// Draws the rate of a class of faults. With a probability of `chance` permille it is below `most`,
-/// otherwise 0.
+/// Draws the rate of a class of faults. With a probability of `chance` permille the rate is a
+/// random number below `most`. Otherwise it is 0.
 fn on(random: &mut Random, chance: u64, most: u64) -> u64 {
     if random.permille(chance) { random.below(most) } else { 0 }
 }
@@ -275,10 +277,11 @@ impl Draw {
         draw
     }
 
-    /// Draws a message delay for which the first view timeout may be too short, while the longest
-    /// timeout suffices even by the fastest clock. A view change and a commit take five message
-    /// delays, each up to 50 % longer (V6). The longest timeout is sometimes 32 times the first, so
-    /// that a replica that never doubles its timeout cannot succeed by luck.
+    /// Draws a message delay for which the first view timeout may be too short. The longest timeout
+    /// is long enough, even on the fastest clock. A view change and a commit take five message
+    /// delays, and each may be up to 50 % longer than the drawn delay (V6). The longest timeout is
+    /// sometimes 32 times the first, so that a replica that never doubles its timeout cannot
+    /// succeed by luck.
     fn slow_but_timely(&self, random: &mut Random) -> u64 {
         let fastest = self.clock_rates.iter().copied().max().unwrap_or(1_000).max(1_000);
         self.parameters.view_timeout_max_ms / 8 * random.between(400, 1_000) * 1_000 / fastest
@@ -328,7 +331,8 @@ impl Draw {
     }
 }
 
-/// Draws one number for each member if the class of faults is on, else returns the usual number.
+/// Returns one number for each member. With a probability of `chance` permille, the numbers come
+/// from `draw`. Otherwise all of them are `usual`.
 fn drawn(
     random: &mut Random,
     chance: u64,
@@ -389,8 +393,8 @@ fn workload(random: &mut Random) -> Workload {
 type Liars = Vec<(ReplicaId, Vec<u16>)>;
 type Faulty = (Liars, Vec<(ReplicaId, HardwareFault)>, Vec<ReplicaId>);
 
-/// Draws Byzantine replicas, members with faulty hardware, and members that stay down. Together
-/// they are at most `f`, unless `most_liars` allows more.
+/// Draws Byzantine replicas, members with faulty hardware, and members that stay down. Their total
+/// number is at most `f`, unless `most_liars` allows more.
 fn faulty(random: &mut Random, n: u16, most_liars: usize, f: usize) -> Faulty {
     let mut members: Vec<ReplicaId> = ReplicaId::all(n).collect();
     for at in (1..members.len()).rev() {
@@ -412,7 +416,7 @@ fn faulty(random: &mut Random, n: u16, most_liars: usize, f: usize) -> Faulty {
         let count = random.between(1, 3);
         let mut ways: Vec<u16> = (0..count).map(|_| all[random.index(all.len())]).collect();
         if beyond && random.permille(700) {
-            // Behaviour 48: if more than f replicas show it, they can fork the ledger.
+            // If more than f replicas have behaviour 48, they can fork the ledger.
             ways = vec![48];
         }
         ways

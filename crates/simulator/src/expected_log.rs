@@ -23,8 +23,8 @@ pub(crate) struct ExpectedLog {
     /// Records that are not synced. After a crash, the log may still hold the first few of them, or
     /// all.
     appended: Vec<Record>,
-    /// How many of the durable records a later write confirms. The log must not mistake damage to
-    /// these records for a torn tail (D4).
+    /// The number of durable records that a later write has confirmed as synced. The log must not
+    /// mistake damage to these records for a torn tail (D4).
     claimed: usize,
     /// The number of damaged bytes. After damage to one byte, the log may refuse to open, or drop
     /// records that no later write confirms. Damage to more bytes may also destroy the write that
@@ -47,8 +47,8 @@ impl ExpectedLog {
         std::mem::take(&mut self.new_views)
     }
 
-    /// Compares the records that a start found with the expected ones. From then on, the found
-    /// records are the expected ones.
+    /// Compares `records`, which the log returned at a start, with the expected records. From then
+    /// on, the model expects `records`.
     ///
     /// # Errors
     /// If records are missing that the log had to keep (D1, D4).
@@ -77,8 +77,8 @@ impl ExpectedLog {
         self.spoilt += bytes;
     }
 
-    /// Checks what a damaged log opened with: only records that were written, and at least those
-    /// that a later write confirms.
+    /// Checks the `records` that a damaged log returned when it opened. All of them must have been
+    /// written, and they must include every record that a later write confirms.
     fn not_cut_short(&self, records: &[Record]) -> Result<(), LostRecords> {
         let written: Vec<&Record> = self.durable.iter().chain(&self.appended).collect();
         let replacing: Vec<&Record> = self.replacing.iter().flatten().collect();

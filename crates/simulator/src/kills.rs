@@ -10,10 +10,10 @@ use quorate_types::ReplicaId;
 pub(crate) enum ProcessFault {
     /// A kill: at once (`None`), or at this point of the next log sync.
     Kill(Option<CrashPoint>),
-    /// The next sync of its blocks fails, so the process ends itself (D3).
+    /// The next sync of the block store fails, so the process exits (D3).
     FailBlocks,
-    /// A restart. A process that still runs, because its kill waits for the next log sync, is
-    /// killed first.
+    /// A restart. If the process is still running because its kill waits for the next log sync, the
+    /// simulator kills it first.
     Restart,
     CutPower,
 }

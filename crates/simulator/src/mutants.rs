@@ -4,7 +4,8 @@
 use quorate_types::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Mutants that violate no property that seeds check. Scenarios and unit tests detect them.
+/// These mutants violate none of the properties that seeds check. Scenarios and unit tests detect
+/// them.
 const LEFT_TO_OTHER_TESTS: [Mutant; 8] = [
     Mutant::NullBatchIsEmptyBatch,
     Mutant::AcceptOtherStatePart,

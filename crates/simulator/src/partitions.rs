@@ -9,7 +9,7 @@ use std::fmt;
 pub struct Partition(Vec<u8>);
 
 impl Partition {
-    /// The partition whose parts are the processes with equal labels.
+    /// The partition in which two processes share a part if they have equal `labels`.
     pub fn labelled(labels: &[u8]) -> Self {
         let mut seen: Vec<u8> = Vec::new();
         let mut parts = Vec::with_capacity(labels.len());
@@ -23,7 +23,7 @@ impl Partition {
         Self(parts)
     }
 
-    /// Every partition of this number of processes into at most `most` parts, in order.
+    /// Every way to split `processes` processes into at most `most` parts, in order.
     pub(crate) fn all(processes: usize, most: u8) -> Vec<Self> {
         let mut found = vec![Vec::new()];
         for _ in 0..processes {

@@ -71,7 +71,7 @@ pub(crate) struct Process {
     pub(crate) unreported: u64,
     /// Serves states to peers that fetch one.
     pub(crate) supply: StateSupply,
-    /// The parts received so far of a state that this replica fetches.
+    /// The parts that have arrived so far while this replica fetches a state.
     pub(crate) transfer: TransferFile<SimulatedDisk>,
     pub(crate) handovers: Handovers<SimulatedDisk>,
 }
@@ -113,8 +113,8 @@ pub(crate) struct Node {
     /// The number of stores that this member has lost. The genesis names no stores, so each member
     /// may vote with its first one (L2).
     pub(crate) stores_before: u8,
-    /// Whether the process votes even if the members have not admitted its store. Byzantine
-    /// replicas do.
+    /// Whether the process votes even if the members have not admitted its store. True for
+    /// Byzantine replicas.
     pub(crate) votes_regardless: bool,
     /// The member's vote keys, oldest first. The genesis names the first.
     pub(crate) keys: Vec<TestSigner>,
@@ -138,7 +138,8 @@ pub(crate) struct Node {
     /// Records that the log lacked at the last start, though it had to keep them.
     pub(crate) lost: Option<LostRecords>,
     pub(crate) crash_history: CrashHistory,
-    /// If the last start could not use the stored blocks and renamed their files: the reason.
+    /// Why the last start could not use the stored blocks and renamed their files, if that
+    /// happened.
     pub(crate) blocks_lost: Option<String>,
 }
 
@@ -193,7 +194,7 @@ impl Node {
     /// Starts a process from the disks, with the same steps as a node.
     ///
     /// # Errors
-    /// Returns why the process does not start: the disks cannot be used, or the replica is no
+    /// Returns why the process does not start: the disks cannot be used, or the replica is not a
     /// member.
     pub(crate) fn start(
         &mut self,
@@ -295,7 +296,7 @@ pub(crate) fn program() -> Program {
 /// The log, the records in it, and the block store.
 type Stores = (SegmentedLog<SimulatedDisk>, Vec<Record>, BlockStore<SimulatedDisk>);
 
-/// Prefixes an error with the step of the start that failed.
+/// Prefixes an error with the name of the startup step that failed.
 fn refused<E: std::fmt::Display>(step: &str) -> impl Fn(E) -> String {
     move |error| format!("{step}: {error}")
 }

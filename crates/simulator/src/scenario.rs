@@ -405,7 +405,7 @@ impl Runner {
     }
 
     /// The line that records a statement. `None` if the sender only passes on a statement of
-    /// another member, or if the message has none.
+    /// another member, or if the message has no statement.
     fn statement_line(&mut self, from: ReplicaId, message: &Message) -> Option<String> {
         let signed = match message {
             Message::Vote(signed) => signed,

@@ -1,5 +1,5 @@
 //! Runs one seed: draws a configuration and runs a cluster in two phases, first with faults and
-//! then without (the healing phase). Checkers judge both phases.
+//! then without (the healing phase). The checkers look for violations in both phases.
 
 use crate::checkers::{Violation, progress};
 use crate::clients::Clients;
@@ -219,9 +219,9 @@ impl<'d> Run<'d> {
         }
     }
 
-    /// Sometimes picks a random member, from which all members in earlier epochs then fetch the
-    /// handovers that they lack: the proofs of who the members of later epochs are. Nodes do this
-    /// over the client API.
+    /// Sometimes picks a random member. All members in earlier epochs then fetch from it the
+    /// handovers that they lack, as nodes do over the client API. A handover proves who the members
+    /// of an epoch are.
     fn follow(&mut self) {
         if !self.draw.has_epochs() || !self.cluster.random.permille(20) {
             return;
@@ -396,8 +396,8 @@ impl<'d> Run<'d> {
     }
 
     /// Checks that no member with faulty memory contradicts a statement in its log (K4). ATTESTs do
-    /// not count, because logs do not keep them: if a power cut took a block, the member executes
-    /// the block again, perhaps to another result.
+    /// not count, because logs do not keep them: if the member loses a block in a power cut, it
+    /// executes the block again, perhaps with a different result.
     fn contradiction(&self) -> Option<Violation> {
         let mut offenders = self.cluster.checkers.against_log().into_iter();
         let offender = offenders.find(|offender| self.has_faulty_memory(*offender))?;
@@ -405,8 +405,8 @@ impl<'d> Run<'d> {
         Some(Violation { property: "K4 no vote on disputed blocks", what })
     }
 
-    /// Starts a member. Only a member with faulty disks may refuse to start; otherwise this is a
-    /// violation.
+    /// Starts a member. Only a member with faulty disks may refuse to start. A refusal by any other
+    /// member is a violation.
     fn restart(&mut self, member: ReplicaId) {
         let faulty_hardware = self.has_faulty_disks(member);
         match self.cluster.try_start(member) {

@@ -46,7 +46,8 @@ const CHANGES: &[Change] = &[
     |draw| draw.workload.under_way = 1,
 ];
 
-/// Returns the smallest failing configuration that was found, and the number of runs.
+/// Returns the smallest failing configuration that was found, and the number of runs that the
+/// search took.
 pub fn shrink(draw: &Draw, fails: impl Fn(&Draw) -> bool) -> (Draw, usize) {
     let mut smallest = draw.clone();
     let mut tries = 0;

@@ -3,7 +3,7 @@
 //! equivocates. A scenario partitions the cluster in each phase of the first views. Then the
 //! network heals.
 //!
-//! Each scenario has a number. [`Walk`] orders them so that none runs twice.
+//! Each scenario has a number. [`Walk`] orders the scenarios so that none runs twice.
 
 mod numbering;
 mod requests;
@@ -39,9 +39,9 @@ pub struct Scenario {
     pub members: u16,
     pub twinned: Twinned,
     pub variant: Variant,
-    /// For each view: one partition for proposals, NEW-VIEWs and messages without a view, one for
-    /// PREPAREs and one for COMMITs. Partitions number the processes: first the members, then one
-    /// twin for each entry of `twinned`.
+    /// Three partitions for each view. The first applies to proposals, NEW-VIEWs and messages
+    /// without a view, the second to PREPAREs and the third to COMMITs. A partition lists the
+    /// members first, then one twin for each entry of `twinned`.
     pub views: Vec<Vec<Partition>>,
 }
 
@@ -84,7 +84,7 @@ impl Walk {
         (self.small.size(), self.large.size())
     }
 
-    /// The scenario at this place of the order.
+    /// The scenario at index `place` in this order.
     pub fn scenario(&self, place: u64) -> Scenario {
         let place = u128::from(place);
         let (space, place) = if place % LARGE_EVERY == LARGE_EVERY - 1 {

@@ -102,8 +102,8 @@ fn l5_one_byzantine_replica_leaves_half_of_the_throughput() {
     }
 }
 
-/// V12: a primary that sends everything just before the request timer expires is replaced within a
-/// few hundred milliseconds, and its successors are not suspected.
+/// V12: the primary sends everything just before the request timer expires. The backups replace it
+/// within a few hundred milliseconds, and do not suspect its successors.
 #[test]
 fn v12_a_slow_primary_is_replaced_once() {
     let got = Load::new(&[17]).run();

@@ -1,5 +1,5 @@
 //! Checks that the liveness check of seeds can fail. It must report a violation if all NEW-VIEWs
-//! are lost, and none if only those of one primary are lost.
+//! are lost, but not if only one primary's NEW-VIEWs are lost.
 
 use quorate_simulator::draw::Draw;
 use quorate_simulator::run_draw;

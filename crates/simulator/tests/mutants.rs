@@ -106,8 +106,8 @@ fn a_lease_has_one_holder() -> bool {
     run_seed(2).is_ok()
 }
 
-/// N11: the holder of a lease allows for the error of clocks. In this seed the primary proposes old
-/// times, and the holder's clock errs.
+/// N11: the holder of a lease allows for clock skew. In this seed the primary proposes old times,
+/// and the holder's clock errs.
 fn holders_subtract_the_clock_difference() -> bool {
     run_seed(318).is_ok()
 }
@@ -142,7 +142,7 @@ fn starts_make_durable_what_they_read() -> bool {
     [1, 8, 63].iter().all(|seed| catch_unwind(|| run_seed(*seed).is_ok()).unwrap_or(false))
 }
 
-/// A6: the removal of a client ends all its keys.
+/// A6: the removal of a client revokes all its keys.
 fn removed_clients_stay_out() -> bool {
     catch_unwind(removed_keys::a_removed_client_has_no_key_left).is_ok()
 }
@@ -152,7 +152,7 @@ fn removals_change_no_view() -> bool {
     catch_unwind(removed_keys::removals_change_no_view).is_ok()
 }
 
-/// A7: an idle ledger makes a block when a replaced key ends.
+/// A7: an idle ledger makes a block when a replaced key expires.
 fn replaced_keys_end() -> bool {
     catch_unwind(removed_keys::replaced_keys_end).is_ok()
 }

@@ -10,8 +10,8 @@ fn must_pass(seed: u64) -> quorate_simulator::Report {
     }
 }
 
-/// The comment beside a seed names the mistake that it detected. If a change of the simulator makes
-/// seeds draw other faults, the seed may no longer reach this mistake.
+/// The comment beside each seed names the mistake that the seed detected. If a change to the
+/// simulator makes a seed draw different faults, the seed may no longer trigger that mistake.
 #[test]
 fn seeds_with_past_defects_pass() {
     for seed in [
@@ -86,10 +86,10 @@ fn some_seeds_pass_and_have_enough_faults() {
     assert!(share(|report| !report.lies.is_empty()) >= 12, "liars");
 }
 
-/// A seed has the same trace, a hash of all sent messages and their times, on every machine and in
-/// every build. `tests/traces/seeds.txt` has the traces of the first 1,000 seeds. After a change of
-/// behaviour, write them again:
-/// `quorate-sim --from 0 --count 1000 --traces tests/traces/seeds.txt`.
+/// A seed has the same trace on every machine and in every build. The trace is a hash of all sent
+/// messages and their times. `tests/traces/seeds.txt` has the traces of the first 1,000 seeds.
+/// After a change of behaviour, write them again: `quorate-sim --from 0 --count 1000 --traces
+/// tests/traces/seeds.txt`.
 #[test]
 fn the_first_seeds_keep_their_traces() {
     let stored = include_str!("../../../tests/traces/seeds.txt");

@@ -43,8 +43,8 @@ fn one_scenario_has_one_trace() {
     }
 }
 
-/// Two of four members run twice. Each half of the cluster has one copy of each of them and one
-/// other member, and so has a quorum.
+/// Two of four members run twice. Each half of the cluster has one copy of each twinned member and
+/// one correct member, and so has a quorum.
 fn halves() -> Scenario {
     let half = Partition::labelled(&[0, 0, 0, 1, 1, 1]);
     Scenario {

@@ -1,5 +1,5 @@
-//! 6: with each vote, the replica sends a copy in the name of every other member, signed with its
-//! own key.
+//! 6: with each vote, the replica sends a copy in the name of every other member.
+//! It signs the copies with its own key.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId, SignedStatement};

@@ -12,8 +12,8 @@ impl Behaviour for EndOfWindow {
             Message::Proposal(proposal) if proposal.pre_prepare.signer == liar.me => {
                 let every = liar.parameters.checkpoint_every;
                 let window = liar.parameters.window;
-                // The last slot of the window that starts at the last multiple of
-                // `checkpoint_every` below `seq`.
+                // The window starts at the last multiple of `checkpoint_every` below `seq`. `end`
+                // returns the last slot of that window.
                 let end = |seq: Seq| Seq::new((seq.get().saturating_sub(1)) / every * every + window);
                 at_once(liar.propose_at(proposal, end))
             }

@@ -1,5 +1,6 @@
-//! 23: the replica's VIEW-CHANGE names invalid prepared slots: repeated, out of order, of later
-//! views, beyond the window, or with too few PREPAREs.
+//! 23: the replica's VIEW-CHANGE names invalid prepared slots.
+//! They are repeated, out of order, from later views or beyond the window, or they have too few
+//! PREPAREs.
 
 use super::b20_empty_prepared::with_prepared;
 use super::{Behaviour, Held, Liar, at_once};

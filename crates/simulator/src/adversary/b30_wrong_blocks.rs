@@ -1,5 +1,5 @@
-//! 30: to peers that catch up, the replica sends changed blocks, repeated blocks and certificates
-//! of other blocks, and it leaves blocks out.
+//! 30: the replica lies to peers that are catching up.
+//! It changes, repeats or omits blocks, and sends the certificates of other blocks.
 
 use super::{Behaviour, Held, Liar, at_once, b30_wrong_states, flipped};
 use quorate_crypto::{HashedBatch, header_hash};

@@ -1,5 +1,5 @@
-//! 30, for states: the replica answers state transfers with parts and leaves that are changed,
-//! missing, invented, repeated, or of another height or part.
+//! 30, for states: the replica answers state transfers with wrong parts and leaves.
+//! They are changed, missing, invented, repeated, or of another height or part.
 
 use super::{Held, Liar, at_once, flipped};
 use quorate_types::{Message, Seq, StateLeaves, StatePart, StateParts};

@@ -1,5 +1,6 @@
-//! 32: the replica claims in its STATUS to lack everything, so that peers keep resending, or to
-//! have executed everything.
+//! 32: the replica lies in its STATUS.
+//! It claims to lack everything, so that peers keep resending, or it claims to have executed
+//! everything.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, Notice, ReplicaId, Seq, Status};

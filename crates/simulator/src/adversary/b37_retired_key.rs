@@ -1,5 +1,5 @@
-//! 37: the replica keeps using its replaced key: with each vote it sends a contradicting vote under
-//! the old key (G4).
+//! 37: the replica keeps using its replaced key.
+//! With each vote it sends a contradicting vote under the old key (G4).
 //!
 //! A member that still accepted the old key would count both votes, or would hold the pair as
 //! evidence of equivocation.

@@ -1,6 +1,7 @@
-//! 48: colluding replicas present a second ledger to half of the members, with a second proposal
-//! for each slot. Up to f colluding replicas achieve nothing. More than f can fork the ledger, but
-//! then their own signed statements convict them.
+//! 48: colluding replicas present a second ledger to half of the members.
+//! Those members get a second proposal for each slot. Up to f colluding replicas achieve nothing.
+//! More than f can fork the ledger, but their own signed statements then prove that they are
+//! faulty.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_crypto::HashedBatch;

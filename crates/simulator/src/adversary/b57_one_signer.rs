@@ -1,5 +1,5 @@
-//! 57: the replica sends a certificate of a wrong block. It has as many signatures as a quorum has
-//! members, but all are the replica's own.
+//! 57: the replica sends a certificate of a wrong block.
+//! The certificate has enough signatures for a quorum, but all of them are the replica's own.
 
 use super::{Behaviour, Held, Liar, at_once, flipped};
 use quorate_types::{BlockCertificate, CertificateKind, Message, ReplicaId, Statement};

@@ -1,5 +1,4 @@
-//! 58: the primary proposes requests of senders that have no right to send any, such as removed
-//! clients.
+//! 58: the primary proposes requests of unauthorized senders, such as removed clients.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Batch, Message, ReplicaId, Seq, Statement, View};

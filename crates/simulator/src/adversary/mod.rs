@@ -3,7 +3,8 @@
 //!
 //! Each behaviour has a number, and its file begins with a description. Behaviour 30 has two files.
 //! docs/assurance.md names the behaviours that are implemented elsewhere. If a replica has several
-//! behaviours, each changes the messages that the previous one returned.
+//! behaviours, they form a chain: each behaviour changes the messages that the previous behaviour
+//! returned.
 
 mod b01_equivocal_proposal;
 mod b02_prepare_as_primary;
@@ -134,8 +135,8 @@ pub fn numbers() -> impl Iterator<Item = u16> {
     BEHAVIOURS.iter().map(|(number, _)| *number)
 }
 
-/// A table for behaviour 48. For the digest of each proposal it holds the digest of a second
-/// proposal, which half of the members get. Colluding replicas share the table. A replica with a
+/// A table for behaviour 48. It maps the digest of each proposal to the digest of the second
+/// proposal that half of the members receive. Colluding replicas share the table. A replica with a
 /// table of its own acts alone.
 #[derive(Clone, Debug, Default)]
 pub struct Agreed(Arc<Mutex<BTreeMap<Digest, Digest>>>);
@@ -164,8 +165,8 @@ pub(crate) struct Liar {
     pub(crate) agreed: Agreed,
     /// The latest messages of its honest engine.
     pub(crate) recent: VecDeque<Message>,
-    /// The latest requests that its honest engine has refused, since their senders have no right to
-    /// send any.
+    /// The latest requests that its honest engine has refused because their senders are not
+    /// authorized.
     pub(crate) dropped: VecDeque<SignedTransaction>,
 }
 
@@ -206,7 +207,7 @@ impl Liar {
     }
 
     /// A signed vote that contradicts the vote in `message`: it differs only in the digest. `None`
-    /// if `message` is no vote of this kind.
+    /// if `message` is not a vote of the given `kind`.
     pub(crate) fn contradiction(&self, message: &Message, kind: StatementKind) -> Option<Message> {
         let Message::Vote(vote) = message else { return None };
         (vote.statement.kind() == kind)
@@ -278,8 +279,8 @@ pub struct Adversary {
 }
 
 impl Adversary {
-    /// A Byzantine replica that signs with `key` and has the behaviours of these numbers. Unknown
-    /// numbers are ignored. `seed` determines its random choices.
+    /// A Byzantine replica that signs with `key` and has the behaviours listed in `numbers`.
+    /// Unknown numbers are ignored. `seed` determines its random choices.
     pub fn new(
         (me, key): (ReplicaId, Key),
         members: &Members,
@@ -313,8 +314,8 @@ impl Adversary {
         }
     }
 
-    /// Notes a request that the replica's honest engine refuses, since its sender has no right to
-    /// send any.
+    /// Notes a request that the replica's honest engine refuses because the sender is not
+    /// authorized.
     pub fn drops(&mut self, request: &SignedTransaction) {
         self.liar.dropped.push_back(request.clone());
         if self.liar.dropped.len() > REMEMBERED_REQUESTS {
@@ -322,7 +323,7 @@ impl Adversary {
         }
     }
 
-    /// The messages that `to` receives instead of an honest one. `now` is in microseconds.
+    /// The messages that `to` receives instead of the honest `message`. `now` is in microseconds.
     pub fn instead(&mut self, now: u64, to: ReplicaId, message: &Message) -> Vec<Held> {
         self.liar.now = now;
         let mut held = vec![(0, message.clone())];

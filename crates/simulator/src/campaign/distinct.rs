@@ -45,7 +45,7 @@ impl Distinct {
     }
 }
 
-/// Spreads each input bit over all output bits (the finisher of MurmurHash3), because the added
+/// Spreads each input bit over all output bits (the finalizer of MurmurHash3), because the added
 /// hashes may be weak.
 fn mixed(mut hash: u64) -> u64 {
     for factor in [0xFF51_AFD7_ED55_8CCD, 0xC4CE_B9FE_1A85_EC53] {

@@ -16,7 +16,8 @@ pub struct Agreement {
 }
 
 impl Agreement {
-    /// Checks an executed block. Also returns whether it is the first at its height.
+    /// Checks an executed block. Also returns whether `member` is the first to execute a block at
+    /// this height.
     pub(crate) fn executed(
         &mut self,
         member: ReplicaId,
@@ -43,7 +44,8 @@ impl Agreement {
     }
 
     /// Checks an installed state (T3). Some correct member must have executed the last block of
-    /// this state, unless more than `f` members are Byzantine: they can certify a state alone.
+    /// this state. This rule does not apply if more than `f` members are Byzantine, because they
+    /// can certify a state on their own.
     pub(crate) fn installed(
         &mut self,
         member: ReplicaId,

@@ -1,7 +1,7 @@
 //! Property S16: a replica that learns that it has lost votes signs nothing more (D6).
 //!
-//! A replica learns this from an answer to its HELLO, if the answer holds the replica's own
-//! statement from a higher view than its log shows. Also, a started replica signs nothing until q −
+//! A replica learns of the loss when an answer to its HELLO contains one of its own statements,
+//! from a higher view than its log shows. Also, after each start a replica signs nothing until q −
 //! 1 others have answered its HELLO.
 
 use super::{Violation, own_statement};
@@ -12,11 +12,11 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What members have learned from the answers to their HELLOs.
 #[derive(Debug, Default)]
 pub(crate) struct Amnesia {
-    /// For each member that learned of lost votes: the number of the start in which it learned
-    /// this, and the epoch and view of the highest lost vote.
+    /// For each member that learned of lost votes: how often the member had started by then, and
+    /// the epoch and view of the highest lost vote.
     shown: BTreeMap<ReplicaId, (u64, (Epoch, View))>,
-    /// For each member: the number of its latest start, and the members that have answered its
-    /// HELLO since then.
+    /// For each member: how often it has started, and the members that have answered its HELLO
+    /// since the latest start.
     answered: BTreeMap<ReplicaId, (u64, BTreeSet<ReplicaId>)>,
 }
 

@@ -3,7 +3,7 @@
 //!
 //! A correct replica does not vote in a view that it has left (N10). All correct replicas commit to
 //! one digest for each view and slot. If a member breaks these rules, its own signed statements
-//! convict it.
+//! convict it: they prove that it is faulty.
 
 use super::{Violation, own_statement};
 use quorate_types::{
@@ -117,8 +117,8 @@ impl Auditor {
         }
     }
 
-    /// V2: a VIEW-CHANGE names every prepared slot above the stable checkpoint, and so every slot
-    /// for which its sender sent a COMMIT in a lower view.
+    /// V2: a VIEW-CHANGE names every prepared slot above the stable checkpoint. Those slots include
+    /// each one for which the sender sent a COMMIT in a lower view.
     fn forgotten_commit(&self, from: ReplicaId, view_change: &ViewChange) -> Result<(), Violation> {
         let Statement::ViewChange { view: to, base, .. } = view_change.statement.statement else {
             return Ok(());

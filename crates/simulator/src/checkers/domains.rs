@@ -3,7 +3,8 @@
 use super::{Violation, signed};
 use quorate_types::{Epoch, LedgerId, Members, Message, SignedStatement, Statement};
 
-/// The statements of all kinds that have the same fields as this one, itself included.
+/// The statements of every kind that has the same fields as `statement`, including its own kind.
+/// Empty for a VIEW-CHANGE or NEW-VIEW.
 fn other_kinds(statement: &Statement) -> Vec<Statement> {
     match statement.clone() {
         Statement::PrePrepare { view, seq, digest }

@@ -1,5 +1,6 @@
-//! Table D of docs/protocol.md: before a statement leaves, the records that it depends on are
-//! durable, and a replica that restarts from them contradicts nothing that it sent (D1).
+//! Table D of docs/protocol.md: a replica sends a statement only after the records that the
+//! statement depends on are durable. A replica that restarts from these records contradicts nothing
+//! that it has sent (D1).
 
 use super::{Violation, own_statement};
 use quorate_crypto::{HashedBatch, null_batch_digest};
@@ -10,8 +11,8 @@ use std::sync::Arc;
 
 const PROPERTY: &str = "D durable before sent";
 
-/// Checks that the log has a durable record that allows a message. A COMMIT also needs its prepared
-/// certificate and its batch.
+/// Checks that `records`, the sender's durable log, contains a record that allows sending
+/// `message`. A COMMIT also needs its prepared certificate and its batch.
 pub(crate) fn holds(from: ReplicaId, message: &Message, records: &[Record]) -> Result<(), Violation> {
     let Some(signed) = own_statement(from, message) else { return Ok(()) };
     // A replica that starts from this log no longer votes at or below the stable checkpoint, nor
@@ -81,9 +82,10 @@ fn lacking_for_commit(signed: &SignedStatement, records: &[Record]) -> Option<&'
     (!held).then_some("batch")
 }
 
-/// Checks that the batches of a message are durable too: for PRE-PREPARE, PREPARE and COMMIT (table
-/// D), and for each slot that a NEW-VIEW proposes (V7). Exceptions are null batches, slots at or
-/// below the stable checkpoint, and slots beyond the end of the epoch, which never execute (G2).
+/// Checks that the batches to which `message` refers are durable too. This applies to PRE-PREPARE,
+/// PREPARE and COMMIT (table D), and to each slot that a NEW-VIEW proposes (V7). Null batches and
+/// slots at or below the stable checkpoint are exempt. So are slots beyond the end of the epoch,
+/// because they never execute (G2).
 pub(crate) fn holds_batches(
     from: ReplicaId,
     message: &Message,
@@ -127,7 +129,7 @@ fn holds_batch(
     Err(Violation { property: PROPERTY, what })
 }
 
-/// A statement that contradicts this one; `None` if this check does not cover its kind.
+/// A statement that contradicts `statement`; `None` if this check does not cover its kind.
 fn contradiction(statement: &Statement) -> Option<Statement> {
     let other = |digest: Digest| {
         let mut other = digest;
@@ -154,8 +156,9 @@ fn contradiction(statement: &Statement) -> Option<Statement> {
     }
 }
 
-/// Checks that a replica that restarted from disk refuses to contradict a message. If it restarted
-/// in a later epoch, statements of the earlier one no longer bind it (M1, G2).
+/// Checks that the replica `restarted`, which has restarted from disk, refuses to contradict
+/// `message`. Statements of an earlier epoch do not bind a replica that restarted in a later one
+/// (M1, G2).
 pub(crate) fn refuses_to_contradict(
     from: ReplicaId,
     message: &Message,
@@ -199,7 +202,7 @@ fn kind(record: &Record) -> String {
     }
 }
 
-/// Whether a statement may leave because this record is durable.
+/// Whether a replica may send `signed` once `record` is durable.
 fn allows(record: &Record, signed: &SignedStatement) -> bool {
     if let Statement::PrePrepare { view, .. }
     | Statement::Prepare { view, .. }
@@ -211,8 +214,8 @@ fn allows(record: &Record, signed: &SignedStatement) -> bool {
         return true;
     }
     match (&signed.statement, record) {
-        // A PRE-PREPARE or PREPARE that a durable reservation covers may leave before its own
-        // record is durable (D7).
+        // If a durable reservation covers a PRE-PREPARE or PREPARE, the replica may send that vote
+        // before the vote's own record is durable (D7).
         (_, Record::Reserved(reservation)) => reservation.covers(signed),
         (Statement::PrePrepare { .. }, Record::Proposal(proposal)) => proposal.pre_prepare == *signed,
         // The NEW-VIEW holds the primary's proposals for the slots that it proposes again (O).
@@ -265,7 +268,8 @@ fn local_checkpoint(record: &Record) -> Option<u64> {
     }
 }
 
-/// The higher of the two checkpoints that a record names. Each has a certificate.
+/// The higher of the stable and the local checkpoint in `record`. Both checkpoints have a
+/// certificate.
 fn checkpoint(record: &Record) -> Option<u64> {
     stable_checkpoint(record).max(local_checkpoint(record))
 }

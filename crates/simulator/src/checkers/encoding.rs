@@ -4,7 +4,8 @@ use super::Violation;
 use quorate_codec::encode_message;
 use quorate_types::{Message, ReplicaId};
 
-/// Checks that a message decoded from the bytes of a faulty sender encodes to the same bytes.
+/// Checks that `message`, which was decoded from a faulty sender's `bytes`, encodes to the same
+/// bytes.
 pub(crate) fn canonical(from: ReplicaId, bytes: &[u8], message: &Message) -> Result<(), Violation> {
     if encode_message(message) == bytes {
         return Ok(());

@@ -31,7 +31,7 @@ pub(crate) fn begins(
     outcomes::certificate(sets, closing)
 }
 
-/// Checks that every key has one owner and one purpose in all epochs.
+/// Checks that no key has two owners or two purposes, even across epochs.
 pub(crate) fn have_keys_of_their_own(sets: &BTreeMap<Epoch, Members>) -> Result<(), Violation> {
     let mut owners: BTreeMap<PublicKey, (&str, bool)> = BTreeMap::new();
     for (_, member) in sets.values().flat_map(Members::iter) {

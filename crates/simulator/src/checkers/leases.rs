@@ -15,13 +15,13 @@ fn wall_clock(id: &TransactionId, asked: Duration, max_clock_skew: Duration) -> 
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let skew = millis(max_clock_skew);
     let drawn = id.0.iter().fold(0, |drawn: u64, byte| drawn.wrapping_mul(31).wrapping_add(u64::from(*byte)));
-    // The clock is between half of `skew` behind virtual time and half of `skew` ahead of it.
+    // The clock differs from virtual time by at most half of `skew`, in either direction.
     LedgerTime((EPOCH_MS + millis(asked) + 1 + drawn % skew.max(1)).saturating_sub(skew / 2))
 }
 
 /// The earliest virtual time at which the ledger can grant the lease to another client. Correct
-/// replicas accept block times up to one skew ahead of their own clocks (N2), which may themselves
-/// be half a skew ahead.
+/// replicas accept block times up to `max_clock_skew` ahead of their own clocks (N2). Those clocks
+/// may themselves be ahead by half of `max_clock_skew`.
 fn free_from(expires: LedgerTime, max_clock_skew: Duration) -> Duration {
     Duration::from_millis(expires.0.saturating_sub(EPOCH_MS)).saturating_sub(max_clock_skew * 3 / 2)
 }
@@ -109,8 +109,8 @@ impl Leases {
         now: Duration,
     ) -> Result<(), Violation> {
         let before = self.held.get(&name).copied();
-        // Renewals may execute in another order than the client sent them, so the holder relies on
-        // the latest end of all of them.
+        // A client's renewals may execute out of order, so the holder relies on the renewal that
+        // ends last.
         let until =
             before.filter(|(other, _)| *other == fence).map_or(until, |(_, earlier)| until.max(earlier));
         let text = String::from_utf8_lossy(&name).into_owned();

@@ -89,7 +89,7 @@ pub struct Checkers {
     /// The virtual time at which each transaction was first submitted.
     submitted: BTreeMap<TransactionId, Duration>,
     /// Whether more than `f` members are Byzantine. The ledger may then fork, but signed statements
-    /// must convict more than `f` of them (S19).
+    /// must convict more than `f` members (S19).
     too_many_faults: bool,
     pub violations: Vec<Violation>,
 }
@@ -149,12 +149,13 @@ impl Checkers {
         self.reference.access.version
     }
 
-    /// Whether a key may send transactions at this time, after the last agreed block.
+    /// Whether `key` may send transactions at `time`, according to the state after the last agreed
+    /// block.
     pub(crate) fn may_send(&self, key: &PublicKey, time: LedgerTime) -> bool {
         self.reference.may_send(key, time)
     }
 
-    /// The proposals about clients, operators and members that wait for approvals.
+    /// The proposals that are waiting for approvals. They change clients, operators or members.
     pub(crate) fn waiting_proposals(&self) -> impl Iterator<Item = TransactionId> {
         self.reference.access.waiting()
     }
@@ -296,9 +297,9 @@ impl Checkers {
         self.amnesia.hello_answered(from, start, status, reply);
     }
 
-    /// Checks a message against the answers that its sender got to its HELLO. `start` is the sender
-    /// and the number of its start. A replica that learns that it has lost votes must sign nothing
-    /// more (S16).
+    /// Checks a message against the answers that its sender got to its HELLO. `start` holds the
+    /// sender and how often it has started. A replica that learns that it has lost votes must sign
+    /// nothing more (S16).
     pub(crate) fn remembers(&mut self, start: (ReplicaId, u64), message: &Message) {
         let checked = self.amnesia.sent(start, message, self.members.quorums().strong());
         self.note(checked);
@@ -377,8 +378,8 @@ impl Checkers {
             let what = format!("{member}: {report:?}");
             self.note(Err(Violation { property: "N9 no correct replica halts", what }));
         }
-        // Up to f faulty members cannot make a correct member report two results of one block. So
-        // if at most f members are faulty, such a report is a violation.
+        // Up to f faulty members cannot make a correct member report two different results for one
+        // block. So if at most f members are faulty, such a report is a violation.
         let fewest = self.sets.values().map(|members| members.quorums().weak()).min().unwrap_or_default();
         let alarm = matches!(report, Report::TwoResults(_));
         if alarm && !self.faulty.contains(&member) && self.faulty.len() < fewest {

@@ -1,5 +1,5 @@
-//! Properties S10 and S12: a replica has executed its local checkpoint, and its view, checkpoints
-//! and heights never fall while its process runs.
+//! Properties S10 and S12: a replica has executed all blocks up to its local checkpoint. Its view,
+//! checkpoints and heights never decrease while its process runs.
 //!
 //! A restart may lose progress that was not durable. `auditor.rs` checks statements across
 //! restarts.
@@ -16,7 +16,7 @@ pub(crate) struct Monotone {
 }
 
 impl Monotone {
-    /// Checks the status of a member. `incarnation` is the number of its start.
+    /// Checks the status of a member. `incarnation` counts the member's starts.
     pub(crate) fn seen(&mut self, incarnation: u64, status: &ReplicaStatus) -> Result<(), Violation> {
         if status.local_checkpoint > status.executed {
             return Err(Violation {

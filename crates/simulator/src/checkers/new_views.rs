@@ -1,5 +1,6 @@
-//! Property S9: if a slot is committed in a view, the NEW-VIEW of every later view proposes it
-//! again or begins above it. Property V3: accepted NEW-VIEWs contain only valid VIEW-CHANGEs.
+//! Property S9: if a slot is committed in a view, the NEW-VIEW of every later view proposes that
+//! slot again or begins above that slot. Property V3: accepted NEW-VIEWs contain only valid
+//! VIEW-CHANGEs.
 
 use super::Violation;
 use quorate_types::{Digest, Message, NewView, Parameters, ReplicaId, Seq, Statement, View, ViewChange};
@@ -14,8 +15,8 @@ pub(crate) struct NewViews {
 }
 
 impl NewViews {
-    /// Counts the COMMIT in a message of any member. If this commits the slot, checks the NEW-VIEWs
-    /// of later views that correct replicas have already accepted.
+    /// Counts a COMMIT from any member. If the COMMIT completes a quorum for its slot, checks the
+    /// NEW-VIEWs of later views that correct replicas have already accepted.
     pub(crate) fn sent(
         &mut self,
         from: ReplicaId,

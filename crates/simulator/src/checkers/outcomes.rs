@@ -66,8 +66,8 @@ impl Outcomes {
     }
 }
 
-/// M8: whether the certificate is for the block itself, or for a later block whose header links
-/// back to the block.
+/// M8: whether the certificate in `outcome` is for the outcome's block, or for a later block whose
+/// header links back to that block.
 fn proves(outcome: &Outcome) -> bool {
     let certificate = &outcome.certificate;
     last_linked(&outcome.block.header, &outcome.links) == Some((certificate.height, certificate.header))

@@ -1,6 +1,6 @@
-//! Properties L1 to L4: while a quorum works and communicates, all waiting transactions are
-//! answered, all replicas reach one height within the bound of V6, and changes of members take
-//! effect. A run without faults has no view change.
+//! Properties L1 to L4: the cluster makes progress while a quorum works and communicates. All
+//! waiting transactions are answered, all replicas reach one height within the bound of V6, and
+//! changes of members take effect. A run without faults has no view change.
 
 use super::Violation;
 use quorate_types::{Parameters, Quorums};
@@ -50,9 +50,9 @@ pub(crate) fn kept_waiting(bound: Duration, position: &str) -> Violation {
     Violation { property: "L4 changes take effect", what }
 }
 
-/// V13: the time after which a replica that left its view too early must vote again. This should
-/// take at most the longest view timeout by the slowest clock, and as much again for a view change.
-/// The bound is twice that time.
+/// V13: the time after which a replica that left its view too early must vote again. The replica
+/// should need at most the longest view timeout, measured by the slowest clock, plus the same time
+/// for a view change. The bound is twice that sum.
 pub(crate) fn bound_of_votes(parameters: &Parameters, slowest_clock: u64) -> Duration {
     Duration::from_millis(4 * parameters.view_timeout_max_ms * 1_000 / slowest_clock.max(1))
 }

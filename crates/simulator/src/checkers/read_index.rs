@@ -6,7 +6,7 @@ use quorate_pbft::ReplicaStatus;
 use quorate_types::{BlockCertificate, Epoch, Members, ReplicaId, Seq};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The highest certified block. A client may have seen this block, so each current read must
+/// The highest certified block. A client may have seen this block, so every up-to-date read must
 /// include it.
 #[derive(Debug, Default)]
 pub(crate) struct ReadIndex {
@@ -44,8 +44,8 @@ impl ReadIndex {
                 correct.filter(|status| status.epoch == *epoch && status.may_serve_read_index);
             let mut marks: Vec<Seq> = may_serve_read_index.map(|status| status.executed).collect();
             marks.sort_unstable();
-            // The worst quorum: all Byzantine replicas, which report a low height, and the correct
-            // ones that have executed least.
+            // The worst quorum consists of all Byzantine replicas, which report a low height, and
+            // the correct replicas that have executed the fewest blocks.
             let liars = faulty.len().min(usize::from(set.quorums().faults()));
             let highest = marks.get(set.quorums().strong() - liars - 1);
             if let Some(highest) = highest.filter(|highest| **highest < self.certified) {

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The model of the ledger.
 #[derive(Debug)]
 pub(crate) struct Reference {
-    /// Who may send transactions after the last block, and who may change that.
+    /// Who may send transactions after the last block, and who may change these rights.
     pub(crate) access: Access,
     /// The time of the last block.
     time: LedgerTime,
@@ -74,8 +74,8 @@ impl Reference {
         let violation = |what: String| Err(Violation { property: "S11 reference ledger", what });
         let height = block.header.height.get();
         self.time = block.header.time;
-        // The changes of rights in this block apply only from the next block on. So the rights from
-        // before this block decide about its transactions.
+        // Rights that this block changes apply only from the next block on. So the block's
+        // transactions are checked against the earlier rights.
         let before = self.access.clone();
         for (index, (id, signed, result)) in (0u32..).zip(block.transactions()) {
             let expected = match self.admit(&before, signed, block, parameters) {
@@ -114,8 +114,8 @@ impl Reference {
         self.same_state(block.header.height, state)
     }
 
-    /// Whether a key may send transactions at this time, or at the time of the last block if that
-    /// is later.
+    /// Whether `key` may send transactions at `time`, or at the time of the last block if that is
+    /// later.
     pub(crate) fn may_send(&self, key: &PublicKey, time: LedgerTime) -> bool {
         self.access.may_send(key, time.max(self.time))
     }
@@ -147,9 +147,10 @@ impl Reference {
         Epoch::new(self.ends.len() as u64)
     }
 
-    /// The result of a transaction of the ledger's own application. The model does not judge
-    /// whether a change of members or a raise is legal. It checks at which block an epoch ends, and
-    /// that every further change of members is refused until that block (G1).
+    /// The expected result of a transaction of the governance application. The model does not check
+    /// whether a change of members or a raise of the rules version is legal. It checks at which
+    /// block an epoch ends, and that the ledger refuses every further change of members until that
+    /// block (G1).
     fn govern(
         &mut self,
         call: Call,
@@ -205,8 +206,8 @@ impl Reference {
         }
     }
 
-    /// Whether a transaction may execute (C1), by the rights `before` its block. The model assumes
-    /// clients that are never idle for long enough to lose their session.
+    /// Whether a transaction may execute (C1). `before` holds the rights as they were before
+    /// `block`. The model assumes that no client is idle for long enough to lose its session.
     fn admit(
         &mut self,
         before: &Access,

@@ -5,10 +5,10 @@ use super::Violation;
 use quorate_codec::encode_message;
 use quorate_types::{Message, ReplicaId};
 
-/// The last repaired slot may take the answer over the budget. It has up to this many messages: a
-/// batch or block, and statements about it.
+/// The last repaired slot may take the answer over the budget. That slot adds up to this many
+/// messages: a batch or block, and the statements about that batch or block.
 const LAST_SLOT_MESSAGES: usize = 3;
-/// The budget does not count this many bytes of each message.
+/// The number of bytes in each message that do not count against the budget.
 const UNCOUNTED_BYTES: usize = 512;
 
 /// Checks the messages that a member sent to a peer because of the peer's STATUS.

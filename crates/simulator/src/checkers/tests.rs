@@ -1,5 +1,5 @@
-//! Injects each violation by hand. Its checker must report the violation, and must report nothing
-//! before that.
+//! Injects each violation directly. The responsible checker must report the violation, and must
+//! report nothing earlier.
 
 mod amnesia;
 mod leases;
@@ -107,7 +107,7 @@ fn execute_at(
     machine.execute(seq, Some(Arc::new(HashedBatch::new(Arc::new(batch)))))
 }
 
-/// Executes a block and shows it to the checkers as an execution of this member.
+/// Executes a block, and tells the checkers that `member` has executed it.
 fn executes(
     checkers: &mut Checkers,
     member: ReplicaId,
@@ -296,8 +296,8 @@ fn s11_a_state_that_the_model_does_not_reach() {
     }
     let second = execute(&mut machine, vec![put(&cluster, 1, b"b")]);
     assert!(reference.block(&second, &machine.state(), parameters).is_ok());
-    // A model that missed the first block expects another result for the put in the second block,
-    // because it does not know that the key exists.
+    // A model that missed the first block expects a different result for the put in the second
+    // block, because it does not know that the key exists.
     let missed = Reference::of(&cluster.genesis).block(&second, &machine.state(), parameters);
     assert_eq!(missed.unwrap_err().property, "S11 reference ledger");
     // An empty block does not hide that the model missed the second block.
@@ -324,8 +324,8 @@ fn g4_a_member_that_keeps_a_key_that_it_replaced() {
     assert!(!reference::follows(&change, &before, &others), "another member left");
 }
 
-/// The members of the next epoch. This many members have signed the certificate for the last block
-/// of the previous epoch.
+/// The members of the next epoch. `signers` is the number of members that have signed the
+/// certificate for the last block of the previous epoch.
 fn next_epoch(cluster: &Cluster, members: Vec<quorate_types::Member>, signers: u16) -> Members {
     let block = execute(&mut machine(cluster), Vec::new());
     let closing = certificate(&block, cluster, signers);

@@ -9,7 +9,7 @@ use quorate_types::{
     SessionId, SignedTransaction, Transaction, access, governance, raise,
 };
 
-/// How long the transactions of this file are valid, in milliseconds.
+/// How long the transactions that this module signs are valid, in milliseconds.
 const VALID_MS: u64 = 1_800_000;
 
 impl Cluster {

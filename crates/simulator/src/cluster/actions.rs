@@ -161,9 +161,9 @@ impl Cluster {
         }
     }
 
-    /// Replaces the executed state by a fetched one (T3). This changes first the state and then the
-    /// blocks on disk. A kill may happen between these two changes. The next start then completes
-    /// the installation.
+    /// Replaces the executed state by a fetched one (T3). On disk, the installation changes first
+    /// the state and then the blocks. A kill may happen between these two changes. The next start
+    /// then completes the installation.
     fn install(&mut self, member: ReplicaId, fetched: Fetched) {
         let killed = self.cut_installs > 0 && self.samples.permille(self.cut_installs);
         let node = &mut self.nodes[member.index()];
@@ -212,8 +212,8 @@ impl Cluster {
         }
     }
 
-    /// Whether the store of a running member proves the outcome of this transaction, or of another
-    /// one with the same sender, session and number.
+    /// Whether the store of a running member proves the outcome of `asked`, or of another
+    /// transaction with the same sender, session and number.
     ///
     /// # Panics
     /// If the simulated disk fails, which it does only on command.
@@ -230,8 +230,9 @@ impl Cluster {
                 (other.sender, other.session, other.number) == (asked.sender, asked.session, asked.number)
             });
             if took {
-                // This block may have the transaction only as void, and a later block its outcome.
-                // Callers ask only about numbers that are used, so an outcome exists.
+                // The transaction may be void in this block and get its outcome in a later one.
+                // Either way an outcome exists, because callers ask only about transaction numbers
+                // that are already used.
                 let proof = process.blocks.proof(height, links).expect("the disk must work");
                 return if proof.is_some() { StoredOutcome::Proven } else { StoredOutcome::Pending };
             }

@@ -11,7 +11,8 @@ use quorate_types::ReplicaId;
 pub enum CrashPoint {
     /// Before the sync. A power cut may then leave only some of the new records, or a torn one.
     BeforeSync,
-    /// After the sync and after this many of the effects that waited for it.
+    /// After the sync, once the replica has performed this many of the effects that waited for the
+    /// sync.
     AfterEffects(usize),
 }
 
@@ -76,7 +77,7 @@ impl Cluster {
         }
     }
 
-    /// Removes the process. Returns whether it ran.
+    /// Removes the process. Returns whether it was running.
     fn stop(&mut self, member: ReplicaId) -> bool {
         let was_up = self.nodes[member.index()].process.take().is_some();
         if was_up {
@@ -98,12 +99,12 @@ impl Cluster {
         }
     }
 
-    /// Cuts the member's power at this point of its next log sync.
+    /// Cuts the member's power at `point` in its next log sync.
     pub fn crash_at(&mut self, member: ReplicaId, point: CrashPoint) {
         self.planned_crashes.insert(member, (point, CrashKind::PowerCut));
     }
 
-    /// Kills the member's process at this point of its next log sync.
+    /// Kills the member's process at `point` in its next log sync.
     pub fn kill_at(&mut self, member: ReplicaId, point: CrashPoint) {
         self.planned_crashes.insert(member, (point, CrashKind::Kill));
     }

@@ -17,7 +17,7 @@ impl Cluster {
     pub(super) fn open_epoch(&mut self, member: ReplicaId, incarnation: u64) {
         if self.nodes[member.index()].incarnation == incarnation && self.is_up(member) {
             self.exit(member);
-            // A replica that is no member of the next epoch stays down.
+            // A replica that is not a member of the next epoch stays down.
             let _ = self.try_start(member);
         }
     }
@@ -76,8 +76,8 @@ impl Cluster {
         self.replacement(member, &vote, &transport, own)
     }
 
-    /// Makes the governance call that replaces a member by a new member with these keys and this
-    /// store.
+    /// Makes the governance call that replaces `member` by a new member with the keys `vote` and
+    /// `transport` and with `store`.
     fn replacement(
         &self,
         member: ReplicaId,
@@ -114,8 +114,8 @@ impl Cluster {
     /// If the member does not run.
     pub fn bad_replacement(&mut self, member: ReplicaId) -> Governance {
         let other = ReplicaId::new((member.get() + 1) % self.members.count());
-        // This is the key from the genesis. A later key may belong to no member, if the change to
-        // this key was refused.
+        // Use the other member's key from the genesis. One of its later keys may belong to no
+        // member, because the ledger may have refused the key change.
         let theirs = self.nodes[other.index()].keys[0].clone();
         let fresh = TestSigner::named(&format!("mallory {}", self.now));
         let vote = match self.random.below(3) {

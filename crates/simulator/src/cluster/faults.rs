@@ -113,8 +113,8 @@ impl Cluster {
         process.machine.corrupt(key)
     }
 
-    /// Sets how many waiting requests are enough for a proposal while another block is in flight
-    /// (N1). All members must be down.
+    /// Sets how many requests must be waiting before the primary proposes a block while another
+    /// block is in flight (N1). All members must be down.
     pub fn set_gather_requests(&mut self, requests: usize) {
         for node in &mut self.nodes {
             node.tuning.gather_requests = requests;
@@ -208,9 +208,9 @@ impl Cluster {
         }
     }
 
-    /// A hash of the coarse state of the cluster, to count distinct states. It covers whether links
-    /// are cut, and for each member its phase, what it waits for, and its lead over the slowest
-    /// member.
+    /// A hash of the coarse state of the cluster, to count distinct states. The hash covers whether
+    /// links are cut. It also covers each member's phase, what the member waits for, and its lead
+    /// over the slowest member.
     pub fn abstract_state(&self) -> u64 {
         let statuses: Vec<_> = self
             .nodes

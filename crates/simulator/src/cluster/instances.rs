@@ -7,8 +7,8 @@ use quorate_types::ReplicaId;
 
 impl Cluster {
     /// Adds a second process with a member's key, but with its own disks and clock. Does not start
-    /// it. Returns the number of the new process: the lowest that no process has. From now on, both
-    /// processes count as faulty.
+    /// the process. Returns its number, which is the lowest unused process number. From now on,
+    /// both processes count as faulty.
     ///
     /// # Panics
     /// If there are 65,536 processes already.
@@ -43,7 +43,8 @@ impl Cluster {
         self.instances().filter(|instance| self.member_of(*instance) == member).collect()
     }
 
-    /// The processes with other keys. Two processes with the same key never connect to each other.
+    /// The processes whose key differs from that of `instance`. Two processes with the same key
+    /// never connect to each other.
     pub(super) fn others(&self, instance: ReplicaId) -> Vec<ReplicaId> {
         let member = self.member_of(instance);
         self.instances().filter(|other| self.member_of(*other) != member).collect()

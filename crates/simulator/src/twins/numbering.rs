@@ -22,12 +22,12 @@ const LENGTH: usize = VIEWS * PHASES;
 /// The maximum number of parts in a partition.
 const MAX_PARTS: u8 = 3;
 
-/// A set of swaps. With any two swaps, the set also holds their combination. Bit `i` of a swap
-/// exchanges the two copies of the `i`-th twinned member.
+/// A set of swaps that is closed under composition. Bit `i` of a swap exchanges the two copies of
+/// the `i`-th twinned member.
 type Swaps = BTreeSet<u8>;
 
-/// Swaps turn some partitions into each other. This map has one partition of each such group. The
-/// key is the set of swaps that leave the partition unchanged.
+/// One representative of each class of partitions that swaps turn into each other. The key is the
+/// set of swaps that leave the representative unchanged.
 type Distinct = BTreeMap<Swaps, Vec<Partition>>;
 
 /// All scenarios for a number of members, of which `f` are twinned.
@@ -124,15 +124,15 @@ fn swapped(partition: &Partition, swap: u8, members: usize, twins: usize) -> Par
     chosen.fold(partition.clone(), |partition, twin| partition.swapped(twin, members + twin))
 }
 
-/// Adapts a partition to the members that are twinned, because partitions are numbered as if the
-/// twinned members were the first members. The last twinned member moves first, so that no move
-/// undoes another.
+/// The numbering of partitions assumes that the twinned members come first. This function moves
+/// them to their real positions, which `twinned` lists. The last twinned member moves first, so
+/// that no move undoes another.
 fn placed(partition: Partition, twinned: &[ReplicaId]) -> Partition {
     let places = twinned.iter().enumerate().rev();
     places.fold(partition, |partition, (at, member)| partition.swapped(at, member.index()))
 }
 
-/// These swaps turn some partitions into each other. Returns the lowest partition of each such
+/// Groups the partitions that `swaps` turn into each other. Returns the lowest partition of each
 /// group.
 fn distinct_under(swaps: &Swaps, partitions: &[Partition], members: usize, twins: usize) -> Distinct {
     let mut distinct = Distinct::new();
@@ -147,8 +147,8 @@ fn distinct_under(swaps: &Swaps, partitions: &[Partition], members: usize, twins
     distinct
 }
 
-/// Counts the scripts for each length and set of swaps: the sum, over all first partitions, of the
-/// ways to continue.
+/// Counts the scripts for each length and set of swaps. Each count adds up the possible
+/// continuations of every first partition.
 fn count(distinct: &BTreeMap<Swaps, Distinct>) -> BTreeMap<(usize, Swaps), u128> {
     let mut counts: BTreeMap<(usize, Swaps), u128> =
         distinct.keys().map(|swaps| ((0, swaps.clone()), 1)).collect();

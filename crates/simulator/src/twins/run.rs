@@ -1,5 +1,5 @@
 //! Runs one Twins scenario: all processes start, the script partitions them, the network heals, and
-//! the checkers judge the run.
+//! the checkers look for violations.
 
 use super::requests::{CLIENTS, Requests};
 use super::{Scenario, Script, Variant};
@@ -41,8 +41,8 @@ pub struct Report {
     pub convicted: usize,
     /// The number of heights at which correct members hold different blocks.
     pub disagreements: usize,
-    /// The number of processes that learned from others that their key has signed votes which are
-    /// missing in their log.
+    /// The number of processes that learned of lost votes from their peers: votes that are signed
+    /// with the process's key but are missing from its log.
     pub amnesiacs: usize,
     /// The virtual time at the end, in microseconds.
     pub virtual_time: u64,

@@ -19,7 +19,8 @@ pub(crate) struct Script {
     members: u16,
     /// How long a view may last, in microseconds; see [`Script::delivers`].
     view_limit: u64,
-    /// The highest view that became active at any process. `since` is the time at which it did.
+    /// The highest view that became active at any process. `since` is the time at which that view
+    /// became active.
     pub(crate) view: View,
     since: u64,
     /// Whether the network has healed. It may heal before the last scripted view ends.
@@ -72,8 +73,8 @@ impl Script {
 
     /// Whether a message that is sent now is delivered. A message without a view follows the
     /// partition of the current view, until that view has lasted for `view_limit`. From then on
-    /// such messages pass every partition. The VIEW-CHANGEs that end a view are among them;
-    /// otherwise most scripts would never leave their first view.
+    /// such messages pass every partition. They include the VIEW-CHANGEs that end a view. Without
+    /// this exception, most scripts would never leave their first view.
     pub(crate) fn delivers(&self, now: u64, (from, to): (ReplicaId, ReplicaId), message: &Message) -> bool {
         if self.is_over() {
             return true;

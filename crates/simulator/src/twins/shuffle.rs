@@ -1,6 +1,6 @@
-//! Permutes the numbers below any size pseudorandomly, without a table: a Feistel network over the
-//! next even number of bits, repeated until the result is below the size (Black and Rogaway,
-//! *Ciphers with Arbitrary Finite Domains*, 2002).
+//! Permutes the numbers below any size pseudorandomly, without a table. A Feistel network works on
+//! the bit length of the size, rounded up to an even number. It is applied repeatedly until the
+//! result is below the size (Black and Rogaway, *Ciphers with Arbitrary Finite Domains*, 2002).
 
 use crate::random::Random;
 
@@ -30,7 +30,7 @@ fn network(number: u128, half: u32) -> u128 {
     (left << half) | right
 }
 
-/// The low 64 bits of one half of a number. If the size is below 2^126, a half has no more bits.
+/// The low 64 bits of one half of a number. If the size is below 2^126, a half fits into 64 bits.
 fn low(half: u128) -> u64 {
     u64::try_from(half & u128::from(u64::MAX)).unwrap_or(0)
 }

@@ -9,7 +9,8 @@ fn the_order_visits_every_number_once() {
         assert_eq!(visited.len() as u128, size);
         assert!(visited.last() < Some(&size));
     }
-    // Too many to visit all: check that some are distinct, and spread over the whole range.
+    // There are too many numbers to visit. Check that those in a sample are distinct and spread
+    // over the whole range.
     let size = 1 << 110;
     let visited: BTreeSet<u128> = (0..1_000).map(|place| shuffled(place, size)).collect();
     assert_eq!(visited.len(), 1_000);
@@ -42,9 +43,9 @@ fn variants_are_all_drawn() {
 fn scripts_that_differ_by_swaps_count_once() {
     // There are 41 partitions of five processes. 15 of them stay the same when two copies are
     // swapped: 14 have both copies in one part, and one has each copy alone. A script has nine
-    // partitions. If scripts that differ only by the swap count once, their number is the average
-    // of two numbers: that of all scripts, and that of the scripts that stay the same (Burnside's
-    // lemma).
+    // partitions. Scripts that differ only by the swap count as one. By Burnside's lemma, the
+    // number of distinct scripts is the average of `all` (all scripts) and `kept` (the scripts that
+    // the swap leaves unchanged).
     let (all, kept) = (41u128.pow(9), 15u128.pow(9));
     let (whole, halved) = (all, all.midpoint(kept));
     // Any of four members can have the twin. Two variants affect one particular copy, so all

@@ -126,7 +126,7 @@ fn caps(members: &Members) -> Caps {
 
 /// With each delivered message, a Byzantine replica sends the receiver two changed copies. No
 /// replica may panic or violate a property, and the cluster must go on afterwards without the
-/// sender.
+/// Byzantine replica.
 fn changed_messages(n: u16, seed: u64, steps: u64) -> [usize; 2] {
     let mut world = World::new(n, small(), seed);
     let liar = id(u16::try_from(seed % u64::from(n)).unwrap());

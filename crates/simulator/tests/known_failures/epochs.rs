@@ -103,8 +103,8 @@ fn g2_a_replica_that_was_down_while_an_epoch_ended_follows() {
     busy_until(&mut world, "the replica votes", |world| world.answered > before + 10);
 }
 
-/// After the change is executed, all proposals of the first view are lost, so that the view changes
-/// before the epoch ends.
+/// After the change of members is executed, all proposals of the first view are lost, so that the
+/// view changes before the epoch ends.
 #[test]
 fn g2_the_view_changes_while_the_members_do() {
     let parameters = Parameters { checkpoint_every: 32, window: 64, ..small() };
@@ -270,8 +270,8 @@ fn l2_a_member_that_lost_its_disks_votes_again_in_the_next_epoch() {
     world.until("all clients are answered", TIME_LIMIT, |world| world.unanswered() == 0 && world.agreed());
 }
 
-/// Perhaps only the peer that sends a state can prove the checkpoint of this state. So the peer
-/// must send the proof with the state.
+/// The peer that sends a state may be the only one that can prove the state's checkpoint. So that
+/// peer must send the proof with the state.
 #[test]
 fn t1_a_state_brings_the_proof_of_its_checkpoint() {
     let mut world = loaded(5);

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 const VALIDITY_MS: u64 = 1_000;
 
-/// The genesis of a ledger that forgets sessions as early as the rules allow.
+/// A genesis whose ledger forgets sessions as early as the rules allow.
 fn forgetful() -> Genesis {
     let key = |id: u8| PublicKey([id; 32]);
     let member = |id: u8| GenesisMember::new(format!("r{id}"), key(100 + id), key(200 + id));
@@ -41,7 +41,8 @@ struct History {
     executed: BTreeSet<TransactionId>,
     /// Transactions that are proven never to execute.
     ruled_out: BTreeSet<TransactionId>,
-    /// The number of proofs by expiry, and by another transaction with the same number.
+    /// How often a transaction was ruled out because it expired, and how often because another
+    /// transaction used its number.
     proofs: (usize, usize),
 }
 
@@ -90,7 +91,7 @@ impl History {
         self.rule_out_expired(time);
     }
 
-    /// Rules out the transactions with the same number as an executed one.
+    /// Rules out the transactions with the same number as the executed transaction `done`.
     fn rule_out_rivals(&mut self, done: &Transaction, time: LedgerTime) {
         let place = |transaction: &Transaction| (transaction.session, transaction.number);
         for rival in &self.pool {

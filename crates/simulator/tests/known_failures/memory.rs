@@ -72,7 +72,7 @@ fn k4_a_member_whose_memory_failed_is_alone_and_comes_back() {
 }
 
 /// The replica attests a wrong result and restarts before any peer contradicts it. It executes the
-/// block again, to another result, which it must not attest.
+/// block again and gets a different result, which it must not attest.
 #[test]
 fn k4_a_result_that_changed_after_a_restart_is_not_attested() {
     a_changed_result_is_not_attested();

@@ -51,9 +51,9 @@ fn deliver_some(world: &mut World, count: usize) -> bool {
     true
 }
 
-/// Ends and restarts the victims after `count` deliveries. Then requests at gateways that kept
-/// running, and prepared slots, must execute although no client retries. After that, clients retry,
-/// and all remaining requests must execute.
+/// Crashes and restarts `victims` after `count` deliveries. Without any client retry, the cluster
+/// must then execute the prepared slots and the requests whose gateways kept running. After that,
+/// clients retry, and all remaining requests must execute.
 fn restart_after(again: bool, count: usize, victims: &[ReplicaId], end: End) -> bool {
     let mut world = two_under_way(again);
     let reached = deliver_some(&mut world, count);

@@ -1,4 +1,4 @@
-//! Tests what removed and replaced keys of clients can still bring about (A).
+//! Tests what a client's key can still do after it has been removed or replaced (A).
 
 use crate::world::{World, id, small};
 use quorate_crypto::Signer;
@@ -59,8 +59,9 @@ fn a2_a_lying_primary_cannot_write_for_a_removed_client() {
     assert_eq!(world.status(1).view, View::ZERO);
 }
 
-/// Two gateways hold requests of a client when they execute its removal. The primary gets these
-/// requests too late to order them. The gateways do not suspect it for that.
+/// Two gateways still hold requests of a client when they execute the client's removal. The primary
+/// gets these requests too late to order them. The gateways do not suspect the primary for leaving
+/// them unordered.
 #[test]
 fn a2_requests_of_a_removed_client_change_no_view() {
     removals_change_no_view();
@@ -82,9 +83,9 @@ pub(crate) fn removals_change_no_view() {
     assert_eq!(world.status(1).view, View::ZERO);
 }
 
-/// When the primary dies, the removal of a client and the client's next transactions are prepared.
-/// The NEW-VIEW proposes them again. The removal takes effect first, and no further view change
-/// follows.
+/// The primary dies after the replicas have prepared a client's removal and that client's next
+/// transactions. The NEW-VIEW proposes all of them again. The removal takes effect first, and no
+/// further view change follows.
 #[test]
 fn a2_a_new_view_cannot_write_for_a_removed_client() {
     let mut world = with_mallory(1);
@@ -114,9 +115,9 @@ fn a2_a_new_view_cannot_write_for_a_removed_client() {
     assert_eq!(world.status(1).view.get(), 1);
 }
 
-/// On an idle ledger, a replaced key ends after an hour. Then the ledger makes a block, so that the
-/// state shows the end. A lying primary that dates later blocks back cannot make the key valid
-/// again.
+/// On an idle ledger, a replaced key expires after an hour. The ledger then makes a block, so that
+/// the state records the expiry. A lying primary that backdates later blocks cannot make the key
+/// valid again.
 #[test]
 fn a7_a_replaced_key_ends_on_an_idle_ledger() {
     replaced_keys_end();
@@ -177,7 +178,8 @@ pub(crate) fn replaced_keys_end() {
     assert!(violations.is_empty(), "{violations:?}");
 }
 
-/// A thief replaces a stolen key. The removal of the client ends both keys at once.
+/// A thief replaces a stolen key. The removal of the client revokes the old and the new key at
+/// once.
 #[test]
 fn a6_a_removed_client_has_no_key_left_for_a_thief() {
     a_removed_client_has_no_key_left();

@@ -4,9 +4,8 @@ use crate::world::{World, id, small};
 use quorate_types::Message;
 use std::collections::VecDeque;
 
-/// All proposals and batches take 1.5 view timeouts, and all other messages arrive at once. So each
-/// view opens in time, but ends before its first proposal arrives, as long as the timeout does not
-/// grow.
+/// All proposals and batches take 1.5 view timeouts, and all other messages arrive at once. Until
+/// the timeout grows, each view therefore opens in time but ends before its first proposal arrives.
 pub(crate) fn late_proposals_are_ordered() -> bool {
     are_ordered_after(small().view_timeout_ms * 3 / 2)
 }

@@ -1,4 +1,4 @@
-//! T1 to T3: a replica fetches a state if it was away for so long that its peers have removed the
+//! T1 to T3: after a long absence, a replica fetches a state because its peers have removed the
 //! blocks that it lacks.
 
 use crate::world::{World, id, small};
@@ -89,8 +89,8 @@ fn t2_a_transfer_survives_kills() {
 }
 
 /// A new replica fetches a state, because its peers have removed the first blocks. One of the peers
-/// sends wrong parts, and the replica is killed five times. It must not fetch a part again that it
-/// had before a kill.
+/// sends wrong parts, and the replica is killed five times. After a kill, the replica must not
+/// refetch the parts that it already had.
 #[test]
 fn t2_a_new_replica_fetches_each_part_once_despite_wrong_parts() {
     let (needed, fetched) = fresh_member();

@@ -19,8 +19,8 @@ fn active_view(world: &World) -> u64 {
     world.present().iter().map(view).min().unwrap_or(0)
 }
 
-/// Replaces the primary at each checkpoint: by a restart, after which it abdicates, or by cutting
-/// it off.
+/// Replaces the primary at each checkpoint. The test either cuts the primary off, or restarts it so
+/// that it abdicates.
 fn change_the_view_at_every_checkpoint(n: u16, changes: u64) {
     let mut world = World::new(n, small(), u64::from(n));
     let (mut view, mut last) = (0, 0);

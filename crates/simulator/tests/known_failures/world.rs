@@ -165,7 +165,7 @@ impl World {
     /// Advances time until a condition holds.
     ///
     /// # Panics
-    /// If it does not hold within this virtual time.
+    /// If `done` is still false after the virtual duration `within`.
     pub(crate) fn until(&mut self, what: &str, within: Duration, done: impl Fn(&Self) -> bool) {
         for _ in 0..within.as_millis() / STEP.as_millis() {
             if done(self) {
@@ -209,8 +209,9 @@ impl World {
         self.ask(gateway, transaction)
     }
 
-    /// The number of the next call of [`Self::ask`]. These calls have numbers of their own. If they
-    /// used up numbers of the clients, the clients' session windows would fill with gaps.
+    /// The number that [`Self::ask`] will give to its next call. These calls are numbered
+    /// separately. If they used up the clients' transaction numbers, the clients' session windows
+    /// would fill with gaps.
     pub(crate) fn next_call(&self) -> u64 {
         (1 << 40) + self.governance_calls + 1
     }
@@ -226,7 +227,7 @@ impl World {
         number
     }
 
-    /// Raises the ledger to the rules with which clients and operators can change.
+    /// Raises the ledger's rules to the version that allows changes of clients and operators.
     pub(crate) fn raise_rules(&mut self) {
         while self.cluster.rules_version() < 3 {
             let raise = self.cluster.raise().expect("a replica runs").to_payload();

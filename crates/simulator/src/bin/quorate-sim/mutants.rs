@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Prints for each mistake the properties that detect it and the number of seeds that this took.
+/// Prints, for each mistake, the properties that fail and the number of seeds needed to detect it.
 /// docs/assurance.md has a shorter table.
 pub(crate) fn measure(options: &Options) -> ExitCode {
     // Panics do not count, so hide their messages.
@@ -68,7 +68,7 @@ pub(crate) fn measure(options: &Options) -> ExitCode {
 /// `None` if no seed detected the mistake.
 type Kill = Option<(u64, &'static str)>;
 
-/// Runs up to `most` seeds with a mistake, starting at `from`, until one detects it.
+/// Runs up to `most` seeds, starting at `from`, until a seed detects `mutant`.
 fn seeds_to_kill(mutant: Mutant, from: u64, most: u64) -> Kill {
     for count in 1..=most {
         let seed = from + count - 1;

@@ -1,5 +1,6 @@
-//! The model's rules about who may send transactions, and who may change that (A). The model keeps
-//! one entry for each client, with all its keys. The ledger has a record for each key instead.
+//! The model's rules about who may send transactions, and who may change these rights (A). The
+//! model keeps one entry for each client, with all its keys. The ledger has a record for each key
+//! instead.
 
 use quorate_crypto::{Claim, Rule, Verifier};
 use quorate_ledger::State;
@@ -11,20 +12,20 @@ use quorate_types::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The first version of the rules with which clients and operators can change.
+/// The first version of the rules that allows changes of clients and operators.
 const FIRST_VERSION: u32 = 3;
 const HOUR_MS: u64 = 3_600_000;
-/// Operators can approve a proposal for a day.
+/// A proposal stays open for approvals for one day.
 const PROPOSAL_MS: u64 = 24 * HOUR_MS;
 /// How many proposals of one person may wait for approvals at the same time.
 const MAX_WAITING: usize = 4;
-/// Operators can set the longest view timeout to this value or more.
+/// The lowest value to which operators can set the longest view timeout.
 const SHORTEST_CAP_MS: u64 = 1_000;
 
 /// A client with all keys that it ever had, the newest last.
 #[derive(Clone, Debug)]
 struct Client {
-    /// Each key, and the time at which it ends if another key has replaced it.
+    /// Each key and, if another key has replaced it, the time at which it expires.
     keys: Vec<(PublicKey, Option<LedgerTime>)>,
     /// When the client last replaced its key.
     replaced: Option<LedgerTime>,
@@ -68,7 +69,7 @@ struct Proposal {
     approvals: Vec<PublicKey>,
 }
 
-/// A transaction of the ledger's own application, with the block that it is in.
+/// A transaction of the governance application, with the block that it is in.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Call {
     pub(super) id: TransactionId,
@@ -86,7 +87,7 @@ pub(super) enum Step {
     Members(Option<Change>),
 }
 
-/// Who may send transactions, and who may change that.
+/// Who may send transactions, and who may change these rights.
 #[derive(Clone, Debug)]
 pub(crate) struct Access {
     ledger: LedgerId,
@@ -96,13 +97,14 @@ pub(crate) struct Access {
     approvals: u16,
     clients: Vec<Client>,
     operators: BTreeSet<PublicKey>,
-    /// For each key that an operator has or had: the person, identified by the person's first key.
+    /// Maps each current or former operator key to its owner, who is identified by the owner's
+    /// first key.
     persons: BTreeMap<PublicKey, PublicKey>,
     proposals: BTreeMap<TransactionId, Proposal>,
     member_names: BTreeSet<String>,
     /// The keys of all members so far.
     member_keys: BTreeSet<PublicKey>,
-    /// The names of the leases that a client holds. Operators can end them.
+    /// The names of all leases that clients hold. Operators can end these leases.
     pub(super) leases: BTreeSet<Vec<u8>>,
 }
 
@@ -124,7 +126,7 @@ impl Access {
         }
     }
 
-    /// Whether operators can change clients and operators.
+    /// Whether the ledger's rules allow changes of clients and operators.
     pub(super) fn can_change(&self) -> bool {
         self.version >= FIRST_VERSION
     }
@@ -138,7 +140,7 @@ impl Access {
         self.clients.iter().find(|client| client.has(key))
     }
 
-    /// Whether the key may send transactions in a block of this time.
+    /// Whether `key` may send transactions in a block whose time is `time`.
     pub(crate) fn may_send(&self, key: &PublicKey, time: LedgerTime) -> bool {
         let client = self.client(key);
         let registered = client.is_some_and(|client| client.registered) || self.operators.contains(key);
@@ -167,8 +169,8 @@ impl Access {
         persons.len() >= usize::from(self.approvals)
     }
 
-    /// Whether the sender may make one more proposal. The number is limited only for proposals that
-    /// must wait for the approval of other operators.
+    /// Whether the sender may make one more proposal. The limit applies only to proposals that must
+    /// wait for the approval of other operators.
     fn may_propose(&self, call: Call) -> bool {
         let person = |key: &PublicKey| self.persons.get(key);
         let own = |proposal: &&Proposal| {
@@ -201,7 +203,7 @@ impl Access {
         }
     }
 
-    /// Executes a governance call. The model does not judge whether a change of members is legal:
+    /// Executes a governance call. The model does not check whether a change of members is legal:
     /// `accepted` says what the ledger decided.
     pub(super) fn govern(&mut self, call: Call, asked: &Governance, accepted: bool) -> Step {
         match asked {
@@ -252,7 +254,7 @@ impl Access {
         step
     }
 
-    /// Makes changes in order. Returns whether all of them are possible together.
+    /// Applies `changes` in order. Returns whether all of them are possible together.
     fn make(&mut self, changes: &[AccessChange], call: Call) -> bool {
         let persons = |access: &Self| {
             access.operators.iter().map(|key| access.persons[key]).collect::<BTreeSet<_>>().len()
@@ -328,8 +330,7 @@ impl Access {
         }
     }
 
-    /// Changes the client that has or had this key. Refuses to change an operator, who must first
-    /// be removed as an operator.
+    /// Changes the client that has or had `key`. Refuses if that client is still an operator.
     fn change_client(&mut self, key: &PublicKey, change: impl Fn(&mut Client)) -> bool {
         if self.operators.contains(key) {
             return false;

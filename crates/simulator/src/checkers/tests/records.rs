@@ -45,7 +45,7 @@ fn commit_with_records(cluster: &Cluster, batch: Arc<Batch>) -> (Message, [Recor
     (Message::Vote(signed), records)
 }
 
-/// The record that a COMMIT lacks according to the check, if any.
+/// The record that the check reports as missing for a COMMIT, if any.
 fn missing(message: &Message, records: &[Record]) -> Option<&'static str> {
     let what = durability::holds(ONE, message, records).err()?.what;
     let reports = [
@@ -101,8 +101,8 @@ fn d_a_commit_that_needs_fewer_records() {
     let (message, [batch, certificate, _]) = commit_with_records(&cluster, batch);
     let Record::Prepared(own) = certificate else { panic!("a certificate") };
 
-    // The certificate of the COMMIT can be missing if the log has one of a higher view, in which
-    // the slot was prepared again.
+    // The log may lack the COMMIT's prepared certificate if it holds a prepared certificate for the
+    // same slot from a higher view.
     let again = PreparedCertificate { view: View::new(2), digest: digest(2), ..own };
     assert_eq!(missing(&message, &[batch, Record::Prepared(again.clone())]), None);
     assert_eq!(missing(&message, &[Record::Prepared(again)]), Some("batch"));
