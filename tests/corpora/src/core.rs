@@ -16,8 +16,8 @@ use quorate_test_signer::TestVerifier;
 use quorate_types::{Message, Monotonic, ReplicaId, TransactionId, Wall};
 use statements::SentStatements;
 
-/// The maximum number of inputs that one byte string gives: enough to fill the window several
-/// times.
+/// The maximum number of inputs that the target reads from one byte string. This is enough to fill
+/// the window several times.
 const MAX_INPUTS: usize = 400;
 
 /// Runs one member with the inputs that `bytes` describe. The first byte chooses the member, and

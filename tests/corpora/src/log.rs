@@ -1,5 +1,5 @@
 //! Fuzz target for the recovery of the log (D4). If its files are damaged, the log must refuse to
-//! open, or return the written records up to some point. These must include all records that the
+//! open, or return a prefix of the written records. That prefix must include all records that the
 //! undamaged frames claim as synced.
 
 use crate::cursor::Cursor;
@@ -158,7 +158,7 @@ impl Image {
     /// The number of records that the log must find, unless it refuses to open. The undamaged
     /// frames determine it:
     /// - The log must find all records below the position that a frame claims as synced.
-    /// - If a segment continues earlier segments, the log must find all records in these.
+    /// - If a segment continues earlier ones, the log must find all records in the earlier ones.
     /// - If a segment begins a compacted log, the log must find all records that the compaction
     ///   kept, because the earlier log is gone.
     fn claimed(&self, files: &Files) -> usize {

@@ -1,5 +1,5 @@
 //! Fuzz target for the start of a node from damaged log and block files. The node must refuse to
-//! start, or continue from the data that was written up to some point.
+//! start, or continue from a prefix of the written data.
 
 use crate::cursor::Cursor;
 use crate::disks::{disk_of, edit, files_of};
@@ -122,8 +122,8 @@ impl Image {
         Self { me, disks, records, blocks, certificates }
     }
 
-    /// Checks that opening the damaged files gives the records and blocks that were written up to
-    /// some point, and no others.
+    /// Checks that opening the damaged files gives a prefix of the written records and blocks, and
+    /// nothing else.
     fn compare(&self, disks: &SimulatedDisks) {
         if let Ok(found) = records(&disks.fork()) {
             let names: Vec<String> = files_of(&disks.log).into_keys().collect();

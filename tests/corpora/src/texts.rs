@@ -33,7 +33,8 @@ pub fn texts(bytes: &[u8]) {
     }
 }
 
-/// A public key has only one text in lower case. Bech32m also allows this text in capitals.
+/// A public key has exactly one lower-case encoding. Bech32m also allows the same text in upper
+/// case.
 fn public_key_text(text: &str) {
     let Ok(key) = public_key_from_text(text) else { return };
     assert_eq!(public_key_to_text(&key), text.to_ascii_lowercase(), "a key has one text");

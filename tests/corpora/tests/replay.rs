@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-/// The running test holds this lock. Only one target runs at a time, because some measure the
-/// allocations of the whole process.
+/// The running test holds this lock. Only one target runs at a time, because some targets measure
+/// the allocations of the whole process.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 fn root() -> PathBuf {

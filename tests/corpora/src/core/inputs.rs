@@ -1,5 +1,5 @@
-//! Makes the messages of three lying peers. They can sign anything with their own keys. Of the
-//! member under test, they have only the signatures that it has sent.
+//! Makes the messages of three lying peers. They can sign anything with their own keys. They cannot
+//! sign for the member under test, but they can reuse the signatures that it has sent.
 
 use super::statements::SentStatements;
 use crate::cursor::Cursor;
@@ -70,7 +70,7 @@ fn digest_of(batch: &Arc<Batch>) -> Digest {
     HashedBatch::new(batch.clone()).digest()
 }
 
-/// How peers that have received no statement from the member answer its HELLO.
+/// The answers to the member's HELLO from peers that have received none of its statements.
 pub(super) fn hello_replies(me: ReplicaId, nonce: u8) -> Vec<Sent> {
     let reply = HelloReply { nonce: [nonce; 32], view: None, vote: None, commits: Vec::new() };
     let reply = Message::Notice(Notice::HelloReply(Box::new(reply)));
@@ -107,8 +107,8 @@ impl LiarContext<'_> {
         self.signed(signer, statement.clone()).map(|signed| signed.signature)
     }
 
-    /// Signatures of up to `count` members on a statement, sorted by member. The member `without`
-    /// does not sign.
+    /// Signatures of up to `count` members on a statement, sorted by member. If `without` names a
+    /// member, that member does not sign.
     fn signatures(
         &self,
         statement: &Statement,

@@ -29,8 +29,8 @@ impl SentStatements {
         Self { me, statements: BTreeMap::new(), view_changes: BTreeMap::new(), left: View::ZERO }
     }
 
-    /// This statement with the member's signature, if the member has sent it. Liars can repeat such
-    /// a statement, but cannot sign another one for the member.
+    /// `statement` with the member's signature, if the member has sent it. Liars can repeat such a
+    /// statement, but cannot sign another one for the member.
     pub(super) fn signed(&self, statement: &Statement) -> Option<SignedStatement> {
         self.statements.get(&subject(statement)).filter(|sent| sent.statement == *statement).cloned()
     }
