@@ -1,6 +1,6 @@
-//! 36: an operator proposes members whose keys are weak, in use, or not their own (G5). If the
-//! ledger accepted such a proposal, the member would join at once, because the proposal includes a
-//! READY and needs no other operator's approval.
+//! 36: an operator proposes members whose keys are weak, in use, or not their own (G5).
+//! If the ledger accepted such a proposal, the member would join at once, because the proposal
+//! includes a READY and needs no other operator's approval.
 
 use crate::b40_malformed_frames::NEUTRAL;
 use crate::governance::{CallResult, GovernanceCaller};
@@ -24,7 +24,7 @@ const WEAK: PublicKey = {
 enum Flaw {
     WeakVoteKey,
     WeakTransportKey,
-    /// The key of another member, for which the proposed member has no proof of possession.
+    /// The key of another member. The proposed member has no proof of possession for this key.
     ForeignKey,
     /// The operator's own key, with a valid proof of possession.
     KeyInUse,
@@ -45,8 +45,8 @@ const FLAWS: [Flaw; 7] = [
     Flaw::OtherStore,
 ];
 
-/// Proposes members with each flaw, repeatedly. The report counts a round if the ledger has refused
-/// all its proposals.
+/// Proposes members in rounds, with one proposal for each flaw. `report` counts a round if the
+/// ledger has refused all proposals of that round.
 pub(crate) async fn propose(mut caller: GovernanceCaller, report: Arc<Report>) {
     for round in 0_u64.. {
         let mut refused = 0;

@@ -1,6 +1,6 @@
-//! 37: a member keeps using its replaced key: before each vote it sends a contradicting vote under
-//! the old key (G4). A peer that still accepted the old key would take the two votes for evidence
-//! of equivocation.
+//! 37: a member keeps using its replaced key.
+//! Before each vote it sends a contradicting vote under the old key (G4). A peer that still
+//! accepted the old key would take the two votes for evidence of equivocation.
 
 use crate::outgoing::FrameLie;
 use quorate_codec::encode_message;

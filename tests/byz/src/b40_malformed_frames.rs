@@ -1,5 +1,6 @@
-//! 40: a member sends frames that are almost valid: with trailing bytes, truncated, with invalid
-//! tags, with lists out of order, or with signatures that were changed without the key.
+//! 40: a member sends frames that are almost valid.
+//! They are truncated, or they have trailing bytes, invalid tags, lists out of order, or signatures
+//! that were changed without the key.
 
 use crate::outgoing::FrameLie;
 use quorate_codec::encode_message;
@@ -12,7 +13,7 @@ const ORDER: [u8; 32] = [
     0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x10,
 ];
 
-/// The member sends a malformed copy before this many of 1,000 messages.
+/// The permille of messages before which the member sends a malformed copy.
 const CHANCE_PERMILLE: u64 = 200;
 
 pub(crate) struct MalformedFrames;
@@ -62,8 +63,8 @@ pub(crate) fn malformed(message: &Message, honest: &[u8]) -> Vec<Vec<u8>> {
             frames.push(encode_message(&Message::BlockCertificate(certificate)));
         }
         // Bytes 24 and 25 of a STATUS say whether its view is active and whether the sender
-        // suspects it. They follow the kinds of message and notice, the epoch and the view. The
-        // values 2 and 7 are invalid there.
+        // suspects the primary. These bytes follow the message kind, the notice kind, the epoch and
+        // the view. The values 2 and 7 are invalid there.
         Message::Notice(Notice::Status(_)) => {
             for (place, byte) in [(24, 2), (25, 7)] {
                 let mut neither = honest.to_vec();

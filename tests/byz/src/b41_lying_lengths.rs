@@ -1,6 +1,7 @@
-//! 41: a member sends wrong lengths. Some lists claim to be longer than their frame or than the
-//! memory, or have a length that is negative as a signed number. Some frames and prefaces announce
-//! more bytes than are allowed, or more than follow.
+//! 41: a member sends wrong lengths.
+//! Some lists claim to be longer than their frame or than the memory, or have a length that is
+//! negative as a signed number. Some frames and prefaces announce more bytes than are allowed, or
+//! more than follow.
 
 use crate::link::Dialler;
 use crate::outgoing::FrameLie;
@@ -16,7 +17,7 @@ const LENGTHS: [u64; 6] = [u64::MAX, 1 << 63, (1 << 63) - 1, 1 << 32, 1 << 29, 1
 /// Wrong lengths of a frame or preface: −1, the minimum and the maximum as signed numbers, and 16
 /// MiB.
 const ANNOUNCED: [u32; 4] = [u32::MAX, 1 << 31, (1 << 31) - 1, 1 << 24];
-/// Before how many of 1,000 messages the member sends a frame with a wrong length.
+/// The permille of messages before which the member sends a frame with a wrong length.
 const CHANCE_PERMILLE: u64 = 100;
 /// The pause between two connections.
 const PAUSE: Duration = Duration::from_millis(300);

@@ -1,5 +1,6 @@
-//! 46: a client opens many connections and drops them. On each connection it sends nothing, half an
-//! HTTP/2 preface, garbage, or a whole preface without reading the answer.
+//! 46: a client opens many connections and drops them.
+//! On each connection it sends nothing, half an HTTP/2 preface, garbage, or a whole preface without
+//! reading the answer.
 
 use crate::http2;
 use crate::report::Report;

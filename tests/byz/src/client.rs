@@ -77,7 +77,7 @@ impl Place {
     }
 }
 
-/// Attacks every gateway with these behaviours until SIGTERM or SIGINT.
+/// Attacks every gateway with the behaviours in `ways` until SIGTERM or SIGINT.
 pub(crate) async fn run(place: Place, ways: &[u16], seed: u64, report: &Arc<Report>) -> Result<(), ByzError> {
     if let Some(unknown) = ways.iter().find(|way| !BEHAVIOURS.contains(way) && Flood::of(**way).is_none()) {
         return Err(ByzError::UnknownBehaviour(*unknown, "client"));

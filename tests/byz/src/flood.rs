@@ -18,9 +18,9 @@ use tokio_stream::wrappers::ReceiverStream;
 /// as much as verifying, so with new transactions the client would work as hard as the gateway.
 const SIGNED_IN_ADVANCE: u64 = 1_024;
 /// The number of sessions in one flood. Four floods at each of four gateways make 1,024 sessions,
-/// the limit of a client.
+/// the most that one client may have.
 const SESSIONS: u64 = 64;
-/// The size of a huge value, in bytes, which the ledger still accepts.
+/// The size of a huge value, in bytes. The ledger still accepts values of this size.
 const HUGE_BYTES: usize = 200_000;
 /// A transaction number beyond every session window.
 const FAR_NUMBER: u64 = 1 << 40;

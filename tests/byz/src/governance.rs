@@ -44,7 +44,7 @@ impl GovernanceCaller {
         Some(Seq::new(status.into_inner().executed))
     }
 
-    /// A READY that is signed with this key, at the gateway's height.
+    /// A READY for the gateway's height, signed with the key `vote`.
     pub(crate) async fn ready(&self, vote: &Ed25519Signer, store: StoreId) -> Option<Ready> {
         let unsigned = Signature([0; 64]);
         let ready =
@@ -69,7 +69,8 @@ impl GovernanceCaller {
                 self.number += 1;
                 CallResult::Unknown
             }
-            // If a refusal allows a retry, the gateway is only busy and has not judged the call.
+            // If a refusal allows a retry, the gateway is only busy and has not decided whether the
+            // call is valid.
             Some(outcome::Result::Refused(refused)) if refused.retry_after_ms == 0 => CallResult::Refused,
             _ => CallResult::Unknown,
         }

@@ -27,7 +27,7 @@ fn field(name: &str, value: &str) -> Vec<u8> {
     [vec![0], text(name), text(value)].concat()
 }
 
-/// The `number`th unary gRPC call of a connection, complete.
+/// All frames of the `number`th unary gRPC call on a connection.
 pub(crate) fn call(path: &str, number: u32, message: &[u8]) -> Vec<u8> {
     let stream = 2 * number + 1;
     let fields = [

@@ -19,8 +19,8 @@ const UNSOLICITED_INTERVAL: Duration = Duration::from_millis(20);
 /// The maximum number of added messages that wait for the next honest one.
 const MAX_UNSOLICITED: usize = 1_024;
 
-/// A behaviour that the simulator's adversary cannot show, because the Byzantine member sends bytes
-/// that encode no [`Message`], or signs with a replaced key.
+/// A behaviour that the simulator's adversary cannot implement, because the Byzantine member sends
+/// bytes that encode no [`Message`], or signs with a replaced key.
 pub(crate) trait FrameLie: Send {
     /// The number of the behaviour.
     fn way(&self) -> u16;
@@ -40,8 +40,8 @@ struct State {
     frames: Vec<Box<dyn FrameLie>>,
     random: Random,
     /// Messages that the adversary adds. They leave with the next honest message. If a separate
-    /// task sent them, it would keep the port in use when an epoch ends, and the node of the next
-    /// epoch could not open it.
+    /// task sent them, that task would keep the port in use when an epoch ends, and the node of the
+    /// next epoch could not open the port.
     unsolicited: Vec<(ReplicaId, Message)>,
 }
 

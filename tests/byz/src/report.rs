@@ -1,4 +1,4 @@
-//! Counts how often each behaviour occurred. A test shows nothing if the Byzantine process never
+//! Counts how often each behaviour occurred. A test proves nothing if the Byzantine process never
 //! lied.
 
 use std::collections::BTreeMap;
