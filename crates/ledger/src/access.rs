@@ -1,7 +1,8 @@
-//! Execution of requests about clients, operators and settings (A).
+//! Executes requests that change clients, operators and settings (section A of `docs/protocol.md`).
 //!
-//! A change applies from the next block on, because a block's transactions are judged by the state
-//! before it. Requests of operators are judged in order within a block.
+//! The ledger checks whether a sender may send transactions against the state before the block. So
+//! a change of that right applies from the next block on. In contrast, an operator's request sees
+//! the changes that earlier requests in the same block have made.
 
 mod draft;
 
@@ -26,9 +27,9 @@ impl GovernanceCall<'_> {
         approvals(state.get(&StateKey::Approvals.to_bytes()).as_deref(), self.config).into()
     }
 
-    /// A4: how many of these approvals count: only approvals of present operators, and only one for
-    /// each person. Under versions 1 and 2 of the rules, operators never change, so all approvals
-    /// count.
+    /// A4: the number of `approvals` that count. Only approvals by current operators count, and a
+    /// person with several keys counts once. Under versions 1 and 2 of the rules, operators never
+    /// change, so all approvals count.
     pub(crate) fn counted_approvals(&self, approvals: &[PublicKey], state: &BlockState<'_>) -> usize {
         if self.active.access.is_none() {
             return approvals.len();
@@ -43,9 +44,9 @@ impl GovernanceCall<'_> {
         approvals.len() < needed || self.counted_approvals(approvals, state) < needed
     }
 
-    /// A4: refuses a second approval of the same operator, or of another key of the same person. If
-    /// the key of the first approval belongs to no operator any more, that approval does not count,
-    /// and the person can approve again with another key.
+    /// A4: refuses the sender's approval if the same person has already approved, with this key or
+    /// another one. An approval by a key that has since been removed does not count, so the person
+    /// can approve again with another key.
     pub(crate) fn need_new_approval(
         &self,
         approvals: &[PublicKey],
@@ -59,13 +60,14 @@ impl GovernanceCall<'_> {
         Ok(())
     }
 
-    /// The first key of the person who has this operator's key.
+    /// The first key of the person who owns the key `operator`. The first key identifies the
+    /// person.
     fn person(&self, operator: PublicKey, state: &BlockState<'_>) -> PublicKey {
         person(state.get(&StateKey::OperatorRecord(operator).to_bytes()).as_deref(), operator)
     }
 
-    /// A5: refuses a proposal that must wait for approvals, if too many proposals of the same
-    /// person already wait.
+    /// A5: refuses a new proposal if the same person already has too many pending proposals. A
+    /// proposal that needs no further approvals is exempt.
     pub(crate) fn need_room(&self, state: &BlockState<'_>) -> Result<(), Refusal> {
         let Some(rules) = self.active.access.filter(|_| self.needs_more(&[self.sender], state)) else {
             return Ok(());
@@ -81,8 +83,8 @@ impl GovernanceCall<'_> {
     /// Executes a request about clients, operators and settings.
     pub(crate) fn change_access(&self, asked: AccessRequest, state: &mut BlockState<'_>) -> Execution {
         let failed = |reason, output| Execution::Failed { reason, operation: 0, output };
-        // If the ledger's rules do not have these requests, they fail as malformed, as on older
-        // programs.
+        // Under rules that do not define access requests, the request fails as malformed. Older
+        // programs record the same result.
         let Some(rules) = self.active.access else { return failed(FailReason::Malformed, Vec::new()) };
         let changes = match asked {
             AccessRequest::Propose { changes } if changes.len() > rules.max_changes => {
@@ -119,8 +121,8 @@ impl GovernanceCall<'_> {
             return Err(Refusal::Empty);
         }
         self.need_room(state)?;
-        // A proposal that must wait is checked too, so that an impossible change is refused at once
-        // and not only with the last approval.
+        // Check the changes even if the proposal needs more approvals. The ledger then refuses an
+        // impossible change at once, instead of when the last approval arrives.
         let made = self.make(&changes, rules, state)?;
         if !self.needs_more(&[self.sender], state) {
             return Ok(made);
@@ -145,7 +147,8 @@ impl GovernanceCall<'_> {
         changes
     }
 
-    /// A proposal about clients and operators that waits for approvals, without its changes.
+    /// Reads a pending proposal about clients and operators, but does not decode its list of
+    /// changes. `None` if the proposal is unknown or has expired.
     pub(crate) fn pending_access(
         &self,
         proposal: &TransactionId,
@@ -155,8 +158,9 @@ impl GovernanceCall<'_> {
         PendingAccess::without_changes(&leaf).ok().filter(|pending| self.time <= pending.until)
     }
 
-    /// Adds the sender's approval to a proposal about clients and operators. Makes its changes if it
-    /// then has enough approvals. `approvals` are those that the proposal has so far.
+    /// Adds the sender's approval to a proposal about clients and operators. If the proposal then
+    /// has enough approvals, makes the proposed changes. `approvals` lists the operators who have
+    /// approved so far.
     pub(crate) fn approve_access(
         &self,
         proposal: TransactionId,
@@ -179,7 +183,7 @@ impl GovernanceCall<'_> {
         Ok(changes)
     }
 
-    /// The leaves that change if all these changes are made in order.
+    /// Applies `changes` in order to a draft of the state, and returns the changed leaves.
     fn make(
         &self,
         changes: &[AccessChange],
@@ -210,8 +214,9 @@ impl GovernanceCall<'_> {
         if old.ends.is_some() {
             return Err(Refusal::NotNewestKey);
         }
-        // The genesis can name one key as client and operator. If this key ended, the operator
-        // could not approve anything, but would still count as an operator who can approve.
+        // The genesis can name one key as both a client and an operator. If a rotation retired such
+        // a key, the operator could not approve anything, but would still count as an operator who
+        // can approve.
         if is_operator(&self.sender, state) {
             return Err(Refusal::StillOperator);
         }
@@ -247,8 +252,8 @@ impl GovernanceCall<'_> {
     }
 }
 
-/// Only execution writes proposals. So a leaf can be invalid only through a bug, and then all
-/// replicas return this same refusal.
+/// The refusal for a proposal that cannot be decoded. Only execution writes proposals, so only a
+/// bug can cause this case. All replicas then return the same refusal.
 fn unreadable(_: quorate_types::layout::LayoutError) -> Refusal {
     Refusal::NoSuchProposal
 }

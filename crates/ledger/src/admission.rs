@@ -28,7 +28,7 @@ pub enum Admission {
     /// The number is in the window of numbers that the session accepts, but an earlier transaction
     /// has used it.
     AlreadyUsed,
-    /// The number is below the session's window. All these numbers are used.
+    /// The number is below the session's window. All numbers below the window are used.
     BelowLow,
     /// The number is above the session's window.
     AboveWindow,
@@ -78,7 +78,7 @@ impl From<Result<(), VoidReason>> for Admission {
 
 /// A copy of the ledger's own part of the state, such as sessions and clients. The program that
 /// runs the protocol core owns this copy, and updates it with [`AdmissionControl::executed`]. So a
-/// prediction does not depend on blocks that another thread executes at the same time.
+/// prediction is not affected while another thread executes blocks.
 #[derive(Clone, Debug)]
 pub struct AdmissionControl {
     config: Arc<LedgerConfig>,
@@ -87,8 +87,8 @@ pub struct AdmissionControl {
     view_timeouts: ViewTimeouts,
 }
 
-/// Selects the changes to the ledger's own part of the state, of which [`AdmissionControl`] has a
-/// copy.
+/// Selects the changes that [`AdmissionControl`] needs: those to the ledger's own part of the
+/// state.
 pub(crate) fn own_changes(changes: &Changes) -> Changes {
     let own = changes.iter().take_while(|(key, _)| StateKey::is_own(key));
     own.map(|(key, value)| (key.clone(), value.clone())).collect()
@@ -104,9 +104,10 @@ impl AdmissionControl {
         }
     }
 
-    /// Applies the changes of the next block. Returns the senders whose rights this block changed
-    /// and that may send no transactions after it. The list lacks senders that only a change of the
-    /// registry's mode excludes: see [`AdmissionControl::changes_mode`].
+    /// Applies the changes of the next block. Returns each sender whose registry entry `block`
+    /// changed, if that sender may not send transactions afterwards. A change of the registry's
+    /// mode can exclude further senders, which are not in the list: see
+    /// [`AdmissionControl::changes_mode`].
     pub fn executed(&mut self, block: &ExecutedBlock) -> Vec<PublicKey> {
         self.time = block.header.time;
         let mut concerned = BTreeSet::new();
@@ -123,8 +124,8 @@ impl AdmissionControl {
         block.own_changes.contains_key(&StateKey::Registry.to_bytes())
     }
 
-    /// Whether this sender may send transactions, by ledger time. Ledger time can be behind the
-    /// clock, so this can accept a key that has ended by the clock.
+    /// Whether `sender` may send transactions at the current ledger time. Ledger time can lag
+    /// behind the wall clock, so the result can be `true` for a key that has just expired.
     pub fn may_send(&self, sender: &PublicKey) -> bool {
         is_registered(&self.leaves, &self.config, sender, self.time)
     }
@@ -135,8 +136,8 @@ impl AdmissionControl {
     }
 
     /// Predicts the result of this transaction if a block included it now. Ledger time stands still
-    /// while the ledger is idle, so the prediction uses `now` as the time of this block if `now` is
-    /// later than ledger time.
+    /// while the ledger is idle, so the prediction assumes that the block's time is `now` or the
+    /// ledger time, whichever is later.
     pub fn check(&self, transaction: &Transaction, now: Wall) -> Admission {
         let time = self.time.max(LedgerTime(now.0));
         match self.check_at(transaction, time) {
@@ -155,8 +156,9 @@ impl AdmissionControl {
 
     /// Whether the transaction needs newer rules than those that the ledger follows. A gateway then
     /// refuses the transaction, which would otherwise fail and use up the client's number. But
-    /// replicas must accept such transactions from each other. A replica with an older program does
-    /// not recognize them: it forwards them, and suspects a primary that does not order them.
+    /// replicas must accept such transactions from each other. The reason is that a replica with an
+    /// older program cannot recognize such a transaction. That replica forwards the transaction,
+    /// and suspects the primary if the transaction is not ordered.
     pub fn needs_later_rules(&self, transaction: &Transaction) -> bool {
         let (active, newest) = (self.active(), rules::newest());
         if transaction.app == governance::APP {
@@ -176,9 +178,9 @@ impl AdmissionControl {
         let session = sessions::session(leaves, transaction.sender, transaction.session);
         sessions::check_number(session.as_ref(), transaction.number, &config.parameters)?;
         let count = sessions::session_count(leaves, transaction.sender);
-        // The limit on sessions does not apply if it is time to check whether some session is idle:
-        // the next block may then evict idle sessions before it opens this one. On an idle ledger,
-        // there is no next block unless the gateway accepts this transaction.
+        // Skip the limit on sessions if any session is due for an idleness check, since the next
+        // block may then evict idle sessions before it opens the new one. On an idle ledger, there
+        // is no next block unless the gateway accepts this transaction.
         if session.is_none()
             && count >= config.parameters.sessions_per_client
             && !sessions::review_is_due(leaves.reviews(), time)

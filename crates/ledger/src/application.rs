@@ -54,8 +54,8 @@ impl Execution {
     }
 
     /// The result after the ledger has applied its limit on the output. A committed transaction
-    /// with more than `limit` bytes of output fails. If the output of a failed transaction is too
-    /// long, it is dropped.
+    /// with more than `limit` bytes of output fails. A failed transaction loses its output if the
+    /// output exceeds `limit`.
     pub(crate) fn within(self, limit: usize) -> Self {
         match self {
             Self::Committed { output } if output.len() > limit => {
@@ -103,8 +103,8 @@ pub trait Application: Send + Sync {
 
     /// The earliest ledger time at which the application needs a block even if no client sends a
     /// transaction (K6). The arguments are the time of the last block and the state after it. The
-    /// returned time must be later than the time of the last block. Otherwise the ledger makes one
-    /// empty block after the other.
+    /// returned time must be later than the time of the last block. If it is not later, the ledger
+    /// makes empty blocks without pause.
     fn obligation(&self, _time: LedgerTime, _state: &Namespace<'_>) -> Option<LedgerTime> {
         None
     }

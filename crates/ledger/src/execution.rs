@@ -1,5 +1,5 @@
-//! Execution of one block. Each transaction first uses up its number (C1), and then the application
-//! executes the payload.
+//! Execution of one block. Each transaction first uses up its number in the sender's session (C1),
+//! and then the application executes the payload.
 
 use crate::application::{Execution, TransactionContext};
 use crate::block::{ApplicationPanic, PANIC_OUTPUT};
@@ -94,7 +94,8 @@ impl<'a> BlockExecution<'a> {
     /// C1: uses up the transaction's number.
     ///
     /// # Errors
-    /// Says why the inclusion is void: the block has the transaction, but does not execute it.
+    /// The reason why the inclusion is void. The transaction then stays in the block, but is not
+    /// executed.
     fn consume(&mut self, signed: &SignedTransaction) -> Result<(), VoidReason> {
         let transaction = &signed.transaction;
         let leaves = self.state.leaves();

@@ -1,9 +1,9 @@
-//! Execution of changes of the members (G0, G1, G3, G5).
+//! Executes membership changes (G0, G1, G3, G5).
 //!
 //! For each epoch, the state has the members and the height of the last block before the epoch.
-//! When a change of the members is executed, it adds the members of the next epoch to the state.
-//! The change also determines the last block of the current epoch. Replicas verify the signatures
-//! of joining members before they order the transaction, so this file does not verify them.
+//! Executing a membership change adds the members of the next epoch to the state. The change also
+//! determines the last block of the current epoch. Replicas verify the signatures of joining
+//! members before they order the transaction, so this file does not verify them.
 
 use crate::application::Execution;
 use crate::config::LedgerConfig;
@@ -55,7 +55,7 @@ pub(crate) struct Epochs {
     pub(crate) closes: Option<Seq>,
     /// The keys of all members so far, in any epoch (G5).
     pub(crate) keys: BTreeSet<PublicKey>,
-    /// The data directories of all members so far, as far as the member sets name them.
+    /// The data directories that the member set of any epoch names.
     stores: BTreeSet<StoreId>,
 }
 
@@ -92,8 +92,8 @@ pub(crate) struct GovernanceCall<'a> {
     pub(crate) config: &'a LedgerConfig,
     /// The version of the rules that this block follows.
     pub(crate) active: &'static RuleSet,
-    /// The name of the application that the genesis names. A raise can change the rules of this
-    /// application or the ledger's own rules.
+    /// The name of the application that the genesis names. A raise, that is, an upgrade to newer
+    /// rules, applies either to this application or to the ledger itself.
     pub(crate) application: &'a str,
     pub(crate) verifier: &'a dyn Verifier,
     /// The epochs in the state before this block.
@@ -118,8 +118,8 @@ impl GovernanceCall<'_> {
         if let Ok(asked) = AccessRequest::from_payload(payload) {
             return self.change_access(asked, state);
         }
-        // A raise makes the ledger follow newer rules. If its conditions do not hold, it fails as
-        // malformed. Older programs, which do not know raises, record the same result.
+        // A raise (an upgrade to newer rules) whose conditions do not hold fails here as malformed.
+        // Older programs, which do not know raises, record the same result.
         let Ok(asked) = Governance::from_payload(payload) else {
             return failed(FailReason::Malformed, Vec::new());
         };
@@ -181,8 +181,7 @@ impl GovernanceCall<'_> {
         ready: Option<Ready>,
         state: &BlockState<'_>,
     ) -> Result<Changes, Refusal> {
-        // If the change is impossible, this check refuses it already now, and not only at the last
-        // approval.
+        // Refuse an impossible change at once, instead of when the last approval arrives.
         self.seats_after(&change, state)?;
         let (waiting, expired) = self.waiting_proposals(state);
         if waiting.len() >= self.active.max_proposals {
@@ -196,9 +195,9 @@ impl GovernanceCall<'_> {
         Ok(changes)
     }
 
-    /// For the proposals to change the members: returns who made those that still wait for
-    /// approvals, and the state changes that remove the expired ones. The next proposal makes these
-    /// state changes.
+    /// Examines the proposed membership changes. Returns the proposer of each pending proposal, and
+    /// the state changes that remove the expired proposals. The ledger applies these removals when
+    /// it executes the next proposal.
     pub(crate) fn waiting_proposals(&self, state: &BlockState<'_>) -> (Vec<PublicKey>, Changes) {
         let (mut waiting, mut expired) = (Vec::new(), Changes::new());
         for (key, leaf) in state.prefixed(&StateKey::PROPOSALS) {
@@ -251,9 +250,8 @@ impl GovernanceCall<'_> {
     }
 
     /// Checks and counts a recovery of a member, that is, the replacement of its data directory.
-    /// The rules allow each member a few recoveries in a row, and then one in each interval. The
-    /// leaf has a ledger time. From this time on, the member may again use all its recoveries in a
-    /// row.
+    /// The rules allow each member a small burst of recoveries, and then one per interval. The
+    /// member's `Recovery` leaf stores the ledger time from which a full burst is allowed again.
     fn count_recovery(&self, vote: &PublicKey, state: &BlockState<'_>) -> Result<Changes, Refusal> {
         let key = StateKey::Recovery(*vote).to_bytes();
         let counts_until = state.get(&key).map_or(0, |leaf| {
@@ -269,8 +267,8 @@ impl GovernanceCall<'_> {
     }
 
     /// G3: checks a READY, in which a member states up to which height it has followed the ledger.
-    /// The READY must name this vote key and this data directory, and its height must be at most
-    /// two checkpoint intervals below this block.
+    /// The READY must name the key `vote` and the data directory `store`, and its height must be at
+    /// most two checkpoint intervals below this block.
     fn check_ready(
         &self,
         ready: &Ready,
@@ -304,8 +302,8 @@ impl GovernanceCall<'_> {
         read(&leaf.expect("the state must have the members of the current epoch"))
     }
 
-    /// The keys of the members of the next epoch, if they are known. A change earlier in this block
-    /// may have determined them, so [`Epochs::keys`] may lack them.
+    /// The keys of the members of the next epoch, if they are known. [`Epochs::keys`] can lack
+    /// these keys if the membership change was executed earlier in this block.
     pub(crate) fn next_keys(&self, state: &BlockState<'_>) -> BTreeSet<PublicKey> {
         let next = state.get(&StateKey::MemberSet(self.epoch.next()).to_bytes()).map(|leaf| read(&leaf));
         let seats = next.iter().flat_map(|set| &set.seats);

@@ -15,8 +15,8 @@ use quorate_types::{
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kv;
 
-/// Why an operation failed. `found` is the value or lease that the operation found instead of the
-/// expected one, if this is the reason.
+/// Why an operation failed. If the operation expected another value or lease, `found` is the actual
+/// one.
 struct Failure {
     reason: FailReason,
     found: Option<OperationOutput>,
@@ -73,15 +73,15 @@ impl Application for Kv {
     }
 
     /// The time at which the next key expires. Even if no client sends a transaction, the primary
-    /// makes a block at this time (K6). Otherwise ledger time would stand still, and the key would
-    /// not expire.
+    /// makes a block at this time (K6). Without that block, ledger time would stand still, and the
+    /// key would not expire.
     fn obligation(&self, time: LedgerTime, state: &Namespace<'_>) -> Option<LedgerTime> {
         let (due, _) = state.next(&expiry_key(LedgerTime(time.0.saturating_add(1)), &[]))?;
         due_of(&due).map(|(time, _)| time)
     }
 }
 
-/// The operations of a payload. `None` if the payload is malformed, or if these rules do not allow
+/// The operations of a payload. `None` if the payload is malformed, or if `rules` does not allow
 /// the kind of an operation or the number of operations.
 fn operations_in(payload: &[u8], rules: &RuleSet) -> Option<Operations> {
     let (operations, kind) = Operations::from_payload_with_kind(payload).ok()?;
@@ -150,8 +150,8 @@ fn run(
             }
             remove_ended_leases(context, state);
             // A renewal keeps the fencing token and never shortens the lease. After the lease has
-            // ended, its former holder gets a new token like any other client, because it may have
-            // stopped the work that the lease protects.
+            // ended, its former holder gets a new token like any other client, because the former
+            // holder may have stopped the work that the lease protects.
             let asked = LedgerTime(context.time.0.saturating_add(lasts_ms));
             let (fence, expires) = match held {
                 Some(lease) => (lease.fence, lease.expires.max(asked)),
@@ -236,8 +236,8 @@ fn write(
     key: &[u8],
     value: Vec<u8>,
 ) -> OperationOutput {
-    // Each write also removes at most one expired key and a few ended leases, so that these do not
-    // accumulate in the state.
+    // Each write also removes at most one expired key and a few ended leases, so that their leaves
+    // do not accumulate in the state.
     remove_expired(context, state);
     remove_ended_leases(context, state);
     let existed = read(context, state, key).is_some();
@@ -261,8 +261,8 @@ fn expire(
     let Some(stored) = read(context, state, key) else { return OperationOutput::Done { existed: false } };
     let expires = LedgerTime(context.time.0.saturating_add(lasts_ms));
     state.put(&entry_key(key), StoredValue { expires: Some(expires), ..stored }.to_bytes());
-    // The time in the expiry's key is rounded up. So if a client postpones an expiry again and
-    // again, many of these expiries share one leaf.
+    // Round up the time in the key of the expiry leaf. If a client postpones an expiry again and
+    // again, many of its requests then write the same leaf.
     let step = (lasts_ms / 8).next_power_of_two();
     let due = LedgerTime(expires.0.div_ceil(step).saturating_mul(step));
     state.put(&expiry_key(due, key), Vec::new());
@@ -271,8 +271,8 @@ fn expire(
 
 /// Examines the earliest expiry. If its time has come, this function removes the expired key,
 /// unless the key was set again. The leaf whose key is only the byte [`KV_EXPIRY`] stores the last
-/// examined expiry. The next search starts after that expiry, so it need not skip the leaves that
-/// this block has removed. New expiries always sort after the last examined one.
+/// examined expiry. The next search starts after that expiry, so it does not have to step over the
+/// leaves that this block has removed. New expiries always sort after the last examined one.
 fn remove_expired(context: &TransactionContext, state: &mut Namespace<'_>) {
     const LAST: [u8; 1] = [KV_EXPIRY];
     // On a ledger without expiries, the function ends here.
@@ -299,7 +299,7 @@ fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) 
     let position = if reviews > 0 { state.get(&POSITION) } else { return };
     let begin = position.as_deref().map_or(Review::Begin, Review::from_bytes);
     // Earlier writes of this block have already examined the last lease. If this write began with
-    // the first lease again, it would have to skip all leaves that this block has removed.
+    // the first lease again, it would have to step over all leaves that this block has removed.
     if begin == Review::Ended(context.height.get()) {
         return;
     }

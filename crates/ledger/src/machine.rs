@@ -54,8 +54,7 @@ pub struct Machine {
     config: Arc<LedgerConfig>,
     program: Chosen,
     state: SharedState,
-    /// The members who decide the next block, and the last block of the current epoch if it is
-    /// known.
+    /// Who decides the next block, and at which height the current epoch ends, if that is known.
     epochs: Epochs,
     pending_work: PendingWork,
     uncommitted: Uncommitted,
@@ -112,11 +111,12 @@ impl Machine {
         Ok(Self::at(config, program, state, uncommitted))
     }
 
-    /// The machine after the block of a stored state. `header` is the header of that block.
+    /// Restores the machine from `stored`. `header` is the header of the last block applied to that
+    /// state.
     ///
     /// # Errors
-    /// As [`Machine::genesis`]. Also if the state does not belong to this header or to this ledger,
-    /// or if the program does not know the rules that the state follows.
+    /// As [`Machine::genesis`]. Also if `stored` does not belong to `header` or to this ledger, or
+    /// if the program does not know the rules that the state follows.
     pub fn restore(
         genesis: &Genesis,
         program: impl Into<Program>,
@@ -131,8 +131,8 @@ impl Machine {
     }
 
     /// Replaces the state by one that another replica has computed (T3). `header` is the header of
-    /// the last block whose changes the new state has. Every [`SharedState`] of this machine then
-    /// shows the new state.
+    /// the last block applied to the new state. Every [`SharedState`] of this machine then shows
+    /// the new state.
     ///
     /// # Errors
     /// As [`Machine::restore`]. The machine is then unchanged.
@@ -187,8 +187,8 @@ impl Machine {
         self.state.read().versions()
     }
 
-    /// Checks that the program knows the rules that the next block follows. Otherwise the process
-    /// must end before it executes that block.
+    /// Checks that this program supports the rules for the next block. If the check fails, the
+    /// process must exit without executing that block.
     ///
     /// # Errors
     /// If the program does not know these rules.
@@ -196,8 +196,8 @@ impl Machine {
         self.program.rules_in(self.state.read().leaves()).map(|_| ())
     }
 
-    /// Checks that the program knows the rules that a stored state follows, and returns their
-    /// versions. The caller wants to [install](Machine::install) this state.
+    /// Checks that this program supports the rules in force in `stored`, and returns the versions
+    /// of these rules. Call this function before you [install](Machine::install) the state.
     ///
     /// # Errors
     /// If the program does not know these rules.
@@ -288,7 +288,8 @@ impl Machine {
         self.uncommitted.merged(upto)
     }
 
-    /// Forgets the changes up to and including block `upto`. The caller has stored them.
+    /// Forgets the changes up to and including block `upto`. The caller must have stored these
+    /// changes.
     pub fn committed(&mut self, upto: Seq) {
         self.uncommitted.forget(upto);
     }
@@ -334,12 +335,13 @@ fn stored_state(
 }
 
 /// Why the ledger needs more blocks after this state, even if no client sends a transaction: an
-/// epoch is about to end, or the application needs a block at some time (K6).
+/// epoch is about to end, a replaced key will expire, or the application needs a block at some time
+/// (K6).
 fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> PendingWork {
     let unchanged = BlockState::new(state.leaves());
     let closing = epochs.closes.filter(|last| *last > state.height()).map(|_| state.time());
-    // If the program does not know the rules, the process ends before the next block, so the
-    // obligation does not matter.
+    // If the program does not know the rules, the process ends before the next block, so it does
+    // not matter when the application needs a block.
     let obligation = program.rules_in(state.leaves()).ok().and_then(|rules| {
         let application = &*program.application;
         let namespace = Namespace::new(&unchanged, application.name(), rules);

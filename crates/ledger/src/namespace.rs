@@ -64,9 +64,8 @@ impl<'a> BlockState<'a> {
         self.changes.extend(changes);
     }
 
-    /// Like [`BlockState::merge`], for the ledger's own leaves. Keeps no entry for a leaf that the
-    /// block has first added and then removed, so that [`BlockState::prefixed`] need not look at
-    /// such leaves.
+    /// Like [`BlockState::merge`], for the ledger's own leaves. If the block adds a leaf and then
+    /// removes it, no entry remains, so [`BlockState::prefixed`] need not look at such leaves.
     pub(crate) fn merge_own(&mut self, changes: Changes) {
         let proposals = [StateKey::PROPOSALS, StateKey::ACCESS_PROPOSALS, StateKey::OWN_PROPOSALS];
         for (key, value) in changes {
@@ -98,10 +97,10 @@ impl<'a> BlockState<'a> {
         })
     }
 
-    /// Makes the changes of an approved proposal. If the changes are impossible, the state
-    /// remembers this, and later approvals in this block get the same refusal at once. Otherwise an
-    /// operator could send many short approvals, and all replicas would try the changes again for
-    /// each of them.
+    /// Makes the changes of an approved proposal. If the changes are impossible, this function
+    /// caches the refusal, and later approvals in this block get the same refusal at once. Without
+    /// the cache, an operator could send many small approvals, and each one would make all replicas
+    /// try the changes again.
     pub(crate) fn make_approved(
         &self,
         proposal: TransactionId,
@@ -117,7 +116,8 @@ impl<'a> BlockState<'a> {
         made
     }
 
-    /// Notes that a client asks for a new key. Returns whether this is the first time in this block.
+    /// Records that `client` asks for a new key. Returns `true` for the client's first such request
+    /// in this block.
     pub(crate) fn begins_rotation(&mut self, client: PublicKey) -> bool {
         self.rotations.insert(client)
     }

@@ -12,8 +12,8 @@ thread_local! {
     static DESCRIPTION: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// Whether [`catch`] would catch a panic of this thread. Panic hooks that end the process must
-/// check this first.
+/// Whether [`catch`] would catch a panic of this thread. Panic hooks that end the process must call
+/// this function first.
 pub fn is_caught() -> bool {
     CATCHES.get()
 }

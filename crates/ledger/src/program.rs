@@ -15,7 +15,7 @@ pub struct Program {
     pub applications: Vec<Arc<dyn Application>>,
     /// The newest version of the ledger's own rules that the program knows.
     pub newest_rules: u32,
-    /// Verifies the signatures of members and operators on a raise of the rules.
+    /// Verifies the signatures of members and operators on a request to upgrade the rules.
     pub verifier: Arc<dyn Verifier + Send + Sync>,
 }
 
@@ -53,8 +53,8 @@ pub struct UnknownRules {
 pub struct Versions {
     /// The version of the ledger's own rules.
     pub ledger: u32,
-    /// The version of the rules of the ledger's application. For the built-in application this is
-    /// always 1, since it follows the ledger's own rules.
+    /// The version of the rules of the ledger's application. The built-in application follows the
+    /// ledger's own rules, so its version is always 1.
     pub application: u32,
 }
 
@@ -88,7 +88,7 @@ impl Versions {
     }
 }
 
-/// The leaves of a stored state that have versions of the rules.
+/// The leaves of `stored` that record which versions of the rules are in force.
 pub(crate) fn version_leaves(stored: &StoredState) -> Leaves {
     let own = stored.leaves.iter().filter(|(key, _)| key.starts_with(&StateKey::RULES_VERSIONS));
     own.map(|(key, value)| (key.clone(), Arc::from(value.as_slice()))).collect()
@@ -118,7 +118,7 @@ impl Chosen {
         }
     }
 
-    /// The rules that the next block after a state follows.
+    /// The rules for the next block, according to the state in `leaves`.
     ///
     /// # Errors
     /// If the program does not know these rules.

@@ -13,10 +13,10 @@ impl GovernanceCall<'_> {
     /// The changes that a raise makes to the state, so that the next block follows the new rules.
     /// `None` if a condition of the raise does not hold.
     ///
-    /// These conditions are the same in every version of the rules. Replicas verify the signatures
-    /// of a raise only during execution, and not before they order the transaction, since replicas
-    /// with older programs cannot verify them. This function checks the signatures last, so that an
-    /// impossible raise costs little time.
+    /// These conditions are the same in every version of the rules. Replicas with older programs
+    /// cannot verify the signatures in a raise. So replicas verify these signatures during
+    /// execution, instead of before they order the transaction. This function checks the signatures
+    /// last, so that an impossible raise costs little time.
     pub(crate) fn raise(&self, asked: &Raise, state: &BlockState<'_>) -> Option<Changes> {
         let target = &asked.target;
         let known = target.application == raise::LEDGER || target.application == self.application;
@@ -50,8 +50,8 @@ impl GovernanceCall<'_> {
         all_hold.then(|| Changes::from([(key, Some(Arc::from(target.version.to_be_bytes())))]))
     }
 
-    /// Whether exactly as many operators approve as must approve a change (A4). A ledger without
-    /// operators needs no approvals, since the declaration of each member shows that its
+    /// Whether `asked` has exactly the required number of operator approvals (A4). A ledger without
+    /// operators needs no approvals, since each member's signed declaration shows that the member's
     /// administrator agrees.
     fn has_approvals(&self, asked: &Raise, state: &BlockState<'_>) -> bool {
         if prefixed(state.leaves(), &StateKey::OPERATORS, &[]).next().is_none() {

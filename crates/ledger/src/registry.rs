@@ -43,16 +43,16 @@ pub(crate) fn approvals(leaf: Option<&[u8]>, config: &LedgerConfig) -> u16 {
     changed.unwrap_or(config.approvals.max(1))
 }
 
-/// The first key of the person who has the key `operator`. `record` is the record of this key. A
-/// key without a record is itself the person's first one.
+/// The first key of the person who owns the key `operator`. `record` is the stored record of
+/// `operator`. If there is no record, `operator` is itself the first key.
 pub(crate) fn person(record: Option<&[u8]>, operator: PublicKey) -> PublicKey {
     record.map_or(operator, |leaf| {
         OperatorRecord::from_bytes(leaf).expect("execution must have written a valid operator record").person
     })
 }
 
-/// Whether a key may send transactions in the next block after this state, if this block has the
-/// given time.
+/// Whether a key may send transactions in the next block. `leaves` is the state before that block,
+/// and `time` is the block's time.
 pub(crate) fn is_registered(
     leaves: &impl Lookup,
     config: &LedgerConfig,
@@ -73,20 +73,20 @@ pub(crate) fn is_registered(
     }
 }
 
-/// The replaced keys that end at this time or earlier, each with the time at which it ends.
+/// The replaced keys that expire at `time` or earlier, each with its expiry time.
 fn ended_keys(leaves: &Leaves, time: LedgerTime) -> impl Iterator<Item = (LedgerTime, PublicKey)> {
     prefixed(leaves, &StateKey::KEY_ENDS, &[])
         .map_while(|(key, _)| StateKey::key_end_from_bytes(key).ok())
         .take_while(move |(ends, _)| *ends <= time)
 }
 
-/// When the next replaced key ends. The ledger then needs a block, so that the state shows that the
-/// key is not registered any more.
+/// The time at which the next replaced key expires. The ledger then needs a block, so that the
+/// state shows that the key is not registered any more.
 pub(crate) fn next_key_end(leaves: &Leaves) -> Option<LedgerTime> {
     ended_keys(leaves, LedgerTime(u64::MAX)).next().map(|(ends, _)| ends)
 }
 
-/// Removes replaced keys from the registry after they have ended. One call removes at most `most`
+/// Removes replaced keys from the registry after they have expired. One call removes at most `most`
 /// keys.
 pub(crate) fn remove_ended_keys(state: &mut BlockState<'_>, time: LedgerTime, most: usize) {
     for (ends, key) in ended_keys(state.leaves(), time).take(most) {
@@ -95,7 +95,7 @@ pub(crate) fn remove_ended_keys(state: &mut BlockState<'_>, time: LedgerTime, mo
     }
 }
 
-/// The sender whose rights a changed leaf concerns, if any.
+/// The sender whose rights depend on the leaf under `key`, if any.
 pub(crate) fn concerned_sender(key: &[u8]) -> Option<PublicKey> {
     let kinds = [StateKey::CLIENTS, StateKey::OPERATORS, StateKey::KEY_RECORDS];
     let rest = kinds.iter().find_map(|kind| key.strip_prefix(kind))?;

@@ -1,11 +1,11 @@
 //! Sessions, which make sure that at most one transaction with the same sender, session and number
 //! takes effect (C1).
 //!
-//! A session is a leaf with a window of numbers. Each session also has one *review*: a leaf whose
-//! key begins with a time. The first block at or after this time evicts the session if it has been
-//! idle for `evict-after`. Otherwise the block replaces the review by a later one, at the time of
-//! the last activity plus `evict-after`. So transactions need not update the review of their
-//! session.
+//! A session is a leaf with a window of transaction numbers. Each session also has one *review*: a
+//! leaf whose key begins with a time. The first block at or after this time evicts the session if
+//! the session has been idle for `evict-after`. If the session was active more recently, the block
+//! replaces the review by a later one, at the time of the last activity plus `evict-after`. So
+//! transactions need not update the review of their session.
 
 use crate::namespace::BlockState;
 use crate::tree::{Leaves, Lookup, prefixed};
@@ -19,8 +19,8 @@ use quorate_types::{
 use std::collections::BTreeMap;
 
 /// Reads a session. Only [`Sessions`] writes these leaves, and a quorum certifies the state. So
-/// only a bug of this program can cause an invalid leaf. This function then returns a session
-/// without used numbers.
+/// only a bug of this program can cause an invalid leaf. For an invalid leaf, this function returns
+/// a session without used numbers.
 fn read_session(leaf: &[u8]) -> SessionLeaf {
     SessionLeaf::from_bytes(leaf).unwrap_or_default()
 }
@@ -39,7 +39,7 @@ pub(crate) fn session_count(leaves: &impl Lookup, sender: PublicKey) -> u32 {
     leaves.leaf(&StateKey::SessionCount(sender)).map_or(0, read_count)
 }
 
-/// Whether a block of this time would review any session.
+/// Whether any session is due for review at `time`.
 pub(crate) fn review_is_due(leaves: &Leaves, time: LedgerTime) -> bool {
     due_reviews(leaves, time).next().is_some()
 }
@@ -53,7 +53,7 @@ fn due_reviews(
         .take_while(move |(due, _, _)| *due <= time)
 }
 
-/// Checks that a transaction is valid in a block of this time: `time ≤ valid_until ≤ time +
+/// Checks that a transaction is valid in a block whose time is `time`: `time ≤ valid_until ≤ time +
 /// max-validity`.
 pub(crate) fn check_validity(
     transaction: &Transaction,
@@ -88,9 +88,8 @@ pub(crate) fn check_number(
     }
 }
 
-/// From this ledger time on, the sender may again open the largest allowed burst of extra sessions.
-/// Extra sessions are those beyond the sender's limit. Zero if the sender has opened no extra
-/// session.
+/// The ledger time from which `sender` may again open a full burst of extra sessions. Extra
+/// sessions are those beyond the sender's limit. Zero if the sender has opened no extra session.
 fn burst_again_at(leaves: &impl Lookup, sender: PublicKey) -> LedgerTime {
     let leaf = leaves.leaf(&StateKey::ExtraSessions(sender));
     LedgerTime(leaf.and_then(|leaf| leaf.try_into().ok()).map_or(0, u64::from_be_bytes))
@@ -110,7 +109,7 @@ fn count_extra(
     if soon { Err(VoidReason::TooManySessions) } else { Ok(begin.plus_millis(interval_ms)) }
 }
 
-/// Checks that a sender may open an extra session at this time, although it has reached its limit.
+/// Checks that `sender`, who has reached the limit on sessions, may open an extra one at `time`.
 ///
 /// # Errors
 /// If the rules allow no extra sessions, or the sender must wait.
@@ -133,8 +132,8 @@ pub(crate) struct Sessions {
     /// the session, or a transaction failed to open it.
     touched: BTreeMap<(PublicKey, SessionId), Option<SessionLeaf>>,
     counts: BTreeMap<PublicKey, u32>,
-    /// The keys of changed reviews. `true` means that the block adds the review, `false` that it
-    /// removes it.
+    /// The keys of changed reviews. The flag is `true` for an added review and `false` for a
+    /// removed one.
     reviews: Vec<(Vec<u8>, bool)>,
 }
 

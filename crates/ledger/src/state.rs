@@ -35,7 +35,8 @@ impl SharedState {
         Self(Arc::new(RwLock::new(state)))
     }
 
-    /// Locks the state for reading. Callers must drop the guard soon, since execution waits for it.
+    /// Locks the state for reading. Callers must drop the guard soon, since execution waits while
+    /// the guard is held.
     pub fn read(&self) -> RwLockReadGuard<'_, State> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -51,8 +52,8 @@ pub struct KvPage {
     /// The keys with their values, in order.
     pub entries: Vec<(Vec<u8>, StoredValue)>,
     /// The key after which the next page starts, if there may be more entries. Even an empty page
-    /// can have a next page, since the search for a page also ends after it has examined many
-    /// expired keys.
+    /// can have a next page, since a page also ends when the search has stepped over many expired
+    /// keys.
     pub rest: Option<Vec<u8>>,
 }
 
@@ -162,7 +163,7 @@ impl State {
         registry::approvals(self.get(&StateKey::Approvals), &self.config)
     }
 
-    /// The operators, each with its key, its name and the first key of the same person.
+    /// For each operator: the key, the name, and the first key of the person who owns the key.
     pub fn operators(&self) -> impl Iterator<Item = (PublicKey, String, PublicKey)> {
         prefixed(self.leaves(), &StateKey::OPERATORS, &[]).filter_map(|(key, name)| {
             let key = PublicKey(key.strip_prefix(&StateKey::OPERATORS)?.try_into().ok()?);
@@ -170,7 +171,8 @@ impl State {
         })
     }
 
-    /// The first key of the person who has this operator's key.
+    /// The first key of the person who owns the key `operator`. The first key identifies the
+    /// person.
     pub fn person(&self, operator: PublicKey) -> PublicKey {
         registry::person(self.get(&StateKey::OperatorRecord(operator)), operator)
     }
@@ -184,8 +186,9 @@ impl State {
         })
     }
 
-    /// The ledger's own leaves of one kind, such as [`StateKey::CLIENTS`], in order. Each comes with
-    /// the rest of its key, which is greater than `after`.
+    /// The ledger's own leaves of one kind, such as [`StateKey::CLIENTS`], in order. Each item is a
+    /// key without the prefix `kind`, and its value. The list starts after the key `after`, which
+    /// also has no prefix.
     pub fn of_kind<'a>(
         &'a self,
         kind: &'a [u8; 2],
@@ -288,8 +291,8 @@ impl State {
         self.tree.prove(&key.to_bytes())
     }
 
-    /// The leaves whose key begins with `begin` and is greater than `after`, each with the rest of
-    /// its key.
+    /// The leaves whose key begins with `begin` and is greater than `after`. The returned keys omit
+    /// the prefix `begin`.
     fn list<'a>(
         &'a self,
         begin: &'a [u8],

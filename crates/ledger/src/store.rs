@@ -10,7 +10,7 @@ pub type StateChanges = crate::tree::Changes;
 /// A stored state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredState {
-    /// The height of the last block whose changes this state has.
+    /// The height of the last block applied to the state.
     pub height: Seq,
     /// The hash of the header of block `height`.
     pub header_hash: Digest,
@@ -18,7 +18,7 @@ pub struct StoredState {
     pub leaves: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
-/// The last block whose changes a stored state will have.
+/// The block up to which a commit advances the stored state.
 #[derive(Clone, Copy, Debug)]
 pub struct Checkpointed<'a> {
     /// The block's height.
@@ -29,8 +29,7 @@ pub struct Checkpointed<'a> {
     pub proof: Option<&'a StateProof>,
 }
 
-/// Proves a state: the header of the last block whose changes the state has, and the certificate of
-/// this block.
+/// The proof of a state: the header and the certificate of the last block applied to the state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateProof {
     /// The header, which has the state root.
@@ -118,8 +117,8 @@ impl MemoryStateStore {
         self.meta.map(|(height, _)| height)
     }
 
-    /// Calls `work`. If a test has requested an interruption, this function returns an error,
-    /// either without calling `work` or afterwards.
+    /// Calls `work`. If a test has requested an interruption, this function fails either before or
+    /// after that call.
     fn interrupted(&mut self, work: impl FnOnce(&mut Self)) -> Result<(), Interrupted> {
         let interruption = self.interruption.take();
         if interruption != Some(Interruption::Before) {

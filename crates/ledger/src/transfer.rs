@@ -1,6 +1,6 @@
-//! The transfer of a certified state to a replica that lacks it (T2). Its peers cut the state into
-//! parts. The replica checks each part against the state root in a certified header, and puts the
-//! parts together.
+//! The transfer of a certified state to a replica that lacks it (T2). The replica's peers cut the
+//! state into parts. The replica checks each part against the state root in a certified header, and
+//! puts the parts together.
 
 use crate::store::StoredState;
 use quorate_crypto::header_hash;
@@ -16,7 +16,7 @@ pub type PartLeaves = Vec<(Vec<u8>, Vec<u8>)>;
 /// A state that was fetched completely.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fetched {
-    /// The header of the last block whose changes the state has.
+    /// The header of the last block applied to the state.
     pub header: Header,
     /// The certificate of this block.
     pub certificate: BlockCertificate,
@@ -25,11 +25,11 @@ pub struct Fetched {
 }
 
 /// A record of a transfer in progress. With these records, a replica can continue the transfer
-/// after a restart. They need not be durable, since the replica can fetch lost parts again.
+/// after a restart. The records need not be durable, since the replica can fetch lost parts again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransferRecord {
-    /// A transfer begins, or continues with a later state. The messages have the list of the parts
-    /// of this state, and the leaves that the replica already has. This record replaces all earlier
+    /// A transfer begins, or continues with a later state. The messages list the parts of that
+    /// state, and contain the leaves that the replica already has. This record replaces all earlier
     /// ones.
     Begin(Vec<Message>),
     /// The leaves of one more part.
@@ -66,7 +66,7 @@ impl PartedState {
         Self { height, header_hash, leaves, parts }
     }
 
-    /// The height of the last block whose changes the state has.
+    /// The height of the last block applied to the state.
     pub fn height(&self) -> Seq {
         self.height
     }
@@ -87,8 +87,9 @@ impl PartedState {
     }
 }
 
-/// The depth at which a state of this size is cut into parts: the smallest depth at which the parts
-/// have at most [`limits::STATE_PART_BYTES`] on average. A cut at depth `d` makes `2^d` parts.
+/// The depth at which a state of `bytes` bytes is cut into parts: the smallest depth at which the
+/// parts have at most [`limits::STATE_PART_BYTES`] on average. A cut at depth `d` makes `2^d`
+/// parts.
 pub fn depth_for(bytes: usize) -> usize {
     (0..MAX_DEPTH).find(|depth| bytes >> depth <= limits::STATE_PART_BYTES).unwrap_or(MAX_DEPTH)
 }
@@ -131,7 +132,7 @@ pub struct Assembly {
 
 impl Assembly {
     /// Begins the assembly of the state after the block of `header`. `parts` has the hashes of all
-    /// parts. The caller has verified the certificate of this header.
+    /// parts. The caller must have verified the certificate of `header`.
     ///
     /// # Errors
     /// If the parts do not lead to the state root in the header.
@@ -142,7 +143,7 @@ impl Assembly {
         Ok(Self { height: header.height, header_hash: header_hash(header), parts, held: BTreeMap::new() })
     }
 
-    /// The height of the last block whose changes the state has.
+    /// The height of the last block applied to the state.
     pub fn height(&self) -> Seq {
         self.height
     }
@@ -194,7 +195,7 @@ impl Assembly {
         Ok(())
     }
 
-    /// Adds those leaves that form whole parts of this state. The leaves in `held` come from an
+    /// Adds each part of this state whose leaves are all in `held`. These leaves come from an
     /// earlier state, or the replica fetched them before a restart.
     pub fn accept_all(&mut self, held: impl IntoIterator<Item = PartLeaves>) {
         for (index, leaves) in by_part(self.depth(), held.into_iter().flatten()).into_iter().enumerate() {
@@ -214,9 +215,8 @@ impl Assembly {
         &self.parts
     }
 
-    /// Whether all parts have the expected hashes. Only the deliberate mistake
-    /// [`Mutant::AcceptOtherStatePart`] makes this check necessary, since it leaves out the check
-    /// of each single part.
+    /// Whether all parts have the expected hashes. This check is needed only under the deliberate
+    /// mistake [`Mutant::AcceptOtherStatePart`], which skips the check of each arriving part.
     fn is_whole(&self) -> bool {
         let hash = |(index, leaves): (&usize, &PartLeaves)| {
             part_with(self.depth(), *index, borrowed(leaves)).as_ref().map(hash_of)

@@ -1,4 +1,4 @@
-//! The changes of executed blocks that the state store does not have yet.
+//! The state changes that executed blocks have made and that are not in the state store yet.
 
 use crate::store::StateChanges;
 use crate::tree::Changes;

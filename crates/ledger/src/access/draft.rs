@@ -1,4 +1,4 @@
-//! The changes of one proposal, made in order on a copy of the leaves that they concern.
+//! Applies the changes of one proposal, in order, to a copy of the affected leaves.
 
 use super::own_proposals;
 use crate::governance::{self, GovernanceCall};
@@ -25,7 +25,7 @@ pub(super) struct Draft<'s, 'b> {
     /// The sets of members of this epoch and, if it is known, of the next one. `None` until a
     /// change needs these sets.
     members: Option<[Option<MemberSet>; 2]>,
-    /// The keys of the members of the next epoch, once a change needs them.
+    /// The keys of the members of the next epoch. Computed on first use.
     next_keys: OnceCell<BTreeSet<PublicKey>>,
     /// The operators that have left.
     left: BTreeSet<PublicKey>,
@@ -59,7 +59,8 @@ impl<'s, 'b> Draft<'s, 'b> {
         self.changes.insert(key.to_bytes(), value.map(Arc::from));
     }
 
-    /// The record of a client's key. A registered key without a record has never changed.
+    /// The record of a client's key. A key that has never changed has no stored record, and gets
+    /// the initial one.
     pub(super) fn record(&self, key: PublicKey) -> KeyRecord {
         if let Some(leaf) = self.get(&StateKey::KeyRecord(key)) {
             return read_record(&leaf);
@@ -107,7 +108,8 @@ impl<'s, 'b> Draft<'s, 'b> {
         }
     }
 
-    /// The leaves that the request changes, if its changes leave enough operators.
+    /// Returns the leaves that the request changes. Refuses the request if the ledger would have
+    /// too few or too many operators.
     pub(super) fn finish(mut self) -> Result<Changes, Refusal> {
         if self.is_council_changed {
             self.check_operators()?;
@@ -132,7 +134,7 @@ impl<'s, 'b> Draft<'s, 'b> {
         self.need_unused_key(key)
     }
 
-    /// Like [`Draft::need_new_key`], for a key that may have a record.
+    /// Like [`Draft::need_new_key`], but does not refuse `key` merely because it has a `KeyRecord`.
     fn need_unused_key(&self, key: &PublicKey) -> Result<(), Refusal> {
         let places = [StateKey::Client(*key), StateKey::Operator(*key), StateKey::OperatorRecord(*key)];
         let is_taken = places.iter().any(|place| self.get(place).is_some())
@@ -141,8 +143,8 @@ impl<'s, 'b> Draft<'s, 'b> {
         if is_taken { Err(Refusal::KeyInUse) } else { Ok(()) }
     }
 
-    /// Checks the name and the key of a new client or operator. Anybody could sign for a weak key,
-    /// and nobody for a malformed one.
+    /// Checks the name and the key of a new client or operator. Refuses a weak key, since anybody
+    /// could sign for it, and a malformed key, since nobody could.
     fn check_new(&self, named: &NamedKey) -> Result<(), Refusal> {
         let is_long = named.name.len() > self.call.active.max_member_name_bytes;
         if named.name.is_empty() || is_long || has_controls(&named.name) {
@@ -155,8 +157,8 @@ impl<'s, 'b> Draft<'s, 'b> {
         self.check_new(client)?;
         let record = self.get(&StateKey::KeyRecord(client.key)).map(|leaf| read_record(&leaf));
         match record {
-            // While the ledger was open, operators froze and unfroze this key, which belonged to no
-            // client.
+            // The key has a record but has never belonged to a client: operators froze and unfroze
+            // the key while the registry was open to all senders.
             Some(record) if record.name.is_empty() && !record.removed && record.ends.is_none() => {
                 self.need_unused_key(&client.key)?;
                 self.set_record(client.key, &KeyRecord { name: client.name.clone(), ..record });
@@ -217,7 +219,8 @@ impl<'s, 'b> Draft<'s, 'b> {
         self.changes.extend(ended);
     }
 
-    /// The first key of the person who has this operator's key.
+    /// The first key of the person who owns the key `operator`. The first key identifies the
+    /// person.
     fn person(&self, operator: PublicKey) -> PublicKey {
         person(self.get(&StateKey::OperatorRecord(operator)).as_deref(), operator)
     }
@@ -236,7 +239,7 @@ impl<'s, 'b> Draft<'s, 'b> {
                     i64::from(has) - i64::from(had);
             }
         }
-        // Spare keys count too, since each of them makes later changes take longer.
+        // Spare keys count towards `max_operators` too, since each key slows later changes down.
         let (operators, joined) = (before.values().sum::<i64>(), changed.values().sum::<i64>());
         let mut persons = before.len();
         for (person, more) in changed {
@@ -253,8 +256,8 @@ impl<'s, 'b> Draft<'s, 'b> {
         Ok(())
     }
 
-    /// A6: changes the record of a client's newest key, and that of the previous key if this key
-    /// has not ended yet. All other keys of the client have ended.
+    /// A6: applies `change` to the record of the client's newest key. If the previous key is still
+    /// valid, applies `change` to its record too. All other keys of the client have ended.
     fn change_client(&mut self, key: PublicKey, change: impl Fn(&mut KeyRecord)) -> Result<(), Refusal> {
         let known = [StateKey::Client(key), StateKey::KeyRecord(key)];
         if !self.is_open() && known.iter().all(|place| self.get(place).is_none()) {
@@ -270,7 +273,7 @@ impl<'s, 'b> Draft<'s, 'b> {
             if record.ends.is_some_and(|ends| ends <= self.call.time) {
                 break;
             }
-            // On an open ledger, an operator may send transactions like any other key.
+            // With an open registry, any key can be named as a client, even the key of an operator.
             if self.get(&StateKey::Operator(key)).is_some() {
                 return Err(Refusal::StillOperator);
             }
@@ -321,7 +324,7 @@ impl<'s, 'b> Draft<'s, 'b> {
         if found { Ok(()) } else { Err(Refusal::NoSuchMember) }
     }
 
-    /// A8: ends the lease of any client.
+    /// A8: ends the lease `name`, whichever client holds it.
     fn end_lease(&mut self, name: &[u8]) -> Result<(), Refusal> {
         let key = StateKey::Lease(name);
         let lease = self.get(&key).and_then(|leaf| Lease::from_bytes(&leaf).ok());
@@ -333,8 +336,8 @@ impl<'s, 'b> Draft<'s, 'b> {
 
 /// Whether a name or address has control characters, which could hide other text on a terminal.
 /// Execution must refuse the same characters in all programs, and Unicode never changes which
-/// characters are control characters. Before a program signs a request, it refuses further
-/// characters too.
+/// characters are control characters. The program that signs a request is stricter, and refuses
+/// some other characters too.
 fn has_controls(text: &str) -> bool {
     text.chars().any(char::is_control)
 }

@@ -16,7 +16,7 @@ const HOUR: u64 = 3_600_000;
 /// A ledger with operators 10, 11 and 12, of whom `approvals` must approve a change.
 struct Council {
     ledger: Ledger,
-    /// The next number of each sender.
+    /// The next transaction number of each sender.
     numbers: BTreeMap<u8, u64>,
 }
 
@@ -181,8 +181,8 @@ fn a_client_writes_from_the_block_after_its_addition_to_the_block_of_its_removal
     assert!(!council.writes(20));
     assert_eq!(council.decide(vec![add_client(20)]), Ok(()));
     assert!(council.writes(20));
-    // In the block that removes it, the client may still write: what counts is the state before the
-    // block.
+    // The client may still write in the block that removes it, since the ledger checks senders
+    // against the state before the block.
     let remove = AccessRequest::Propose { changes: vec![AccessChange::RemoveClient(key(20))] }.to_payload();
     let remove = council.transaction(10, governance::APP, remove);
     let write = quorate_types::Operations(vec![put("k", "v")]).to_payload();
@@ -250,10 +250,10 @@ fn only_approvals_of_present_operators_count() {
         "the removal of operator 10 ended its proposal"
     );
     assert!(!council.writes(10));
-    // Operator 12 approves and leaves; then two others must approve.
+    // Operators 13 and 14 join. Later they remove operator 12.
     assert_eq!(council.decide_by([11, 12], vec![add_operator(13), add_operator(14)]), Ok(()));
     let (proposal, _) = council.propose(11, vec![add_client(21)]);
-    // The proposal of 13 needs approvals of 13 and 14 after 12 has left.
+    // The approval of operator 12 counts, since 12 has not left yet.
     let (other, _) = council.propose(13, vec![add_client(22)]);
     assert_eq!(council.approve(12, other), Ok(()));
     assert!(council.writes(22));
@@ -365,7 +365,7 @@ fn a_rotation_needs_the_signature_of_the_new_key() {
         Err(Refusal::BadProof),
         "the signature names the old key too"
     );
-    // In one block, the members verify the signature of only one key replacement by each client.
+    // The members verify the signature of at most one key rotation per client and block.
     let payloads = [other, council.rotation(1, 21, false)];
     let both = payloads.map(|payload| council.transaction(1, governance::APP, payload));
     assert_eq!(council.run(both.into()), [Err(Refusal::BadProof), Err(Refusal::RotatedTooOften)]);
@@ -450,8 +450,8 @@ fn a_replaced_key_of_a_client_without_name_never_returns() {
     assert!(!council.writes(1) && council.writes(21));
 }
 
-/// If the ledger accepted such a key for an operator, the last operator could be one who can sign
-/// nothing.
+/// If the ledger accepted a malformed key for an operator, the last operator could be one who can
+/// sign nothing.
 #[test]
 fn the_ledger_refuses_keys_whose_signatures_prove_nothing() {
     let mut council = Council::new(1);

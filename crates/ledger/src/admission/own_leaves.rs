@@ -12,7 +12,8 @@ type ByKey = std::collections::HashMap<Box<[u8]>, Arc<[u8]>>;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct OwnLeaves {
     by_key: ByKey,
-    /// The reviews of sessions. Unlike other leaves, these are needed in the order of their times.
+    /// The leaves that schedule an idleness check for each session. Unlike the other leaves, they
+    /// must be sorted by time.
     reviews: Leaves,
 }
 

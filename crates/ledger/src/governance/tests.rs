@@ -12,7 +12,7 @@ const OPERATORS: [u8; 3] = [10, 11, 12];
 
 struct Council {
     ledger: Ledger,
-    /// The next number of each sender.
+    /// The next transaction number of each sender.
     numbers: BTreeMap<u8, u64>,
 }
 

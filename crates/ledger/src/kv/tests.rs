@@ -328,8 +328,7 @@ fn postponed_expiries_leave_few_leaves() {
     }
 }
 
-/// The search for one page of a list examines at most a few thousand leaves, so that it does not
-/// delay execution for long.
+/// Listing one page examines at most a few thousand leaves, so that execution does not wait long.
 #[test]
 fn expired_keys_are_examined_in_pages() {
     let mut ledger = Ledger::new();

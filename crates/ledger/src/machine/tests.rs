@@ -137,7 +137,8 @@ fn f4_a_second_inclusion_is_void_and_no_second_outcome() {
     assert_eq!(ledger.machine.state().topic(b"t").unwrap().length, 1);
 }
 
-/// F4: a void inclusion is no outcome, so a later block may still commit the same transaction.
+/// F4: a void inclusion neither commits nor fails a transaction, so a later block may still commit
+/// the same transaction.
 #[test]
 fn f4_a_void_inclusion_leaves_the_state_as_it_was() {
     let mut ledger = Ledger::new();

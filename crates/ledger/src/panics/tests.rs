@@ -4,8 +4,8 @@ use crate::testing::{Ledger, genesis, program_of};
 use crate::{Application, Execution, Namespace, TransactionContext};
 use quorate_types::{FailReason, LedgerTime, SignedTransaction, StateKey, TransactionResult};
 
-/// An application that panics on an empty payload, and in `obligation` if the payload begins with
-/// 13.
+/// An application whose `execute` panics on an empty payload. Its `obligation` panics if the last
+/// committed payload began with the byte 13.
 struct Careless;
 
 impl Application for Careless {

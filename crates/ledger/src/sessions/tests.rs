@@ -157,7 +157,7 @@ fn c1_eviction_does_bounded_work_in_each_block_and_continues_in_the_next() {
 }
 
 /// A short-lived client program opens a new session each time it runs. The interval between extra
-/// sessions, in ledger time, limits how often it can run.
+/// sessions, in ledger time, limits how often such a program can run.
 #[test]
 fn a_sender_may_open_a_burst_of_extra_sessions_and_then_one_every_ten_seconds() {
     const BURST: u64 = 1_024;

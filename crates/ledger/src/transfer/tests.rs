@@ -21,7 +21,7 @@ fn sorted(mut state: StoredState) -> StoredState {
     state
 }
 
-/// Adds all missing parts from `source`. Returns their number.
+/// Adds all missing parts from `source`. Returns how many were missing.
 fn fetch(assembly: &mut Assembly, source: &PartedState) -> usize {
     let missing: Vec<usize> = assembly.missing().collect();
     for index in &missing {

@@ -153,8 +153,8 @@ impl Tree {
         Subtree { hash: node_hash(&left.hash, &right.hash), place: Place::Inner(at) }
     }
 
-    /// The proof for the key hash `wanted`: the hashes of the siblings on the path to its place,
-    /// and the leaf or empty subtree at the end of this path.
+    /// The proof for the key hash `wanted`: the hashes of the siblings on the path from the root
+    /// towards `wanted`, and the leaf or empty subtree at the end of this path.
     pub(super) fn prove(&self, wanted: &Digest) -> SparsePath {
         let mut siblings = Vec::new();
         let mut subtree = self.root;

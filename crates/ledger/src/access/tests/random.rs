@@ -64,8 +64,8 @@ proptest! {
                 Asked::Rotate(old, new, at_once) => (old, council.rotation(old, new, at_once)),
                 Asked::Wait(time) => {
                     let _ = council.ledger.block(council.ledger.time() + time, vec![]);
-                    // In this time, the ledger has evicted all sessions, so each client begins a
-                    // new one.
+                    // During the time that has passed, the ledger has evicted all sessions, so each
+                    // client begins a new one.
                     council.numbers.clear();
                     continue;
                 }

@@ -77,7 +77,7 @@ fn operators_can_end_the_lease_of_a_removed_client() {
     let committed = |result: TransactionResult| matches!(result, TransactionResult::Committed { .. });
     assert!(committed(council.ledger.run((1, 0, 0), acquire(one))));
     assert_eq!(council.decide(vec![AccessChange::RemoveClient(key(1))]), Ok(()));
-    // The removed client may still act as the holder, so its removal does not end the lease.
+    // The removed client may still act as the holder of the lease, so the lease stays valid.
     assert!(!committed(council.ledger.run((2, 0, 0), acquire(other))));
     assert_eq!(council.decide(end()), Ok(()));
     assert!(committed(council.ledger.run((2, 0, 1), acquire(other))));
