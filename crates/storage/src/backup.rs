@@ -1,11 +1,11 @@
-//! Backups of a ledger: its blocks up to the newest one that a certificate proves, its handovers,
-//! and the state of its last checkpoint with the proof. Before the first checkpoint, a backup has
-//! the state after block 0 instead. A backup has no keys and no log, so it has none of a member's
-//! votes.
+//! Backups of a ledger. A backup contains the blocks up to the newest certified one, the handovers
+//! between epochs, and the state of the last checkpoint with its proof. Before the first
+//! checkpoint, a backup has the state after block 0 instead. A backup has no keys and no log, so it
+//! has none of a member's votes.
 //!
 //! A backup has the layout of a data directory, so the same commands can audit backups and data
-//! directories. If the same backup is made again later, only the new blocks are copied. A node that
-//! is restored from a backup does not vote until the members admit its new data directory (L2).
+//! directories. A later backup into the same directory copies only the new blocks. A node that is
+//! restored from a backup does not vote until the members admit its new data directory (L2).
 
 mod restoring;
 
@@ -31,7 +31,7 @@ pub use restoring::restore;
 const STATE_FILE: &str = "state.redb";
 /// The file that processes lock while they write to a backup or read it.
 const LOCK_FILE: &str = "LOCK";
-/// The number of blocks and certificates that a copy adds to the backup at a time.
+/// The number of blocks and certificates that `copy_blocks` adds to the backup at a time.
 const ENTRIES_PER_WRITE: usize = 1_024;
 
 /// Why a backup cannot be made or restored.
@@ -198,10 +198,10 @@ impl Backup {
             at(&directory, create_folder(&directory).and_then(|()| RealDisk::open(&directory)))
         };
         let blocks = disk("blocks")?;
-        // When the block store opens, it cuts off all damage above block `durable` as the remains
-        // of an interrupted write. Here it may cut off only an incomplete frame at the end, since
-        // the source may have removed its own copies of other damaged blocks. So this function
-        // reads all blocks first, and fails if it finds other damage.
+        // When the block store opens, it treats any damage above block `durable` as an interrupted
+        // write, and truncates the blocks there. In a backup, that could lose blocks that the
+        // source has already pruned. So this function reads all blocks first, and fails on any
+        // damage other than an incomplete frame at the end.
         let durable = state.position()?.unwrap_or(Seq::ZERO);
         match read_entries(&blocks, ledger, |_, _| true) {
             Ok(_) => {}
@@ -244,10 +244,10 @@ impl Backup {
         at(&self.path, self.blocks.certificate(self.blocks.proven()))
     }
 
-    /// Copies the missing blocks up to `upto` from a source, with their certificates. A node may be
+    /// Copies the missing blocks up to `upto` from `source`, with their certificates. A node may be
     /// writing to the source at the same time. `see` gets the number of bytes read so far.
     ///
-    /// If the source has no block `upto` yet, the backup gets the blocks that exist. This is no
+    /// If the source has no block `upto` yet, the backup gets the blocks that exist. This is not an
     /// error, since the node may still write the other blocks, and the caller can copy again.
     /// [`Backup::finish`] refuses a state above the last block.
     ///
@@ -293,7 +293,7 @@ impl Backup {
     }
 
     /// Adds blocks and certificates. The index entries of the blocks are stored before the blocks.
-    /// So after a crash, the indexes may name a missing block, but they lack no stored block.
+    /// So after a crash, the indexes may name a missing block, but every stored block is indexed.
     fn add(&mut self, entries: Vec<Entry>) -> Result<(), BackupError> {
         for entry in &entries {
             if let Entry::Block(stored) = entry {
@@ -318,9 +318,9 @@ impl Backup {
         at(&self.path, write(&mut self.blocks))
     }
 
-    /// Adds the handovers that the backup lacks. Leaves out the handovers whose blocks the backup
-    /// does not have: a restored node that knew of a later epoch would not continue after the last
-    /// block of the backup.
+    /// Adds the handovers that the backup lacks. Skips a handover if its block is not in the
+    /// backup. Such a handover would tell a restored node about a later epoch, and the node would
+    /// then not continue from the last block of the backup.
     ///
     /// # Errors
     /// If the disk fails.
@@ -355,7 +355,7 @@ impl Backup {
 
     /// Replaces the state of the backup atomically, together with the certificate of its
     /// checkpoint. `header_hash` is the hash of the header to which the state belongs. The caller
-    /// has verified the state and the certificate.
+    /// must have verified the state and the certificate.
     ///
     /// # Errors
     /// If the backup lacks the state's block, has another block at this height, or has a later
@@ -376,8 +376,8 @@ impl Backup {
         Ok(header)
     }
 
-    /// The header of the block with this certificate, if the backup can take the state after this
-    /// block.
+    /// Checks that the backup can store the state after the block that `certificate` proves.
+    /// Returns the header of that block.
     fn header_of_state(&self, hash: Digest, certificate: &BlockCertificate) -> Result<Header, BackupError> {
         let height = certificate.height;
         if self.tip() < height {

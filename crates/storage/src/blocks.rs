@@ -75,7 +75,7 @@ fn number_of(name: &str) -> Option<u64> {
 const SET_ASIDE_SUFFIX: &str = ".damaged";
 
 /// Sets all blocks on this disk aside: renames the block files and the base file. The file
-/// `disputed` stays, since it has the heights at which this replica must not sign again.
+/// `disputed` stays, since it records the heights at which this replica must not sign again.
 ///
 /// # Errors
 /// If the disk fails.
@@ -111,8 +111,8 @@ impl<D: Disk> BlockStore<D> {
 
     /// [`BlockStore::open`] with another file size. The caller knows that the blocks up to
     /// `durable` were synced. So if one of them is damaged, an interrupted write is not the cause.
-    /// This function writes all later blocks again, since the process that wrote them may have
-    /// ended before a sync.
+    /// This function writes all blocks above `durable` again, since the process that wrote them may
+    /// have ended before a sync.
     ///
     /// # Errors
     /// As [`BlockStore::open`], and `InvalidData` if a block up to `durable` is damaged or missing.
@@ -178,10 +178,10 @@ impl<D: Disk> BlockStore<D> {
         Ok(store)
     }
 
-    /// Writes again the part of a file that follows the last durable block. The process that wrote
-    /// this part may have been killed before it synced the file, or the sync may have failed. After
-    /// a failed sync the operating system treats the unwritten pages as clean, so a mere second
-    /// sync would write nothing.
+    /// Rewrites the bytes of `file` that follow block `durable`. The process that wrote these bytes
+    /// may have been killed before it synced the file, or the sync may have failed. After a failed
+    /// sync the operating system treats the unwritten pages as clean, so a mere second sync would
+    /// write nothing.
     fn write_again(&mut self, file: u64, bytes: &[u8], durable: Seq) -> io::Result<()> {
         if mutant(Mutant::TrustUnsyncedBlocks) {
             return Ok(());
@@ -274,9 +274,9 @@ impl<D: Disk> BlockStore<D> {
     }
 
     /// Removes files whose blocks are all below `keep_from`. The last removed block becomes the
-    /// base, which needs a certificate of its own. If that block has none, the store keeps some
-    /// more files. Returns whether it removed any file. All blocks must be durable before this
-    /// call.
+    /// base, which needs a certificate of its own. If that block has no certificate, the store
+    /// removes fewer files. Returns whether any file was removed. All blocks must be durable before
+    /// this call.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).
@@ -300,14 +300,14 @@ impl<D: Disk> BlockStore<D> {
         Ok(true)
     }
 
-    /// Removes all blocks. The next block of the store is then the one after `header`, which the
-    /// certificate proves (T3). The change is durable when this function returns.
+    /// Removes all blocks. The next block of the store is then the one after `header`, which
+    /// `certificate` proves (T3). The change is durable when this function returns.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).
     ///
     /// # Panics
-    /// If the block is not above the tip, or has another height than the certificate.
+    /// If `header` is not above the tip, or if `header` and `certificate` differ in height.
     pub fn restart_after(&mut self, header: Header, certificate: BlockCertificate) -> io::Result<()> {
         assert!(header.height > self.tip(), "the block must be above the last stored one");
         assert_eq!(certificate.height, header.height, "the certificate must be for this block");
@@ -385,7 +385,7 @@ impl<D: Disk> BlockStore<D> {
         Ok(())
     }
 
-    /// Stores the certificate of a block, unless the block has one or was removed.
+    /// Stores `certificate`, unless its block already has a certificate or has been pruned.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).
@@ -447,8 +447,8 @@ impl<D: Disk> BlockStore<D> {
         Ok(self.block(height)?.map(|stored| stored.block.header))
     }
 
-    /// The certificate of exactly this block, if there is one. The block may be a stored one or the
-    /// base.
+    /// The certificate of the block at `height`, if that block has one of its own. The block may be
+    /// a stored one or the base.
     ///
     /// # Errors
     /// If the disk fails or the certificate is damaged.

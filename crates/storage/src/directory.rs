@@ -38,7 +38,7 @@ struct Meta {
     transport: String,
     store: String,
     /// Whether this directory replaces a lost one. A member may vote with such a directory only if
-    /// the current epoch names its id (L2).
+    /// the current epoch names the directory's id (L2).
     #[serde(default)]
     recovered: bool,
     /// The versions of the rules that a program must know to open the directory.
@@ -60,7 +60,7 @@ impl Meta {
 }
 
 /// Reads META.toml. First makes the name of the file durable, since the process that wrote the file
-/// may have been killed before it could do this.
+/// may have been killed before it synced the directory.
 fn read_meta<D: Disk>(disk: &mut D) -> io::Result<String> {
     disk.sync_directory()?;
     String::from_utf8(disk.read(META)?).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
@@ -158,15 +158,15 @@ impl DirectoryError {
     }
 }
 
-/// The description of a data directory, which can be read while a node uses it.
+/// The description of a data directory. It can be read even while a node uses the directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreAt {
     /// The id of the directory.
     pub id: StoreId,
     /// The name of the node.
     pub node: String,
-    /// Whether the directory replaces a lost one. The member may then vote with it only if the
-    /// current epoch names its id (L2).
+    /// Whether the directory replaces a lost one. The member may then vote with the directory only
+    /// if the current epoch names the directory's id (L2).
     pub must_be_named: bool,
 }
 
@@ -206,7 +206,7 @@ impl DataDirectory {
     }
 
     /// Creates a data directory that replaces a lost one (L2). A member may vote with the new
-    /// directory only if the current epoch names its id.
+    /// directory only if the current epoch names the directory's id.
     ///
     /// # Errors
     /// As [`DataDirectory::init`].
@@ -379,7 +379,7 @@ impl DataDirectory {
         named.map_or(!self.meta.recovered, |named| named == self.store)
     }
 
-    /// The name of the node, for people.
+    /// The human-readable name of the node.
     pub fn node(&self) -> &str {
         &self.meta.node
     }

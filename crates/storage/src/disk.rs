@@ -51,7 +51,7 @@ pub trait Disk {
     /// If the disk fails.
     fn sync_directory(&mut self) -> io::Result<()>;
 
-    /// Renames a file. If another file has the new name, this replaces that file.
+    /// Renames the file `from` to `to`. Replaces any existing file named `to`.
     ///
     /// # Errors
     /// If the disk fails.
@@ -72,8 +72,8 @@ pub trait Disk {
 
 /// Replaces a file atomically and durably.
 ///
-/// The content is synced under another name first, so no file with this name is ever incomplete.
-/// After a crash, the next process only has to sync the directory, to make the name durable.
+/// The content is synced under another name first, so the file `name` is never incomplete. After a
+/// crash, the next process only has to sync the directory, to make the name durable.
 ///
 /// # Errors
 /// If the disk fails.
@@ -89,10 +89,9 @@ pub(crate) fn replace_file<D: Disk>(disk: &mut D, name: &str, bytes: &[u8]) -> i
     disk.sync_directory()
 }
 
-/// An earlier process has written the first `len` bytes of a file, and this function makes them
-/// durable. If a sync of that process failed, the operating system treats the unwritten pages as
-/// clean, and a later sync does not write them. So this function writes the bytes again before it
-/// syncs them.
+/// Makes the first `len` bytes of the file `name` durable. An earlier process wrote these bytes. If
+/// a sync of that process failed, the operating system treats the unwritten pages as clean, and a
+/// later sync does not write them. So this function writes the bytes again before it syncs them.
 pub(crate) fn write_again<D: Disk>(disk: &mut D, name: &str, len: u64) -> io::Result<()> {
     const CHUNK: usize = 1 << 20;
     for offset in (0..len).step_by(CHUNK) {

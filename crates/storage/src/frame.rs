@@ -2,8 +2,8 @@
 //!
 //! The checksum covers the ledger, the file's number and the frame's offset. So a frame is valid
 //! only in its own ledger and file, and at its own offset (D4). The mark is the position up to
-//! which the files were synced when the frame was written. If a frame is damaged and a later frame
-//! has a mark above it, the damaged frame was synced, so the file is corrupt. Without such a mark,
+//! which the files were synced when the frame was written. If the mark of a later frame lies beyond
+//! a damaged frame, the damaged frame had been synced, so the file is corrupt. Without such a mark,
 //! the damage counts as a torn tail.
 
 use quorate_crypto::sha256_of;
@@ -66,7 +66,7 @@ impl FrameBinding {
         hash.0[..16].try_into().expect("the checksum must have 16 bytes")
     }
 
-    /// Appends to `out` a frame for this offset of the file.
+    /// Appends a frame to `out`. The frame is valid only at `offset` in the file.
     pub(crate) fn write(&self, offset: usize, mark: Position, payload: &[u8], out: &mut Vec<u8>) {
         let length = u32::try_from(payload.len()).expect("the payload of a frame must be below 4 GiB");
         assert!(
@@ -115,10 +115,10 @@ impl FrameBinding {
     }
 
     /// The highest mark among the intact frames that begin anywhere after `offset` and have a mark
-    /// of at least `least`. This function computes no checksums of frames with lower marks. A
-    /// reused file still has old content, and a client could have chosen this content so that a
-    /// large frame seems to begin at every offset. It would take very long to compute the checksums
-    /// of all these frames.
+    /// of at least `least`. This function skips the checksums of frames with lower marks, for the
+    /// following reason. A reused file still has old content, and a client could have chosen this
+    /// content so that a large frame seems to begin at every offset. It would take very long to
+    /// compute the checksums of all these frames.
     pub(crate) fn highest_mark_after(
         &self,
         bytes: &[u8],

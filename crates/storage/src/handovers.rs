@@ -35,8 +35,8 @@ impl<D: Disk> Handovers<D> {
         replace_file(&mut self.disk, &name_of(epoch), &frame)
     }
 
-    /// Makes all handovers durable. The process that stored the latest one may have been killed
-    /// after it synced the content of the file and before it synced the file's name.
+    /// Makes all handovers durable. The process that stored the latest handover may have been
+    /// killed after it synced the content of the file and before it synced the file's name.
     ///
     /// # Errors
     /// If the disk fails.
@@ -44,8 +44,8 @@ impl<D: Disk> Handovers<D> {
         self.disk.sync_directory()
     }
 
-    /// The height of the last block before the epoch of a log. `records` are the records of this
-    /// log. Zero in epoch 0, or if the handover of the previous epoch is missing.
+    /// The height of the last block before the epoch to which the log `records` belong. Zero in
+    /// epoch 0, or if the handover of the previous epoch is missing.
     ///
     /// # Errors
     /// If the disk fails or the handover's file is damaged.
@@ -85,7 +85,7 @@ impl<D: Disk> Handovers<D> {
     }
 
     /// The handovers of `epoch` and the epochs after it. The list ends before the first missing
-    /// handover, or after `most` of them.
+    /// handover, or after `most` handovers.
     ///
     /// # Errors
     /// As [`Handovers::get`].

@@ -1,5 +1,6 @@
-//! Indexes of transactions, of the numbers that they used up, and of topic entries. New index
-//! entries stay in memory until the replica stores the state of the next checkpoint.
+//! Indexes that find a transaction by its id, by its number in a session, or by a topic entry that
+//! it appended. New index entries stay in memory until the replica stores the state of the next
+//! checkpoint.
 
 use quorate_types::{
     Number, Operation, OperationOutput, PublicKey, Seq, SessionId, SignedTransaction, TransactionId,
@@ -8,8 +9,8 @@ use quorate_types::{
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// The index entry of one transaction that was committed or has failed. Void inclusions have no
-/// index entry (C1).
+/// The index entry of one transaction that was committed or has failed. A transaction that a block
+/// includes but does not execute (a void inclusion) has no index entry (C1).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexEntry {
     /// The height of the transaction's block.
@@ -105,7 +106,7 @@ impl Index {
         self.topics.get(&(topic.to_vec(), entry)).copied()
     }
 
-    /// The entries of each block up to this one, in order.
+    /// The entries of each block up to `height`, in order.
     pub(crate) fn up_to(&self, height: Seq) -> Vec<Arc<Vec<IndexEntry>>> {
         self.blocks.range(..=height).map(|(_, entries)| entries.clone()).collect()
     }

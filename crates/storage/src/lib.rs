@@ -1,8 +1,9 @@
 //! Storage on disk: the write-ahead log, the blocks, the state of the last checkpoint, and indexes.
 //!
-//! A replica syncs only the log before it sends messages. Blocks and state are synced once per
-//! checkpoint (D1). After a crash the replica restores newer blocks from the log or from peers, and
-//! executes them again. Names in brackets, such as D1, refer to clauses of `docs/protocol.md`.
+//! Before a replica sends messages, it syncs the log and nothing else. Blocks and state are synced
+//! once per checkpoint (D1). After a crash the replica restores newer blocks from the log or from
+//! peers, and executes them again. Names in brackets, such as D1, refer to clauses of
+//! `docs/protocol.md`.
 //!
 //! A data directory has the following files. Most of them consist of frames, which
 //! `docs/formats.md` describes.

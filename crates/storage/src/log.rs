@@ -4,9 +4,9 @@
 //! Segments are created with their full size, since a sync is cheaper if the file does not grow.
 //! Each segment begins with a header frame. A *Continue* header says that the segment continues the
 //! log, and where the previous segment ends. A *Begin* header says that the segment starts a
-//! compacted log, and how many records this log has. So after a crash during a compaction, a start
-//! finds either the old log or the complete new one. Each frame also has a *mark*: the position up
-//! to which the log was synced when the frame was written (D4).
+//! compacted log, and how many records this log has. So after a crash during a compaction, the
+//! restarted replica finds either the old log or the complete new one. Each frame also has a
+//! *mark*: the position up to which the log was synced when the frame was written (D4).
 
 mod segment;
 
@@ -21,7 +21,7 @@ use std::io;
 
 /// The size of a segment. If the records of one write need more space, they get a larger segment.
 pub const SEGMENT_BYTES: usize = 4 * 1024 * 1024;
-/// The file name of an old segment, which the next new segment reuses.
+/// The file name under which the log keeps an old segment, to reuse the file for the next one.
 const SPARE: &str = "spare.log";
 /// The most bytes of records that wait in memory for the next sync. If more bytes wait, the log
 /// writes and syncs the records at once.
@@ -62,8 +62,8 @@ pub struct RecoveredLog {
     /// All records, in order.
     pub records: Vec<Record>,
     /// The size of the torn tail that was cut off. No later mark proves that these bytes were
-    /// synced. If this replica has sent votes that were in these bytes, its peers return the votes
-    /// in reply to its HELLO (D6).
+    /// synced. If the tail contained votes that this replica had sent, the peers send those votes
+    /// back in reply to the replica's HELLO (D6).
     pub cut_bytes: usize,
 }
 
@@ -86,7 +86,7 @@ pub struct SegmentedLog<D> {
     synced: Position,
     /// Whether an operation has failed.
     poisoned: bool,
-    /// Whether the log has synced frames that no mark proves to be synced.
+    /// Whether some frames are synced, but no mark on disk records that yet.
     unmarked: bool,
     /// The size of new segments.
     segment_size: usize,
@@ -94,8 +94,8 @@ pub struct SegmentedLog<D> {
 
 impl<D: Disk> SegmentedLog<D> {
     /// Opens the log, or creates it. If a frame is damaged and a later mark proves that it was
-    /// synced, this function returns an error. Otherwise it cuts the damage off as a torn tail, and
-    /// returns its size.
+    /// synced, this function returns an error. If there is no such mark, this function cuts the
+    /// damage off as a torn tail, and reports how many bytes it cut.
     ///
     /// # Errors
     /// If the log is damaged or the disk fails.
@@ -136,8 +136,8 @@ impl<D: Disk> SegmentedLog<D> {
     fn recover(&mut self) -> Result<RecoveredLog, LogError> {
         let (segments, mut obsolete, highest) = self.read_segments()?;
         // A crash can undo the renaming of spare.log to segment N after frames were written into
-        // it. If this file became segment N again, these frames would look valid. So this function
-        // removes the file.
+        // the file. If this file became segment N again, these frames would look valid. So this
+        // function removes the file.
         if self.disk.list()?.iter().any(|name| name == SPARE) {
             obsolete.push(SPARE.to_owned());
         }
@@ -186,12 +186,12 @@ impl<D: Disk> SegmentedLog<D> {
     }
 
     /// Makes the frames in `segments` durable. [`SegmentedLog::open`] has just read these frames.
-    /// The log does this before it writes a mark that covers these frames, and before it removes
+    /// They must be durable before the log writes a mark that covers them, and before it removes
     /// the files that they replace. The process that wrote the frames may have been killed before
     /// it synced them, or the sync may have failed. After a failed sync the operating system treats
     /// the unwritten pages as clean, so a mere second sync would write nothing. So this function
-    /// writes all frames again that no later mark covers, that is, the last write into each
-    /// segment.
+    /// rewrites every frame that no later mark covers. These are the frames of the last write to
+    /// each segment.
     fn make_durable(&mut self, segments: &[Segment]) -> Result<(), LogError> {
         for segment in segments.iter().filter(|_| !mutant(Mutant::TrustUnsyncedLog)) {
             let name = name_of(segment.number);
@@ -226,7 +226,8 @@ impl<D: Disk> SegmentedLog<D> {
                 Some(segment) => match segment.header {
                     Header::Begin { records } if (segment.payloads.len() as u64) < records => {
                         // The segment has too few records. If the older log still exists, a
-                        // compaction was interrupted. Otherwise the segment is damaged.
+                        // compaction was interrupted. If the older log is gone, the segment is
+                        // damaged.
                         if segments.is_empty() || !last {
                             return Err(LogError::Corrupt { segment: number, offset: segment.end });
                         }
@@ -250,10 +251,10 @@ impl<D: Disk> SegmentedLog<D> {
 
     /// Reads a segment; `None` if its header was never completely written.
     ///
-    /// `alone` means that no earlier segment exists. Then the header of this segment was synced
-    /// before any other frame was written, or together with a compacted log before the older log
-    /// was removed. So if the header is damaged and intact frames follow, a synced segment is
-    /// damaged.
+    /// `alone` means that no earlier segment exists. In that case the header was synced in one of
+    /// two ways: before any other frame was written, or as part of a compacted log before the older
+    /// log was removed. So a damaged header followed by intact frames means corruption, not an
+    /// interrupted write.
     fn read_segment(&self, number: u64, alone: bool) -> Result<Option<Segment>, LogError> {
         let bytes = self.disk.read(&name_of(number))?;
         let binding = FrameBinding::new(self.ledger, number);

@@ -1,5 +1,5 @@
-//! Recovery at the start of a replica: makes the ledger machine and the input of the protocol core
-//! from the stores on disk. The node and the simulator call the same functions.
+//! Recovery at the start of a replica: reads the stores on disk, and rebuilds the ledger machine
+//! and the input of the protocol core. The node and the simulator call the same functions.
 
 mod epoch;
 mod takeover;
@@ -43,8 +43,9 @@ pub enum RecoveryError {
 }
 
 impl RecoveryError {
-    /// Whether the disk works, but files are missing, too short or damaged. Returns `false` after a
-    /// failed write or sync: the process must then stop and must not try again (D3).
+    /// Whether the error means that files are missing, too short or damaged on a working disk.
+    /// Returns `false` after a failed write or sync: the process must then stop and must not try
+    /// again (D3).
     pub fn is_damage(&self) -> bool {
         use std::io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
         match self {
@@ -108,11 +109,11 @@ pub fn open_blocks<D: Disk, S: StateStore>(
     Ok((blocks, opened))
 }
 
-/// Whether the stored state came from other replicas and not from this replica's own execution. A
-/// replica stores a state that it has computed itself only after the log records it as the local
-/// checkpoint (K2). So a stored state above the local checkpoint was fetched. There is one other
-/// case: if a replica misses the end of an epoch, its log begins again with a later epoch and has
-/// no local checkpoint. The replica itself has then executed only blocks below `opening`, the last
+/// Whether the stored state came from other replicas and not from this replica's own execution.
+/// When a replica computes a state itself, it first logs the local checkpoint and then stores the
+/// state (K2). So a stored state above the local checkpoint was fetched. There is one other case:
+/// if a replica misses the end of an epoch, its log begins again with a later epoch and has no
+/// local checkpoint. The replica itself has then executed only blocks below `opening`, the last
 /// block before that epoch (G2). So a stored state at `opening` or above was fetched.
 fn was_fetched(records: &[Record], opening: Seq, position: Seq) -> bool {
     match local_checkpoint_in(records) {
@@ -154,13 +155,12 @@ pub struct Replayed {
 /// the blocks above this state again (K1). `on_block` gets each of these blocks, to update the
 /// indexes.
 ///
-/// If a block gets another header than the stored one, one of the two executions was wrong. If no
-/// certificate proves the stored header, this function sets the block and all later ones aside, and
-/// the replica fetches them from the members (K4).
+/// If the new header of a block differs from the stored one, one of the two executions was wrong.
+/// If no certificate proves the stored header, this function sets the block and all later ones
+/// aside, and the replica fetches them from the members (K4).
 ///
 /// # Errors
-/// If a store cannot be read, or if the execution gives a block another header than its certificate
-/// proves.
+/// If a store cannot be read, or if the new header of a block differs from the certified one.
 pub fn replay<D: Disk, S: StateStore>(
     genesis: &Genesis,
     blocks: &mut BlockStore<D>,
@@ -201,8 +201,7 @@ fn differs(height: Seq) -> RecoveryError {
     RecoveryError::Corrupt(format!("block {height} got another header when this replica executed it again"))
 }
 
-/// If a replica has to execute many blocks again when it starts, it stores the state each time
-/// after this many blocks.
+/// While a starting replica replays blocks, it stores the state at intervals of this many blocks.
 const BLOCKS_PER_COMMIT: u64 = 1_024;
 
 /// The result of executing the stored blocks again.
@@ -232,8 +231,8 @@ fn execute_again<D: Disk, S: StateStore>(
         }
         on_block(store, &executed);
         // The changes of very many blocks could be too large for the memory, so this function
-        // stores the state from time to time. If this start is interrupted, the next one continues
-        // from that state.
+        // stores the state from time to time. If this start is interrupted, the next start
+        // continues from that state.
         if height <= local && height.get().is_multiple_of(BLOCKS_PER_COMMIT) {
             machine
                 .commit_to(store, height, None)
@@ -277,7 +276,8 @@ fn stored_machine<D: Disk, S: StateStore>(
 /// # Errors
 /// If a record does not verify, or if the blocks end below the local checkpoint. Also if a stored
 /// block is above the window that begins at the log's stable checkpoint. A replica executes such a
-/// block only after the log has a later checkpoint, so the end of the log is lost (D4).
+/// block only after the log has a later checkpoint, so the block shows that the end of the log is
+/// lost (D4).
 pub fn recover<D: Disk>(
     members: &Members,
     window: u64,
@@ -365,8 +365,8 @@ fn stable_checkpoint_in(records: &[Record]) -> Seq {
     })
 }
 
-/// Verifies the records of the replica's own log like messages of peers. This also recomputes their
-/// digests (M3).
+/// Verifies the records of the replica's own log in the same way as messages from peers. Also
+/// recomputes the digests in the records (M3).
 fn verify_records(
     members: &Members,
     verifier: &dyn Verifier,

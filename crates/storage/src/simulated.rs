@@ -3,7 +3,7 @@
 //!
 //! Until a power cut, every process reads all writes, whether synced or not. A power cut can remove
 //! unsynced writes, completely or in part, and unsynced operations on the directory. If a sync
-//! fails, the disk treats the writes before it as clean: later syncs succeed without making these
+//! fails, the disk treats the pending writes as clean: later syncs succeed without making these
 //! writes durable. Only bytes that are written again become durable. Linux behaves like this too:
 //! it reports each failure once, and then treats the unwritten pages as clean.
 
@@ -30,7 +30,7 @@ enum Change {
         clean: bool,
     },
     /// The file was cut to this length. Since file systems journal this change, a later sync makes
-    /// it durable even if an earlier sync has failed.
+    /// the truncation durable even if an earlier sync has failed.
     Truncate(usize),
 }
 
@@ -101,7 +101,7 @@ struct Files {
     contents: BTreeMap<u64, Content>,
     names: BTreeMap<String, u64>,
     durable_names: BTreeMap<String, u64>,
-    /// The directory after each operation on it since its last sync.
+    /// A snapshot of the directory after each unsynced directory operation.
     unsynced_names: Vec<BTreeMap<String, u64>>,
     next: u64,
     operations: u64,
@@ -167,8 +167,8 @@ impl SimulatedDisk {
         self.files().mend();
     }
 
-    /// Lets this many operations succeed, counted from the creation of the disk. All later
-    /// operations fail.
+    /// Lets the first `operation` operations succeed, counted from the creation of the disk. All
+    /// later operations fail.
     pub fn fail_at(&self, operation: u64) {
         self.files().fail_at = Some(operation);
     }
@@ -179,7 +179,8 @@ impl SimulatedDisk {
     }
 
     /// Makes every later sync return an error and do nothing, as if the process were killed before
-    /// the sync. Unlike after a failed sync, a later successful sync makes the writes durable.
+    /// the sync. The writes are not marked as clean, so a later successful sync still makes them
+    /// durable.
     pub fn omit_syncs(&self) {
         self.files().omit_syncs = true;
     }
@@ -190,7 +191,7 @@ impl SimulatedDisk {
         self.files().lie = true;
     }
 
-    /// Limits the disk to this many bytes, until [`SimulatedDisk::mend`].
+    /// Limits the disk to `capacity` bytes, until [`SimulatedDisk::mend`].
     pub fn limit(&self, capacity: usize) {
         self.files().capacity = Some(capacity);
     }

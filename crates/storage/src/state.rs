@@ -1,5 +1,5 @@
-//! The state and the indexes on disk, in a redb database. A replica commits to it once per
-//! checkpoint (D1).
+//! The state and the indexes on disk, in a redb database. A replica commits to the database once
+//! per checkpoint (D1).
 
 mod buckets;
 mod parts;
@@ -45,7 +45,7 @@ impl StateError {
         matches!(self.0, redb::Error::DatabaseAlreadyOpen)
     }
 
-    /// Whether the disk failed. Otherwise the file is damaged or in use.
+    /// Whether the disk failed. `false` means that the file is damaged or in use.
     pub fn is_of_disk(&self) -> bool {
         use std::io::ErrorKind::{InvalidData, UnexpectedEof};
         matches!(&self.0, redb::Error::Io(error) if !matches!(error.kind(), InvalidData | UnexpectedEof))
@@ -75,9 +75,9 @@ fn caught<T>(read: impl FnOnce() -> Result<T, StateError>) -> Result<T, StateErr
     panics::catch(read).unwrap_or_else(|_| Err(damaged()))
 }
 
-/// The stored state of a recent checkpoint, with the indexes of the blocks up to it. Clones are
-/// handles on the same file: each handle sees what the others commit, and no reader waits for a
-/// commit.
+/// The stored state of a recent checkpoint, with the indexes of the blocks up to that checkpoint.
+/// Clones are handles on the same file: each handle sees what the others commit, and no reader
+/// waits for a commit.
 #[derive(Clone, Debug)]
 pub struct RedbStateStore {
     database: Arc<Database>,
@@ -113,8 +113,8 @@ impl RedbStateStore {
         write.open_table(NUMBERS)?;
         write.open_table(ENTRIES)?;
         write.commit()?;
-        // If the file is new, its name must become durable: once the file has the state after some
-        // blocks, the node can remove these blocks.
+        // If the file is new, its name must become durable: the node may prune blocks once their
+        // changes are in this file.
         folder_of(path).and_then(|mut folder| folder.sync_directory()).map_err(redb::Error::Io)?;
         let folder = parent_of(path).to_owned();
         Ok(Self { database: Arc::new(database), index: Arc::default(), folder })
@@ -132,8 +132,8 @@ impl RedbStateStore {
         self.index().add(height, entries);
     }
 
-    /// The height of a transaction's block, and the transaction's index in this block. `None` if no
-    /// stored block has an outcome of the transaction.
+    /// The height of a transaction's block, and the transaction's index in this block. `None` if
+    /// the transaction has not committed or failed in any stored block.
     ///
     /// # Errors
     /// If the disk fails.
@@ -146,8 +146,8 @@ impl RedbStateStore {
         Ok(found.map(|(height, index)| (Seq::new(height), index)))
     }
 
-    /// The height of the block with the transaction that used up a number, and the transaction's
-    /// index in this block. `number` is a [`number_key`](crate::index::number_key).
+    /// Finds the transaction that used up `number`. Returns the height of its block and its index
+    /// in that block. `number` is a [`number_key`](crate::index::number_key).
     ///
     /// # Errors
     /// If the disk fails.
@@ -174,8 +174,8 @@ impl RedbStateStore {
         Ok(found.map(|(height, index, operation)| (Seq::new(height), index, operation)))
     }
 
-    /// Cuts the stored state into parts, which are kept in a nameless file beside the state file;
-    /// `None` if no state is stored.
+    /// Cuts the stored state into parts, which are kept in an unnamed temporary file beside the
+    /// state file; `None` if no state is stored.
     ///
     /// # Errors
     /// If the disk fails.
@@ -195,7 +195,7 @@ impl RedbStateStore {
         Ok(())
     }
 
-    /// Writes the index entries of the blocks up to this one.
+    /// Writes the index entries of the blocks up to `height`.
     fn write_index(&self, write: &WriteTransaction, height: Seq) -> Result<(), StateError> {
         let mut transactions = write.open_table(TRANSACTIONS)?;
         let mut numbers = write.open_table(NUMBERS)?;
@@ -240,7 +240,7 @@ fn make_durable(path: &Path) -> Result<(), StateError> {
     Ok(written.map_err(redb::Error::Io)?)
 }
 
-/// The height and the header hash of the last block whose changes the stored state has.
+/// The height and the header hash of the last block applied to the stored state.
 fn stored_position(database: &impl ReadableDatabase) -> Result<Option<(Seq, Digest)>, StateError> {
     let read = database.begin_read()?;
     let position = read.open_table(META)?.get("position")?;

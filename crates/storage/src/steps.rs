@@ -37,8 +37,8 @@ pub fn proof_of_state<D: Disk>(
 }
 
 /// Removes old blocks. Keeps the blocks that a restart needs: those above the durable state, and
-/// those that the replica must still certify or vote on. Also keeps the `retain` blocks below them.
-/// Returns whether any block was removed.
+/// those that the replica must still certify or vote on. Below those, it keeps `retain` more
+/// blocks. Returns whether any block was removed.
 ///
 /// # Errors
 /// If the disk fails; the process must then stop (D3).
@@ -65,7 +65,7 @@ pub enum PeerBlocks {
     },
 }
 
-/// The certified blocks from `from` on, for a peer.
+/// Returns certified blocks for a peer, starting at height `from`.
 ///
 /// # Errors
 /// If the blocks cannot be read.
@@ -83,8 +83,8 @@ pub fn blocks_for_peer<D: Disk>(
     Ok(PeerBlocks::Blocks(found.into_iter().map(Arc::new).collect()))
 }
 
-/// A change of the block store that the caller must still apply. It removes all blocks, so that the
-/// store continues after the block of a fetched state.
+/// A pending change to the block store. The caller must apply it. The change removes all blocks, so
+/// that the store continues after the block of a fetched state.
 #[derive(Debug)]
 pub struct BlockStoreRestart {
     header: Header,
@@ -109,7 +109,7 @@ impl BlockStoreRestart {
 /// after the change of the blocks is durable.
 ///
 /// # Errors
-/// The first error of the two functions; the process must then stop (D3).
+/// The first error that `replace_state` or `begin_blocks` returns; the process must then stop (D3).
 ///
 /// # Panics
 /// If the hash of the state is not the root in its header; the transfer has already checked this.
@@ -139,7 +139,7 @@ pub fn install<E>(
 }
 
 /// Stores a record of a state transfer, so that the replica can continue the transfer after a
-/// restart. If a record is lost, the replica fetches its part of the state again.
+/// restart. If a record is lost, the replica fetches the affected part of the state again.
 ///
 /// # Errors
 /// If the disk fails.

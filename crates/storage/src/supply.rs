@@ -11,12 +11,12 @@ use std::collections::VecDeque;
 use std::io;
 
 /// The most states that are kept for peers. When a new state is stored, the previous one is kept,
-/// so that peers can fetch the rest of it.
+/// so that peers can fetch the parts that they still lack.
 const MAX_STATES: usize = 2;
 
 /// A copy of a stored state, cut into parts.
 pub trait Parts: std::fmt::Debug + Send {
-    /// The height of the last block whose changes the state has.
+    /// The height of the last block applied to the state.
     fn height(&self) -> Seq;
 
     /// All parts.
@@ -108,7 +108,7 @@ pub enum SupplyError {
     State(String),
 }
 
-/// A source of block headers, and of the certificates that blocks have of their own.
+/// A source of block headers and block certificates.
 pub trait CertifiedHeaders {
     /// The header of a stored block, and its certificate if it has one of its own.
     ///

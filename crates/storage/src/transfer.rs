@@ -116,8 +116,8 @@ fn read(bytes: &[u8], caps: &Caps) -> (Vec<Message>, u64) {
     (messages, at as u64)
 }
 
-/// The messages in the list that are valid. The replica must fetch the parts in the other messages
-/// again.
+/// Returns the messages that pass verification. If a message fails, the replica must fetch the
+/// parts in that message again.
 pub fn verified(
     members: &Members,
     verifier: &dyn Verifier,

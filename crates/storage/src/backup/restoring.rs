@@ -17,7 +17,7 @@ use std::path::Path;
 /// Copies a backup into a new data directory. Returns the height of the last copied block.
 ///
 /// The new node executes the blocks above the last checkpoint again when it starts. A node with an
-/// intact log has at most `window` such blocks, so this function leaves out the blocks above them.
+/// intact log has at most `window` such blocks, so this function copies no more than that many.
 ///
 /// # Errors
 /// If the backup has no state with a proof, another process writes to it, or the disk fails.
@@ -59,9 +59,9 @@ pub fn restore(backup: &Path, data: &Path, (ledger, window): (LedgerId, u64)) ->
     Ok(upto)
 }
 
-/// The epoch and the checkpoint with which the log of a restored node begins. This is the
-/// checkpoint of the state, unless the newest block belongs to a later epoch. The log then begins
-/// with the last block before that epoch.
+/// The epoch and the checkpoint with which the log of a restored node begins. Normally the log
+/// begins at the checkpoint of the stored state. If the newest block belongs to a later epoch, the
+/// log begins with the last block before that epoch.
 fn log_begin(
     checkpoint: Option<BlockCertificate>,
     newest: Option<&BlockCertificate>,

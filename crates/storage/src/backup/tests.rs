@@ -106,7 +106,7 @@ fn a_backup_adds_new_blocks_and_can_be_restored() {
 }
 
 /// The newest blocks can belong to a later epoch than the state. A node does not start if its log
-/// is of an epoch that has ended before its last block.
+/// belongs to an earlier epoch than its last block.
 #[test]
 fn a_backup_made_after_a_change_of_members_continues_in_the_new_epoch() {
     let place = tempfile::tempdir().unwrap();
@@ -193,7 +193,8 @@ fn a_backup_of_pruned_blocks_begins_with_the_first_stored_one() {
     let backup = copied(&place.path().join("new"), &disk, 24).unwrap();
     assert_eq!((backup.blocks.first(), backup.tip()), (first, Seq::new(24)));
     assert!(first > Seq::new(1));
-    // An older backup ends below the first remaining block, so new blocks would leave a gap in it.
+    // An older backup ends below the first block that the source still has, so copying would leave
+    // a gap.
     let old = place.path().join("old");
     let (before, _) = source(5);
     copied(&old, &before, 5).unwrap();

@@ -35,8 +35,8 @@ pub enum AuditError {
     Missing(String),
 }
 
-/// Calls `see` with each entry, in the order in which the store wrote them, and with the number of
-/// bytes read so far. Reading stops when `see` returns `false`.
+/// Calls `see` for each entry, in the order in which the store wrote the entries. `see` also gets
+/// the number of bytes read so far. Reading stops when `see` returns `false`.
 ///
 /// # Errors
 /// If the directory cannot be read, or a file or frame before the end is missing or damaged.
@@ -96,14 +96,13 @@ pub fn newest_height<D: Disk>(disk: &D, ledger: LedgerId) -> io::Result<Seq> {
     })
 }
 
-/// The certificate of the highest block that has one. It also proves all blocks below. Reads only
-/// the last files.
+/// Returns the highest stored certificate, which also proves all lower blocks. This function reads
+/// only the last files.
 ///
 /// # Errors
 /// If the directory or a file cannot be read.
 pub fn newest_certificate<D: Disk>(disk: &D, ledger: LedgerId) -> io::Result<Option<BlockCertificate>> {
-    // A node may store certificates in another order than their blocks, so the last one need not be
-    // the highest.
+    // A node may store certificates out of order, so the last certificate need not be the highest.
     let mut highest: Option<BlockCertificate> = None;
     let newest = from_last_file(disk, ledger, |entry| {
         if let Entry::Certificate(certificate) = entry
@@ -119,8 +118,8 @@ pub fn newest_certificate<D: Disk>(disk: &D, ledger: LedgerId) -> io::Result<Opt
     })
 }
 
-/// Passes the entries of the last file to `see`, and returns its last result that is not `None`. If
-/// there is none, does the same with the previous file.
+/// Passes each entry of the last file to `see`, and returns the last `Some` that `see` returns. If
+/// `see` returns only `None`, continues with the previous file.
 fn from_last_file<D: Disk, T>(
     disk: &D,
     ledger: LedgerId,

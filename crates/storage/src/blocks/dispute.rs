@@ -1,7 +1,8 @@
-//! Disputed blocks: a replica executes its stored blocks again after a restart, and gets another
-//! header than before (K4). The replica sets these blocks aside as evidence, and fetches the blocks
-//! that the members have certified. It may have signed the headers of its own blocks, so it signs
-//! nothing more at these heights.
+//! Disputed blocks (K4). After a restart, a replica executes its stored blocks again. If a
+//! resulting header differs from the stored one, that block and all later ones are disputed. The
+//! replica sets these blocks aside as evidence, and fetches the blocks that the members have
+//! certified. The replica may have signed the disputed headers, so it signs nothing more at these
+//! heights.
 
 use super::{BlockStore, name_of, small_file};
 use crate::disk::Disk;

@@ -21,8 +21,9 @@ impl<D: Disk> BlockStore<D> {
         Some(height.plus(at as u64))
     }
 
-    /// The proof of a block (M8): its own certificate, or the next later one with the headers in
-    /// between. `None` if no certificate follows within `most_links` headers.
+    /// The proof of a block (M8): its own certificate, or the certificate of the next certified
+    /// block together with the headers in between. `None` if no certificate follows within
+    /// `most_links` headers.
     ///
     /// # Errors
     /// If the disk fails or is damaged.
@@ -35,9 +36,9 @@ impl<D: Disk> BlockStore<D> {
         Ok(self.certificate(at)?.map(|certificate| (links.into(), certificate)))
     }
 
-    /// The blocks from `from` on with their proofs, for a peer. The list has at most `most` blocks.
-    /// It ends when its size reaches `most_bytes`, or before a block whose proof would need more
-    /// than `most_links` headers (M8).
+    /// Returns blocks with their proofs for a peer, starting at height `from`. The list has at most
+    /// `most` blocks. It ends when its size reaches `most_bytes`, or before a block whose proof
+    /// would need more than `most_links` headers (M8).
     ///
     /// # Errors
     /// If the disk fails.
@@ -71,7 +72,7 @@ impl<D: Disk> BlockStore<D> {
     }
 
     /// Changes `links` to the headers of `height + 1 ..= last`. `links` may already have some of
-    /// these headers from the previous block.
+    /// these headers from the proof of the previous block.
     fn extend_links(&self, links: &mut VecDeque<Header>, height: Seq, last: Seq) -> io::Result<()> {
         while links.front().is_some_and(|link| link.height <= height) {
             links.pop_front();

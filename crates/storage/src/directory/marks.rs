@@ -2,8 +2,8 @@
 //! directory.
 //!
 //! A directory without marks has format 1, which older programs can open. A node marks its
-//! directory in two cases: before its member declares that its program knows the next version of
-//! the rules, and before the node stores blocks that follow newer rules.
+//! directory in two cases: before the member declares support for the next version of the rules,
+//! and before the node stores blocks that follow newer rules.
 
 use super::{DataDirectory, DirectoryError, Meta};
 use quorate_ledger::{UnknownRules, applications};
@@ -58,8 +58,8 @@ impl DataDirectory {
     /// Marks the directory durably for a raise, that is, for a possible switch of the ledger to a
     /// newer version of the rules. As long as the raise can take effect, only programs that know
     /// the new version can open the directory. If the directory already has a mark for the same
-    /// version, the later deadline of the two raises counts, since the member may have signed a
-    /// declaration for each of them.
+    /// version, the mark keeps the later deadline, since the member may have signed declarations
+    /// for both raises.
     ///
     /// # Errors
     /// If the disk fails.
@@ -82,8 +82,8 @@ impl DataDirectory {
         self.set_marks(marks)
     }
 
-    /// Marks the directory durably for the versions in `followed`, which the ledger follows after a
-    /// block of this `time`. Removes marks for raises that can no longer take effect.
+    /// Marks the directory durably for `followed`, the versions in force after a block. `time` is
+    /// the time of that block. Removes marks for raises that can no longer take effect.
     ///
     /// # Errors
     /// If the disk fails.

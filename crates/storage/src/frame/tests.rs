@@ -1,7 +1,8 @@
 use super::*;
 use std::time::{Duration, Instant};
 
-/// A reused file has old values of a client, which look like the heads of long frames.
+/// A reused file still contains values that a client wrote, and these values look like the
+/// beginnings of long frames.
 #[test]
 fn old_content_of_a_reused_file_does_not_slow_a_start() {
     let binding = FrameBinding::new(LedgerId([7; 32]), 9);

@@ -14,7 +14,7 @@ use quorate_types::{BaseProof, BlockCertificate, CertificateKind, Epoch, Handove
 /// The epoch with which a replica continues.
 #[derive(Debug)]
 pub struct OpenedEpoch {
-    /// The members of this epoch. The statements in `records` are signed with their keys.
+    /// The members of this epoch. The statements in `records` are signed with the members' keys.
     pub members: Members,
     /// The records of the log.
     pub records: Vec<Record>,
@@ -91,7 +91,7 @@ fn members_of<D: Disk>(
     Ok(members.opened_with(handover.certificate))
 }
 
-/// Makes the handover at the end of these members' epoch.
+/// Makes the handover that ends the epoch of `members`.
 fn handover<D: Disk>(
     members: &Members,
     verifier: &dyn Verifier,
@@ -119,8 +119,8 @@ fn handover<D: Disk>(
 }
 
 /// The first record of the log in a new epoch. If the replica has executed the last block of the
-/// previous epoch, this block is the local checkpoint. Otherwise the record names the genesis as
-/// the local checkpoint.
+/// previous epoch, that block is the local checkpoint. If the replica has not executed it, the
+/// record names the genesis as the local checkpoint.
 fn begin(members: &Members, machine: &Machine) -> Result<Record, RecoveryError> {
     let (executed, after) = (machine.height(), members.after());
     let hash = machine.state().header_hash();

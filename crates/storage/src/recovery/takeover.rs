@@ -9,24 +9,26 @@ use quorate_ledger::{Machine, StateStore};
 use quorate_types::Record;
 
 /// Whether the next epoch may begin with the block store, the state store and the machine of the
-/// ended epoch. If so, they equal what [`open_blocks`](super::open_blocks) and
-/// [`replay`](super::replay) would make from the disk. Otherwise the caller must drop all three,
-/// and recover them from disk. `records` are the records that the log has on disk.
+/// ended epoch. If the result is `true`, the stores and the machine equal what
+/// [`open_blocks`](super::open_blocks) and [`replay`](super::replay) would load from disk. If the
+/// result is `false`, the caller must drop the stores and the machine, and recover them from disk.
+/// `records` are the records that the log has on disk.
 ///
-/// The caller has made all blocks durable, and no disk has failed in this process (D3).
+/// The caller must have made all blocks durable, and must not call this function after a disk has
+/// failed in this process (D3).
 ///
-/// This function accepts only a machine at the last block of its epoch, with the header that the
-/// log's certificate names. [`open_epoch`](super::open_epoch) verifies that a quorum has signed
-/// this certificate. So this function can leave out the other checks of a recovery:
+/// The machine must be at the last block of its epoch, and the certificate in the log must name the
+/// header of that block. [`open_epoch`](super::open_epoch) verifies that a quorum has signed this
+/// certificate. So this function can leave out the other checks of a recovery:
 ///
 /// - A recovery hashes the whole state, to compare it with the header. This machine already knows
-///   the root of its state, which this function compares with the header. If the memory of the
-///   state is faulty, a later header will differ from those of the other members, as within an
-///   epoch (K4).
+///   the root of its state, which this function compares with the header. If faulty memory has
+///   corrupted the state, a later header will differ from those of the other members. Such a fault
+///   shows in the same way within an epoch (K4).
 /// - A recovery executes blocks again, to find wrong headers (K4). Here the certificate proves the
 ///   last header, and thereby all earlier ones.
 /// - A recovery looks for torn or unsynced files and for interrupted installations of a state. Only
-///   a process that has ended leaves these behind, and this process still runs.
+///   a process that has ended leaves such remains, and this process still runs.
 pub fn take_over<D: Disk, S: StateStore>(
     blocks: &BlockStore<D>,
     store: &S,

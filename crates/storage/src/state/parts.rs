@@ -57,7 +57,7 @@ impl StateInParts {
         Ok(Some(cut))
     }
 
-    /// The height and the header hash of the last block whose changes the state has.
+    /// The height and the header hash of the last block applied to the state.
     pub fn position(&self) -> (Seq, Digest) {
         self.position
     }
@@ -85,7 +85,7 @@ impl StateInParts {
     }
 }
 
-/// Takes a length from the front of `rest`, and then as many bytes as it says. Returns these bytes.
+/// Removes one length-prefixed field from the front of `rest`, and returns the field's content.
 fn next<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (length, after) = rest.split_first_chunk::<LENGTH_BYTES>()?;
     let (taken, after) = after.split_at_checked(u32::from_be_bytes(*length) as usize)?;
@@ -101,7 +101,8 @@ fn key_twice() -> StateError {
     redb::Error::Corrupted("a key occurs twice".to_owned()).into()
 }
 
-/// The root of the stored state. This function sorts only the hashes of the leaves into parts.
+/// The root of the stored state. This function sorts the hashes of the leaves into parts, but not
+/// the leaves themselves.
 pub(super) fn root(database: &impl ReadableDatabase, folder: &Path) -> Result<Digest, StateError> {
     let leaves = database.begin_read()?.open_table(LEAVES)?;
     let count = usize::try_from(leaves.len()?).unwrap_or(usize::MAX);

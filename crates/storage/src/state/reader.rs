@@ -60,7 +60,7 @@ pub fn open_state_file(path: &Path) -> Result<OpenedState, StateError> {
 }
 
 impl StateReader {
-    /// The height and the header hash of the last block whose changes the state has.
+    /// The height and the header hash of the last block applied to the state.
     pub fn position(&self) -> (Seq, Digest) {
         self.position
     }
@@ -106,8 +106,8 @@ impl StateReader {
         caught(|| Ok(self.database.begin_read()?.open_table(LEAVES)?.get(key)?.is_some()))
     }
 
-    /// Computes the root of the state from all keys and values. A large state needs a nameless file
-    /// in `folder`, with 64 bytes for each key.
+    /// Computes the root of the state from all keys and values. A large state needs an unnamed
+    /// temporary file in `folder`, with 64 bytes for each key.
     ///
     /// # Errors
     /// If the state file is damaged, or a disk fails.
@@ -115,7 +115,7 @@ impl StateReader {
         caught(|| super::parts::root(&self.database, folder))
     }
 
-    /// Cuts the state into parts, which are kept in a nameless file in `folder`.
+    /// Cuts the state into parts, which are kept in an unnamed temporary file in `folder`.
     ///
     /// # Errors
     /// If the state file is damaged, or a disk fails.

@@ -65,7 +65,7 @@ impl StateDraft {
     }
 
     /// Replaces the stored state, atomically and durably. `position` has the height and the header
-    /// hash of the last block whose changes the new state has.
+    /// hash of the last block applied to the new state.
     ///
     /// # Errors
     /// If the disk fails; a node must then stop (D3).

@@ -98,8 +98,8 @@ fn only_newer_certified_states_are_supplied() {
     assert_eq!(leaves_of(&mut supply, 4, 0, &blocks, &store), None);
 }
 
-/// After the next checkpoint, a peer can still finish fetching a state. After the second one, the
-/// state is gone.
+/// A peer can still finish fetching a state one checkpoint later. Two checkpoints later, the state
+/// is gone.
 #[test]
 fn a_supplied_state_stays_after_the_next_checkpoint() {
     let (blocks, states) = chain(5, &[3, 4, 5]);
