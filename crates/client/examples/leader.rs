@@ -1,5 +1,5 @@
-//! Elects one leader among the processes that run this program, and another one when the leader
-//! ends.
+//! Elects one leader among the processes that run this program. When the leader exits, elects a new
+//! one.
 //!
 //! Start a ledger as for the example `put_and_read`, then run this program in several terminals:
 //! `cargo run -p quorate-client --example leader -- mynet/genesis.toml mynet/keys/client.pem`.

@@ -134,7 +134,7 @@ impl Builder {
     }
 
     /// Sets the ledger id, for a client without a genesis file. The client fetches the genesis from
-    /// a gateway, and accepts it only if it has this hash.
+    /// a gateway, and accepts it only if its hash equals `ledger`.
     #[must_use]
     pub fn genesis_hash(mut self, ledger: LedgerId) -> Self {
         self.trusted_hash = Some(ledger);
@@ -165,17 +165,17 @@ impl Builder {
         Ok(self.key(Ed25519Signer::read_file(path.as_ref(), Some(passphrase))?))
     }
 
-    /// Keeps the session, which numbers the client's transactions, in a file in this directory. The
-    /// next process then continues the session. If this is not called, each client starts a new
-    /// session.
+    /// Stores the session in a file in `directory`, so that the next process continues the same
+    /// session. A session numbers the client's transactions. Without this call, each client starts
+    /// a new session.
     #[must_use]
     pub fn sessions_in(mut self, directory: impl Into<PathBuf>) -> Self {
         self.sessions = Some(directory.into());
         self
     }
 
-    /// Does what [`Builder::sessions_in`] does, but a session file that cannot be used is no error:
-    /// the client calls `warn` and begins a new session.
+    /// Does what [`Builder::sessions_in`] does, but tolerates an unusable session file: instead of
+    /// failing, the client calls `warn` and begins a new session.
     #[must_use]
     pub fn sessions_if_usable_in(
         mut self,
@@ -195,8 +195,8 @@ impl Builder {
         self
     }
 
-    /// Sets how long after its signing a transaction may still be executed, in ledger time. The
-    /// default is 60 seconds.
+    /// Sets how long a transaction stays valid after it is signed, in ledger time. The default is
+    /// 60 seconds.
     #[must_use]
     pub fn valid_for(mut self, valid_for: Duration) -> Self {
         self.valid_for = Some(valid_for);
@@ -300,7 +300,7 @@ fn certificate_file(
     Ok(file)
 }
 
-/// Fetches the genesis with this hash from a gateway.
+/// Fetches the genesis from `gateway`, and checks it against `hash`.
 async fn genesis_from(gateway: &Gateway, hash: LedgerId) -> Result<TrustRoot, String> {
     let wrong = |why: String| format!("{}: {why}", gateway.url);
     // This small request soon shows whether the gateway answers at all. The genesis can take much

@@ -1,5 +1,5 @@
 //! Checks of a caller's input. They run before the client signs, so that a mistake costs neither a
-//! transaction nor a number of the session.
+//! transaction nor one of the session's transaction numbers.
 
 use crate::error::{ClientError, TRANSACTION};
 use quorate_types::{Operation, Operations, RuleSet, StateKey, limits, rules};
@@ -8,8 +8,8 @@ use std::ops::RangeInclusive;
 /// How many keys one read may ask for.
 pub(crate) const MAX_KEYS: usize = 64;
 
-/// The units of sizes that are not in bytes. Each entry has the text with which `what` of
-/// [`ClientError::TooLarge`] begins, and the unit to print.
+/// The units of sizes that are not in bytes. Each entry pairs a prefix with a unit. The message of
+/// [`ClientError::TooLarge`] uses the unit if the error's `what` begins with the prefix.
 const UNITS: [(&str, &str); 2] = [("the number of ", ""), ("the time ", " ms")];
 
 /// The text of [`ClientError::TooLarge`].

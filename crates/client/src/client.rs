@@ -28,7 +28,7 @@ use tokio::time::Instant;
 /// The longest timeout. The client shortens longer ones, such as [`Duration::MAX`], to this.
 const MAX_TIMEOUT: Duration = Duration::from_secs(30 * 365 * 86_400);
 
-/// The deadline of a call that begins now and has this timeout.
+/// The deadline of a call that begins now and may take up to `timeout`.
 fn deadline_after(timeout: Duration) -> Instant {
     Instant::now() + timeout.min(MAX_TIMEOUT)
 }
@@ -47,8 +47,8 @@ pub struct Client {
     current_reads: Arc<ReadBatcher>,
     /// How long a call waits for the outcome of a transaction, or for the answers of a quorum.
     timeout: Duration,
-    /// How long any other call may take; `None` if [`Client::with_timeout`] was not called. Then
-    /// only each single request to a gateway has a time limit.
+    /// How long any other call may take; `None` if [`Client::with_timeout`] was not called. With
+    /// `None`, each request to a gateway has a time limit, but the call as a whole has none.
     read_timeout: Option<Duration>,
     /// How long a transaction may still be executed after it was signed.
     valid_for: Duration,
@@ -77,7 +77,7 @@ impl Client {
     }
 
     /// Returns a client that shares the connections, key and session of this one, but whose calls
-    /// take at most `timeout`. This can limit a single call:
+    /// take at most `timeout`. Use it to limit a single call:
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -87,8 +87,8 @@ impl Client {
     /// # }
     /// ```
     ///
-    /// A write that takes longer returns [`crate::Outcome::Unknown`], and a read returns an error.
-    /// Streams of blocks and changes have no timeout.
+    /// A write that takes longer returns [`crate::Outcome::Unknown`], and a read that takes longer
+    /// returns an error. Streams of blocks and changes have no timeout.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self { timeout, read_timeout: Some(timeout), ..self.clone() }
@@ -174,7 +174,7 @@ impl Client {
         Ok(signed)
     }
 
-    /// Signs a transaction without operations. Its only effect is that this number is used.
+    /// Signs a transaction without operations. Its only effect is to use up `number`.
     fn sign_empty(&self, session: SessionId, number: Number) -> Result<SignedTransaction, ClientError> {
         let key = self.key.as_ref().ok_or(ClientError::NoKey)?;
         let payload = Operations::default().to_payload();
@@ -200,7 +200,7 @@ impl Client {
         }
     }
 
-    /// Whether this client has the signing key of this sender.
+    /// Whether this client has the signing key of `sender`.
     fn signs_for(&self, sender: &PublicKey) -> bool {
         self.key.as_ref().is_some_and(|key| key.public_key() == *sender)
     }

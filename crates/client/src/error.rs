@@ -1,5 +1,6 @@
-//! The errors of the client: why a call has no answer. A transaction that did not commit is no such
-//! error, but an [`crate::Outcome`], which [`crate::Outcome::committed`] turns into an error.
+//! The errors of the client: why a call has no answer. A transaction that did not commit is
+//! reported as an [`crate::Outcome`] instead. [`crate::Outcome::committed`] turns such an outcome
+//! into an error.
 
 use crate::checks::too_large;
 use crate::lease::LeaseError;
@@ -164,12 +165,12 @@ impl From<TrustFileError> for ClientError {
     }
 }
 
-/// What [`ClientError::TooLarge`] names if the whole transaction is too large.
+/// The value of `what` in [`ClientError::TooLarge`] if the whole transaction is too large.
 pub(crate) const TRANSACTION: &str = "the transaction";
 
 impl ClientError {
-    /// Copies this error, since one request can serve the reads of several callers, and each of
-    /// them gets the error.
+    /// Copies this error. One request can serve the reads of several callers, and each caller needs
+    /// its own copy.
     pub(crate) fn for_shared_read(&self) -> Self {
         match self {
             Self::BadAnswer { endpoint, why } => {

@@ -14,7 +14,7 @@ impl Client {
         Kv { client: self }
     }
 
-    /// The topic with this name. It exists once it has an entry.
+    /// The topic called `name`. It exists once it has an entry.
     pub fn topic(&self, name: impl Into<Vec<u8>>) -> Topic<'_> {
         Topic { client: self, name: name.into() }
     }
@@ -53,12 +53,12 @@ impl Kv<'_> {
         Ok(read.kv(0).map(|stored| stored.value))
     }
 
-    /// Reads all keys with this prefix and their values, in the order of the keys. An empty prefix
+    /// Reads all keys with `prefix` and their values, in the order of the keys. An empty prefix
     /// stands for all keys.
     ///
-    /// The list includes every write that was acknowledged before this call. It is not a state at
-    /// one moment: while the client reads, later writes may change the keys that it has not read
-    /// yet. One gateway sends the list, and nothing proves that it is complete.
+    /// The list includes every write that was acknowledged before this call. The list is not a
+    /// snapshot: while the client reads, later writes may change the keys that it has not read yet.
+    /// One gateway sends the list, and nothing proves that the list is complete.
     ///
     /// # Errors
     /// If the client knows too few gateways, fewer than a quorum answer, or no gateway sends the
@@ -67,17 +67,17 @@ impl Kv<'_> {
         self.client.list_keys(prefix.as_ref()).await
     }
 
-    /// Streams every change of keys with this prefix, beginning with the block at height `from`.
-    /// The first block has height 1. Past changes come at once, later ones when they are committed.
+    /// Streams every change of keys with `prefix`, beginning with the block at height `from`. The
+    /// first block has height 1. Past changes come at once, later ones when they are committed.
     ///
     /// A key that expires is a change too: its value is `None`, and [`crate::Change::is_expiry`] is
     /// true. The expiry comes with the first block whose state no longer has the key. If `from` is
-    /// in the past, the expiries of keys that were set long before that block may be missing.
+    /// in the past, the expiries of keys that were set long before block `from` may be missing.
     pub fn watch(&self, prefix: impl Into<Vec<u8>>, from: u64) -> Changes {
         self.client.changes(prefix.into(), from)
     }
 
-    /// Tells who wrote a key, and when, from the newest write on back.
+    /// Tells who wrote a key, and when, newest write first.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -145,8 +145,8 @@ impl Kv<'_> {
         self.execute(Operation::Get { key: key.into() }).await
     }
 
-    /// Sets a key if it has the expected value, or if it is absent and `expected` is `None`. Else
-    /// the transaction fails.
+    /// Sets `key` if its current value equals `expected`, and fails the transaction if not. An
+    /// `expected` of `None` requires the key to be absent.
     ///
     /// # Errors
     /// Those of [`Client::execute`].
@@ -204,13 +204,13 @@ impl Topic<'_> {
         self.read_from(0).await
     }
 
-    /// Tells who appended each entry, and when, from the newest entry on back. Each entry is proven
-    /// by the receipt of its transaction, so this costs one request for each transaction.
+    /// Tells who appended each entry, and when, newest entry first. Each entry is proven by the
+    /// receipt of its transaction, so this costs one request for each transaction.
     pub fn history(&self) -> TopicHistory {
         TopicHistory::new(self.client.clone(), self.name.clone())
     }
 
-    /// Reads the entries from this index on. If the index is not 0, one gateway sends the entries
+    /// Reads the entries from `index` on. If the index is not 0, one gateway sends the entries
     /// without a proof.
     ///
     /// # Errors

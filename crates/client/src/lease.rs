@@ -1,15 +1,15 @@
 //! Leases: a lease gives a name to one holder at a time. Locks and leader elections use leases.
 //!
 //! A lease ends at a moment of ledger time, or when the holder releases it. The ledger decides who
-//! holds a lease. A holder that acts outside the ledger must stop by its own clock before the
-//! ledger gives the name to another holder. A holder that stops at [`HeldLease::until`] stops early
-//! enough, as long as clocks differ by less than the ledger's `max-clock-skew`.
+//! holds a lease. A holder that acts outside the ledger must watch its own clock, and stop before
+//! the ledger gives the name to another holder. A holder that stops at [`HeldLease::until`] stops
+//! early enough, as long as clocks differ by less than the ledger's `max-clock-skew`.
 //!
 //! A lease can also end while the holder's machine is suspended. On Linux, the holder notices the
 //! suspension. But a process that was stopped, or whose virtual machine was paused, may go on
-//! although its lease is over. Only the fencing token stops it: each new holder gets a greater
-//! token, and the resource refuses any token below the greatest that it has seen. If the resource
-//! is the ledger itself, [`LeaseGuard::guard`] makes the ledger check the token.
+//! although its lease is over. Only the fencing token stops such a process: each new holder gets a
+//! greater token, and the protected resource refuses any token below the greatest that it has seen.
+//! If the resource is the ledger itself, [`LeaseGuard::guard`] makes the ledger check the token.
 
 mod clock;
 
@@ -126,7 +126,7 @@ impl HeldLease {
     }
 
     /// Until when the holder may act, unless it renews the lease. The client counts the duration
-    /// from the moment before it sent the request, and subtracts the error that clocks may have. On
+    /// from the moment before it sent the request, and subtracts a margin for clock error. On
     /// Linux, each suspension of the machine makes the result earlier.
     pub fn until(&self) -> Instant {
         self.asked.after(self.lasts)
@@ -172,7 +172,8 @@ impl LeaseGuard {
         self.held.borrow_and_update().as_ref().map(HeldLease::until)
     }
 
-    /// Waits until [`LeaseGuard::until`] would return another value than at its last call.
+    /// Waits until [`LeaseGuard::until`] would return a value that differs from the one it returned
+    /// last.
     pub async fn changed(&mut self) {
         if self.held.changed().await.is_err() {
             // The renewals have ended, so the value never changes again.
@@ -253,11 +254,11 @@ pub struct Candidate {
 
 impl Client {
     /// Makes a candidate for `name` whose leases last for `lasts`. `about` describes the candidate
-    /// to people. It has at most 255 bytes; the rest is cut off.
+    /// to people. Anything beyond its first 255 bytes is cut off.
     ///
     /// # Errors
-    /// If the name is empty or too long, or `lasts` is shorter than twice the error that clocks may
-    /// have or longer than a day.
+    /// If `name` is empty or too long, or `lasts` is out of range. `lasts` must be at least twice
+    /// the margin for clock error, and at most a day.
     ///
     /// # Panics
     /// If the system gives no randomness.
@@ -385,8 +386,8 @@ impl Candidate {
         self.lasts.saturating_sub(margin(self.lasts, self.client.max_clock_skew()))
     }
 
-    /// Waits until the holder of `lease` has released it, or until it should have expired. Then a
-    /// new attempt is likely to succeed. `left` is how long the lease still lasts. While the
+    /// Waits until the holder of `lease` has released it, or until the lease should have expired.
+    /// Then a new attempt is likely to succeed. `left` is how long the lease still lasts. While the
     /// candidate waits, it reads the lease every second. Such a read needs a quorum of members, but
     /// no transaction.
     pub async fn wait(&self, mut lease: Lease, left: Duration) {
@@ -408,7 +409,7 @@ impl Candidate {
         }
     }
 
-    /// Renews the lease if it still holds, for its full duration from now on.
+    /// If the lease still holds, renews it for its full duration, counted from now.
     ///
     /// # Errors
     /// Those of [`Client::execute`], and [`LeaseError::Undecided`] if the transaction has no

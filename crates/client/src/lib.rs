@@ -1,9 +1,9 @@
 //! Rust client for Quorate ledgers: signs transactions, submits them, and reads the ledger.
 //!
 //! A [`Client`] talks to several gateways and trusts none of them. It checks every answer against
-//! the genesis of the ledger. It sends a transaction to one gateway first. While no outcome comes,
-//! it sends the same bytes to other gateways, which is safe, since the ledger executes a
-//! transaction at most once. It reports a transaction as executed only with a receipt that
+//! the genesis of the ledger. It sends a transaction to one gateway first. As long as no outcome
+//! arrives, it sends the same bytes to other gateways, which is safe, since the ledger executes a
+//! transaction at most once. The client reports a transaction as executed only with a receipt that
 //! verifies.
 //!
 //! # Write and read
@@ -26,7 +26,7 @@
 //! A call that writes returns an [`Outcome`]: the transaction committed, it failed, or its outcome
 //! is not known yet. [`Outcome::committed`] turns every outcome except a commit into an error.
 //! After a timeout the transaction may still commit: then ask for its outcome with
-//! [`Client::outcome`] before you repeat it.
+//! [`Client::outcome`] before you repeat the write.
 //!
 //! # What a read guarantees
 //!

@@ -46,10 +46,10 @@ enum Kind {
     File { path: PathBuf, ledger: LedgerId, sender: PublicKey, otherwise: Option<Otherwise> },
 }
 
-/// The function that learns why a session file cannot be used.
+/// A callback that receives the error if a session file cannot be used.
 pub(crate) type Warn = Arc<dyn Fn(&SessionError) + Send + Sync>;
 
-/// What happens if the file cannot be used: a warning, and a session in memory.
+/// The fallback for an unusable file: the client warns, and continues with a session in memory.
 struct Otherwise {
     warn: Warn,
     memory: OnceLock<Box<Session>>,
@@ -92,8 +92,8 @@ impl Session {
     }
 
     /// Does what [`Session::in_directory`] does, but opens the file only when a transaction is
-    /// signed. If the file cannot be used then, calls `warn` and goes on in memory. Replaces a
-    /// damaged file.
+    /// signed. If the file cannot be used then, calls `warn` and continues with a session in
+    /// memory. Replaces a damaged file.
     pub(crate) fn in_usable_directory(
         directory: &Path,
         ledger: LedgerId,
@@ -230,8 +230,8 @@ impl Session {
         Ok(())
     }
 
-    /// Stores a transaction until its outcome is known; it is durable when this returns. A session
-    /// in memory stores nothing.
+    /// Stores a transaction until its outcome is known. The transaction is durable when this
+    /// returns. A session in memory stores nothing.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -278,7 +278,7 @@ pub struct PendingFile {
 }
 
 impl PendingFile {
-    /// The pending transactions of all sessions in this directory.
+    /// The pending transactions of all sessions in `directory`.
     pub fn in_directory(directory: &Path) -> Self {
         Self { directory: directory.join("pending") }
     }
@@ -297,7 +297,7 @@ impl PendingFile {
         file.write_all(hex::encode(bytes).as_bytes()).and_then(|()| file.sync_data()).map_err(io)
     }
 
-    /// The transaction with this id, if it is stored.
+    /// The transaction with `id`, if it is stored.
     pub fn find(&self, id: &TransactionId) -> Option<SignedTransaction> {
         let text = std::fs::read_to_string(self.path(id)).ok()?;
         transaction_from_hex(text.trim())

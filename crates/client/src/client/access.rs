@@ -66,8 +66,9 @@ impl Access<'_> {
             .map_err(|error| ClientError::Unreachable(format!("the state cannot be read: {error}")))
     }
 
-    /// Does what [`Access::rights`] does, and returns the proof. [`KeyProof::to_json`] writes it as
-    /// a file, which anybody can check with [`KeyProof::verify`] or `quorate receipt verify`.
+    /// Does what [`Access::rights`] does, and returns the proof. [`KeyProof::to_json`] writes the
+    /// proof as a file, which anybody can check with [`KeyProof::verify`] or
+    /// `quorate receipt verify`.
     ///
     /// # Errors
     /// Those of [`Client::read_current`].
@@ -77,9 +78,9 @@ impl Access<'_> {
         Ok(KeyProof { key, state: read.state, handovers })
     }
 
-    /// The proposal with this id, if it still waits for approvals. The client looks for it in a
-    /// certified state at this height or a later one. `None` means that the proposal has taken
-    /// effect, has expired, was withdrawn, or was never made.
+    /// The proposal with `id`, if it still waits for approvals. The client looks for it in a
+    /// certified state at `height` or later. `None` means that the proposal has taken effect, has
+    /// expired, was withdrawn, or was never made.
     ///
     /// # Errors
     /// Those of [`Client::read_proven`].
@@ -95,8 +96,9 @@ impl Access<'_> {
         Ok(pending.filter(|pending| time <= pending.until))
     }
 
-    /// Proposes changes, with the key of an operator. The ledger makes all of them or none. The id
-    /// of the outcome is the proposal's id, with which other operators approve it.
+    /// Proposes changes, with the key of an operator. The ledger makes all of them or none. The
+    /// transaction id in the outcome is also the id of the proposal. Other operators need this id
+    /// to approve the proposal.
     ///
     /// If the ledger refuses the changes, the outcome is [`Outcome::Failed`], and
     /// [`crate::ProvenOutcome::refusal`] says why.
@@ -124,11 +126,12 @@ impl Access<'_> {
     }
 
     /// Replaces the key of this client by `next`. A signature by `next` proves that the owner of
-    /// the new key agrees. If `at_once` is true, the present key ends at once. Otherwise the
-    /// present key can send transactions for one more hour. A client can replace its key once an
-    /// hour.
+    /// the new key agrees. If `at_once` is true, the present key becomes invalid at once. Otherwise
+    /// the present key can send transactions for one more hour. A client can replace its key once
+    /// an hour.
     ///
-    /// This client goes on with the old key. For the new one, see [`Client::signing_as`].
+    /// This client keeps signing with the old key. To sign with the new key, see
+    /// [`Client::signing_as`].
     ///
     /// # Errors
     /// Those of [`Client::execute`].
@@ -146,9 +149,9 @@ impl Access<'_> {
         self.client.submit(self.client.sign_payload(governance::APP, payload)?).await
     }
 
-    /// Waits until every gateway that answers has executed the block at this height, so that it
-    /// knows the changes up to this block. Returns the addresses of the gateways that have not
-    /// executed it within the client's timeout.
+    /// Waits until every gateway that answers has executed the block at `height`, and so knows the
+    /// changes up to that block. Returns the addresses of the gateways that have not executed the
+    /// block within the client's timeout.
     pub async fn settle(&self, height: u64) -> Vec<String> {
         let ask = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
         let settled = self.client.pool.gateways.iter().map(|gateway| async move {

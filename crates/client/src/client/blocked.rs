@@ -24,21 +24,21 @@ pub(super) struct Answer {
 }
 
 impl Client {
-    /// Whether the ledger would refuse the number of this transaction, which was not sent yet. The
-    /// ledger refuses it if a much lower number is unused. The result is `false` if a transaction
-    /// of this client in flight will use that lower number.
+    /// Whether the ledger would refuse the number of `transaction`, which the client has not sent
+    /// yet. The ledger refuses a number if a much lower one is unused. The result is `false` if
+    /// this client has a transaction in flight that will use that lower number.
     pub(super) async fn is_blocked(&self, transaction: &Transaction) -> bool {
         let width = u64::from(self.trust().genesis().parameters.session_window);
         let (session, number) = (transaction.session, transaction.number);
         let lowest = self.submitter.lowest_in_flight(transaction.nonce());
-        // In two cases there is no need to ask the ledger. It accepts the first numbers of every
-        // session. And if a transaction in flight has a much lower number, the client itself holds
-        // this transaction back.
+        // In two cases there is no need to ask the ledger. First, the ledger always accepts the
+        // first `width` numbers of a session. Second, if a transaction in flight has a much lower
+        // number, the client itself holds `transaction` back.
         if number.get() < width || number.above(lowest) >= width {
             return false;
         }
-        // While the client asks the ledger because of one transaction, it sends other transactions
-        // without this check.
+        // Only one check runs at a time. While the client waits for the ledger's answer, it sends
+        // other transactions unchecked.
         let Ok(mut known) = self.window_answer.try_lock() else { return false };
         let holds = |known: &Answer| {
             known.session == session && number.get() < known.until && known.at.elapsed() < ANSWER_LASTS

@@ -21,8 +21,8 @@ impl Client {
     /// The names of clients, operators and members, by their keys. The result includes replaced and
     /// removed keys, but not keys that never had a name.
     ///
-    /// Names of the genesis cost no request. The others are read from a certified state, 16 keys
-    /// with each request.
+    /// Names that are in the genesis cost no request. The client reads the other names from a
+    /// certified state, 16 keys per request.
     ///
     /// # Errors
     /// If no gateway proves a state.
@@ -50,13 +50,13 @@ impl Client {
     }
 }
 
-/// The leaves of the state that can have the name of this key. The records keep the names of keys
-/// that have ended.
+/// The leaves of the state that can have the name of `key`. `KeyRecord` and `OperatorRecord` keep
+/// the name after the key was replaced or removed.
 fn leaves_of(key: PublicKey) -> [StateKey<'static>; LEAVES] {
     [StateKey::Client(key), StateKey::Operator(key), StateKey::KeyRecord(key), StateKey::OperatorRecord(key)]
 }
 
-/// The name in the leaves of a key.
+/// Finds a key's name in `leaves`, which must be in the order of `leaves_of`.
 fn name_in(leaves: &[Option<Vec<u8>>]) -> Option<String> {
     let [client, operator, record, operator_record] = leaves else { return None };
     let current = client.as_ref().or(operator.as_ref());

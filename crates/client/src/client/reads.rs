@@ -27,8 +27,8 @@ impl Client {
     /// allows. Then the client reads as [`Client::read_current`] does (X2).
     ///
     /// # Errors
-    /// If no gateway has a block that is new enough, no answer verifies, or there are not 1 to 64
-    /// keys.
+    /// If no gateway has a block that is new enough, no answer verifies, or `keys` is empty or has
+    /// more than 64 entries.
     pub async fn read_proven(
         &self,
         keys: &[StateKey<'_>],
@@ -50,7 +50,7 @@ impl Client {
     /// this call. The read is linearizable and proven, and costs no transaction.
     ///
     /// The client first asks a quorum of members which block they executed last, so it must know
-    /// and reach that many gateways. Concurrent reads of one client share this question.
+    /// and reach that many gateways. Concurrent reads of one client share these requests.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::ClientError> {
@@ -66,21 +66,21 @@ impl Client {
     ///
     /// # Errors
     /// If the client knows too few gateways, too few answer within its timeout, no gateway proves a
-    /// state that is new enough, or there are not 1 to 64 keys.
+    /// state that is new enough, or `keys` is empty or has more than 64 entries.
     pub async fn read_current(&self, keys: &[StateKey<'_>]) -> Result<ProvenRead, ClientError> {
         check_keys(keys)?;
         self.with_quorum(self.current_reads.read(keys)).await
     }
 
-    /// Notes that this gateway sent an answer that other gateways disprove. The client then asks it
-    /// last.
+    /// Notes that the gateway at `endpoint` sent an answer that other gateways disprove. The client
+    /// then asks that gateway last.
     pub(crate) fn distrust(&self, endpoint: &str) {
         if let Some(gateway) = self.pool.gateways.iter().find(|gateway| gateway.url == endpoint) {
             gateway.record_invalid_answer();
         }
     }
 
-    /// All keys with this prefix. [`crate::Kv::list`] documents this.
+    /// All keys with `prefix`. [`crate::Kv::list`] documents this.
     pub(crate) async fn list_keys(&self, prefix: &[u8]) -> Result<Vec<KeyValue>, ClientError> {
         let height = self.read_index().await?;
         self.in_time(read_all_keys(&self.pool, prefix, height)).await
@@ -139,7 +139,7 @@ impl Client {
         Blocks::new(self.pool.clone(), from)
     }
 
-    /// The changes of keys with this prefix. [`crate::Kv::watch`] documents this.
+    /// The changes of keys with `prefix`. [`crate::Kv::watch`] documents this.
     pub(crate) fn changes(&self, prefix: Vec<u8>, from: u64) -> Changes {
         Changes::new(self.pool.clone(), prefix, from)
     }

@@ -46,9 +46,9 @@ impl Client {
 
     /// Asks every gateway to declare that its program knows the next version of the rules.
     ///
-    /// A member that declares this marks its store. From then on, older programs, which do not know
-    /// that version, cannot open the store. The approvals are signatures of operators. On a ledger
-    /// without operators, each member needs an approval with its own vote key.
+    /// A member that makes this declaration marks its store. From then on, older programs, which do
+    /// not know that version, cannot open the store. `approvals` holds the signatures of operators.
+    /// On a ledger without operators, each member needs an approval signed with its own vote key.
     pub async fn declare_rules(
         &self,
         target: &RaiseTarget,
@@ -68,7 +68,7 @@ impl Client {
         self.pool.ask_all(|mut api: Api| async move { api.declare_rules(request.clone()).await }).await
     }
 
-    /// The hash of each gateway's own header at this height, for comparing the gateways. The hashes
+    /// The hash of each gateway's own header at `height`, for comparing the gateways. The hashes
     /// are not proven.
     pub async fn hashes_at(&self, height: u64) -> Vec<(String, Result<Digest, String>)> {
         let ask = |mut api: Api| async move {

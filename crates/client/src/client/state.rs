@@ -12,9 +12,9 @@ use std::time::Duration;
 const STATE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Client {
-    /// Fetches the list of parts of the state after a block higher than `above`. Passes each answer
-    /// to `accept`, and returns the first result that is not `None`. This function itself checks
-    /// only the encoding of the answers.
+    /// Fetches the list of the parts that make up a checkpoint's state. The checkpoint's height
+    /// must be greater than `above`. Passes each answer to `accept`, and returns the first result
+    /// that is not `None`. This function itself checks only the encoding of the answers.
     ///
     /// # Errors
     /// If no gateway sends an answer that `accept` takes: [`ClientError::NotFound`] if at least one
@@ -32,8 +32,8 @@ impl Client {
         self.state_message(asked, accept).await
     }
 
-    /// Fetches the keys and values of one part of the state: the part with this index, after the
-    /// block at this height. Uses `accept` as [`Client::state_parts`] does.
+    /// Fetches the keys and values of part `index` of the state after block `height`. Uses `accept`
+    /// as [`Client::state_parts`] does.
     ///
     /// # Errors
     /// Those of [`Client::state_parts`].

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How much longer than the requested wait a gateway may take to answer.
+/// The time that a gateway gets to answer, on top of the wait that the client requested.
 const ANSWER_MARGIN: Duration = Duration::from_secs(2);
 
 impl Client {
@@ -78,7 +78,7 @@ impl Client {
         self.submit_within(transaction, self.timeout).await
     }
 
-    /// Does what [`Client::submit`] does, with this timeout.
+    /// Does what [`Client::submit`] does, but waits up to `timeout`.
     ///
     /// # Errors
     /// Those of [`Client::submit`].
@@ -186,10 +186,11 @@ impl Client {
         read_expiry(&self.pool, signed).await
     }
 
-    /// Cancels the transaction with this number, by submitting an empty transaction with the same
-    /// number (C3). Once the empty transaction is executed, the original one can never be executed.
-    /// If the original one was executed before, its receipt comes back as [`Outcome::Superseded`].
-    /// So [`Outcome::committed`] succeeds only if the transaction is cancelled.
+    /// Cancels the transaction numbered `number` in `session`, by submitting an empty transaction
+    /// with the same number (C3). Once the empty transaction is executed, the original one can
+    /// never be executed. If the original one was executed before, its receipt comes back as
+    /// [`Outcome::Superseded`]. So [`Outcome::committed`] succeeds only if the transaction is
+    /// cancelled.
     ///
     /// # Errors
     /// If the client has no key, or the task that submits its transactions has ended.
@@ -233,7 +234,7 @@ impl Client {
 
     /// Asks one gateway again and again until it knows the outcome or `wait` has passed. The number
     /// of calls that may wait at one gateway is limited, so each request takes a
-    /// [`Gateway::waiting_place`], and soon gives it back to other calls.
+    /// [`Gateway::waiting_place`] and holds it only briefly.
     async fn ask_outcome(
         &self,
         gateway: &Gateway,

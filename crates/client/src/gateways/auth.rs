@@ -18,8 +18,8 @@ use tonic::transport::Channel;
 pub(crate) type Api = LedgerClient<InterceptedService<Channel, Credentials>>;
 
 /// How long a token is valid. After half of that time the client signs a new one. The time is short
-/// because each gateway sees the token. A gateway could read the ledger with this token even after
-/// its node was removed from the members.
+/// because each gateway sees the token. Until the token expires, a gateway could read the ledger
+/// with it, even if the gateway's node has been removed from the members.
 const TOKEN_LIFETIME_MS: u64 = 180_000;
 /// Methods that a private ledger answers without a token.
 const PUBLIC_METHODS: [&str; 5] = ["GetStatus", "GetHandovers", "GetMark", "SubmitStream", "SubmitAndWait"];
@@ -43,7 +43,7 @@ struct Issuer {
 pub(crate) struct Credentials(Option<Arc<Issuer>>);
 
 impl Credentials {
-    /// Signs access tokens for this ledger with this key, if the ledger is private or becomes so.
+    /// Signs access tokens for `ledger` with `key`, if the ledger is private or becomes so.
     pub(crate) fn new(key: &Ed25519Signer, ledger: LedgerId, is_private: bool) -> Self {
         Self(Some(Arc::new(Issuer {
             key: key.clone(),
@@ -87,8 +87,8 @@ impl Issuer {
     fn header(&self) -> MetadataValue<Ascii> {
         let now = wall_ms().saturating_add_signed(self.clock_ahead_ms.load(Ordering::Relaxed));
         let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
-        // If this machine's clock was set back, the old token ends later than a new one would, and
-        // gateways may refuse it. Then the client signs a new token.
+        // If this machine's clock was set back, the old token expires later than a new one would,
+        // and gateways may refuse it. Then the client signs a new token.
         let lasts = |token: &&mut Token| {
             (TOKEN_LIFETIME_MS / 2..=TOKEN_LIFETIME_MS).contains(&token.until_ms.saturating_sub(now))
         };

@@ -1,12 +1,13 @@
-//! The time: this machine's clock, corrected by the clocks of the gateways, and the ledger's time.
+//! Tracks two times: the ledger's time, and this machine's clock as corrected by the gateways'
+//! clocks.
 
 use crate::error::ClientError;
 use quorate_types::LedgerTime;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// The client uses its own clock without a correction if it differs from the median of the
-/// gateways' clocks by at most this much.
+/// The client does not correct its clock as long as the clock is within this many milliseconds of
+/// the median of the gateways' clocks.
 pub(crate) const CLOCK_TOLERANCE_MS: u64 = 60_000;
 /// If the difference is greater than this, the client refuses to connect.
 const CLOCK_LIMIT_MS: u64 = 600_000;
@@ -23,8 +24,8 @@ pub(crate) struct Clock {
     /// By how much the median of the gateways' clocks is ahead of this machine's clock; 0 if the
     /// difference is within the tolerance.
     pub(crate) ahead_ms: i64,
-    /// Whether at least a quorum of gateways reported their clocks. Among fewer, lying gateways
-    /// could determine the median.
+    /// Whether at least a quorum of gateways reported their clocks. With fewer reports, lying
+    /// gateways could determine the median.
     pub(crate) from_quorum: bool,
     /// The latest ledger time that the client knows, in milliseconds. It never goes back.
     ledger_ms: AtomicU64,
@@ -52,9 +53,10 @@ impl Clock {
     }
 
     /// Remembers the ledger time that gateways report, but only if it is ahead of this machine's
-    /// clock, as after the members' clocks were set back. A ledger time that is ahead only of the
-    /// gateways' clocks is ignored here. A transaction may expire because of that, but then the
-    /// client learns the ledger's time from the proof of the expiry.
+    /// clock. That happens, for example, after the members' clocks were set back. This function
+    /// ignores a ledger time that is ahead of the gateways' clocks but not of this machine's. As a
+    /// result, a transaction may expire. The client then learns the ledger's time from the proof of
+    /// the expiry.
     pub(crate) fn observe_reported(&self, time: LedgerTime) {
         if time.0 > wall_ms() {
             self.observe_ledger(time);
@@ -66,25 +68,25 @@ impl Clock {
         self.ledger_ms.fetch_max(time.0, Ordering::Relaxed);
     }
 
-    /// The time from which a new transaction's validity counts: the clock, or the ledger's time if
-    /// that is later. The ledger's time is later if the clocks of the members were set back.
-    /// Nothing else depends on this time, so it is corrected even if only a few gateways reported
-    /// their clocks.
+    /// The time from which a new transaction's validity counts: this machine's corrected clock, or
+    /// the ledger's time if that is later. The ledger's time is later if the clocks of the members
+    /// were set back. Only the validity depends on the result, so the correction applies even if
+    /// only a few gateways reported their clocks.
     pub(crate) fn signing_ms(&self) -> u64 {
         let ledger_ms = self.ledger_ms.load(Ordering::Relaxed);
         wall_ms().saturating_add_signed(self.ahead_ms).max(ledger_ms)
     }
 
-    /// The time for decisions that must be right even if some gateways lie (N11, X2). It is
-    /// corrected only if at least a quorum of gateways reported their clocks.
+    /// The time for decisions that must be right even if some gateways lie (N11, X2). This
+    /// machine's clock is corrected only if at least a quorum of gateways reported their clocks.
     pub(crate) fn trusted_ms(&self) -> u64 {
         wall_ms().saturating_add_signed(if self.from_quorum { self.ahead_ms } else { 0 })
     }
 }
 
-/// The ledger's time, from the times that gateways report: the highest one that at least f + 1 of
-/// them have reached, so that f lying gateways cannot invent it. If only f gateways or fewer
-/// answered, this is the time that all of them have reached.
+/// Estimates the ledger's time from the times that gateways report. Returns the highest time that
+/// at least f + 1 gateways have reached, so that f lying gateways cannot invent the result. If at
+/// most f gateways answered, returns the lowest reported time.
 pub(crate) fn ledger_time(reported: impl Iterator<Item = u64>, faults: usize) -> LedgerTime {
     let mut times: Vec<u64> = reported.collect();
     times.sort_unstable_by(|a, b| b.cmp(a));

@@ -19,8 +19,8 @@ const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// How many calls may wait for outcomes at one gateway at the same time. A node serves up to 200
 /// calls on one connection at a time. Further calls wait until one of these ends.
 const WAITING_PLACES: usize = 150;
-/// How long a call may wait for an outcome before it gives its place to another call. The shorter
-/// time applies to a call that took the last free place.
+/// How long a call may wait for an outcome before it gives its place to another call. `SHORT_TURN`
+/// applies instead to a call that took the last free place.
 const TURN: Duration = Duration::from_secs(2);
 const SHORT_TURN: Duration = Duration::from_millis(200);
 /// The pause before the client repeats a request after its connection broke.
@@ -59,9 +59,9 @@ pub(crate) struct Gateway {
     pub(crate) url: String,
     /// The connection for all calls that end soon.
     channel: Channel,
-    /// The connection for calls that wait for an outcome. It opens with the first of them.
+    /// The connection for calls that wait for an outcome. It opens with the first such call.
     waiting: Channel,
-    /// The connection for streams of blocks. It opens with the first of them.
+    /// The connection for streams of blocks. It opens with the first stream.
     streams: Channel,
     places: Arc<Semaphore>,
     pub(crate) credentials: Credentials,
@@ -69,7 +69,7 @@ pub(crate) struct Gateway {
 }
 
 impl Gateway {
-    /// A gateway at this address. The connection opens with the first request.
+    /// A gateway at `address`. The connection opens with the first request.
     pub(crate) fn new(address: &str, tls: &Tls, credentials: &Credentials) -> Result<Self, ClientError> {
         let (url, endpoint) = endpoint(address, tls)?;
         let endpoint = endpoint
@@ -110,7 +110,7 @@ impl Gateway {
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
 
-    /// Waits for a place among the calls that wait for outcomes.
+    /// Waits until one more call may wait for an outcome at this gateway, and reserves that place.
     pub(crate) async fn waiting_place(&self) -> Place<'_> {
         let permit = self.places.acquire().await.expect("the semaphore must stay open");
         Place { _permit: permit, is_last: self.places.available_permits() == 0 }

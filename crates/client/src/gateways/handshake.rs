@@ -57,7 +57,7 @@ impl Handshake {
 /// The answer of each gateway, by the index of the gateway.
 type Answers = BTreeMap<usize, Result<v1::Status, String>>;
 
-/// The status in an answer, if the gateway serves this ledger.
+/// The status in an answer, if the gateway serves `ledger`.
 fn of(ledger: LedgerId, answer: &Result<v1::Status, String>) -> Option<&v1::Status> {
     answer.as_ref().ok().filter(|status| status.ledger_id == ledger.0)
 }
@@ -89,13 +89,14 @@ async fn ask(gateways: &[Gateway], trust: &TrustRoot) -> Answers {
     }
 }
 
-/// Decides from the clocks of the gateways that answered whether the client must wait for the
-/// others. Returns true if it need not.
+/// Whether enough gateways have answered, so that the client need not wait for the others. `clocks`
+/// holds the times that gateways have reported so far.
 ///
 /// If the clocks of f + 1 gateways agree with this machine's clock, this machine's clock is right,
-/// since at least one of these gateways is honest. Otherwise a quorum must have answered: the
-/// median of its clocks corrects this machine's clock. A client that knows only a few gateways
-/// waits for fewer answers than a quorum, so that it can connect even if f gateways fail.
+/// since at least one of these gateways is honest. If fewer clocks agree, the client waits for a
+/// quorum of answers, and corrects this machine's clock by their median. A client that knows only a
+/// few gateways needs fewer than f + 1 agreeing clocks, so that it can connect even if f gateways
+/// fail.
 fn is_enough(clocks: impl Iterator<Item = u64>, gateways: usize, quorums: &Quorums, now_ms: u64) -> bool {
     let clocks: Vec<u64> = clocks.collect();
     let faults = usize::from(quorums.faults());
@@ -121,8 +122,9 @@ fn no_gateway(gateways: &[Gateway], answers: Answers, trust: &TrustRoot) -> Clie
 }
 
 /// Chooses the gateway to ask first. That is the primary if it is ready, since other gateways would
-/// forward transactions to it; else the first gateway that is ready; else the first one. A gateway
-/// may lie about the primary, but only speed depends on this choice.
+/// forward transactions to it. The second choice is the first gateway that is ready. If none is
+/// ready, the choice is the first gateway in `of_ledger`. A gateway may lie about the primary, but
+/// only speed depends on this choice.
 fn preferred(of_ledger: &[(usize, &v1::Status)]) -> usize {
     let statuses = of_ledger.iter().map(|(_, status)| *status);
     let newest = statuses.filter(|status| status.active).max_by_key(|status| status.view);

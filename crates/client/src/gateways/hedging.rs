@@ -12,8 +12,8 @@ const INITIAL_DELAY: Duration = Duration::from_millis(200);
 const MIN_DELAY: Duration = Duration::from_millis(5);
 const MAX_DELAY: Duration = Duration::from_secs(1);
 
-/// Once enough gateways have answered, the client waits for the others this many times as long as
-/// it has waited so far, but within the two limits below.
+/// Once enough gateways have answered, the client multiplies its waiting time so far by this
+/// factor, and waits that long for the others. The two constants below bound this extra wait.
 const STRAGGLER_FACTOR: u32 = 4;
 const MIN_STRAGGLER_WAIT: Duration = Duration::from_millis(20);
 const MAX_STRAGGLER_WAIT: Duration = Duration::from_millis(500);
@@ -23,9 +23,9 @@ pub(crate) fn straggler_wait(took: Duration) -> Duration {
     (took * STRAGGLER_FACTOR).clamp(MIN_STRAGGLER_WAIT, MAX_STRAGGLER_WAIT)
 }
 
-/// The recent response times. If the first gateway has not answered within their 95th percentile,
-/// the client also asks a second one. This costs 5 % more requests, and a caller does not have to
-/// wait for a slow gateway.
+/// The recent response times. If the first gateway has not answered within the 95th percentile of
+/// these times, the client also asks a second one. Hedging costs 5 % more requests. In return, a
+/// caller does not have to wait for a slow gateway.
 #[derive(Debug, Default)]
 pub(crate) struct HedgeDelay(Mutex<VecDeque<Duration>>);
 

@@ -169,7 +169,7 @@ impl Pool {
     }
 }
 
-/// Whether the caller learns more from this error than from the last one.
+/// Whether the caller learns more from `error` than from `last`.
 fn is_more_useful(error: &ClientError, last: &ClientError) -> bool {
     match (error, last) {
         // Callers react to `TooOld`, for example with a linearizable read, so no later error may

@@ -2,8 +2,8 @@
 
 use std::error::Error;
 
-/// Why a request to the gateway at `url` failed. The message of a broken connection alone does not
-/// say what broke it.
+/// Why a request to the gateway at `url` failed. Also looks at the causes of `status`, since its
+/// message alone does not say why a connection broke.
 pub(crate) fn reason(url: &str, status: &tonic::Status) -> String {
     let mut texts = vec![status.message().to_owned()];
     let mut cause = status.source();

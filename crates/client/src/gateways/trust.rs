@@ -10,8 +10,8 @@ use std::time::Duration;
 
 /// How many checked certificates are remembered. A new one replaces the oldest.
 const CACHED_CERTIFICATES: usize = 256;
-/// How long a gateway may take to send handovers. In each handover, the members of one epoch have
-/// signed who the members of the next epoch are.
+/// How long a gateway may take to send handovers. A handover names the members of the next epoch,
+/// and is signed by members of the epoch that ends.
 const HANDOVERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Checks receipts and certificates, and follows the members from epoch to epoch. It remembers
@@ -32,7 +32,7 @@ impl Trust {
         self.root.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Learns the members of an epoch from a gateway. Without them, nothing from that epoch can be
+    /// Learns the members of `epoch` from a gateway. Without them, nothing from that epoch can be
     /// checked (G4). If the gateway cannot prove who the members are, nothing changes, and the
     /// client then refuses the gateway's answer.
     pub(crate) async fn learn(&self, api: &mut Api, epoch: u64) {
@@ -57,10 +57,10 @@ impl Trust {
     }
 
     /// Does what [`Receipt::verify`] does, but does not check the signatures of a remembered
-    /// certificate again. Adds the handovers from the genesis to the receipt's epoch, so that the
-    /// receipt can be checked offline. If this client submitted the transaction itself, `sent` is
-    /// that transaction. If the receipt holds exactly `sent`, the transaction's signature is not
-    /// checked again.
+    /// certificate again. Attaches all handovers between the genesis and the receipt's epoch, so
+    /// that the receipt can be checked offline. If this client submitted the transaction itself,
+    /// `sent` is that transaction. If the receipt holds exactly `sent`, the transaction's signature
+    /// is not checked again.
     pub(crate) fn verify(
         &self,
         receipt: &mut Receipt,

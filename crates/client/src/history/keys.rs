@@ -12,8 +12,8 @@ use futures_util::future::try_join_all;
 use quorate_types::{LedgerTime, Operation, OperationOutput, PublicKey, StateKey, TransactionId};
 use std::collections::VecDeque;
 
-/// How many blocks the client reads first. Each time that it finds nothing in them, it next reads
-/// twice as many.
+/// How many blocks the client reads first. Whenever a run of blocks contains no write, the next run
+/// is twice as long, up to `LONGEST_RUN`.
 const FIRST_RUN: u64 = 16;
 const LONGEST_RUN: u64 = 1_024;
 /// How many blocks come over one stream. The client reads several streams at the same time.
@@ -45,15 +45,16 @@ impl KeyHistory {
         Self { client, key, before: None, from: 1, top: None, run, walk, found }
     }
 
-    /// Leaves out this write and all later ones. To continue a history, give the `height` and
-    /// `index` of the last write that you have. Without an index, this leaves out the whole block.
+    /// Leaves out the write at `height` and `index`, and all later writes. To continue a history,
+    /// give the `height` and `index` of the last write that you have. If `index` is `None`, the
+    /// whole block at `height` is left out.
     #[must_use]
     pub fn before(mut self, height: u64, index: Option<u32>) -> Self {
         self.before = Some((height, index));
         self
     }
 
-    /// Reads no block below this height.
+    /// Reads no block below `height`.
     #[must_use]
     pub fn down_to(mut self, height: u64) -> Self {
         self.from = height.max(1);
@@ -61,7 +62,8 @@ impl KeyHistory {
     }
 
     /// Searches for the next older write; `None` if there is none. This reads all blocks between
-    /// the two writes, so it can take long. After an error, the caller may call this again.
+    /// the write returned last and the next older one, so it can take long. After an error, the
+    /// caller may call this again.
     ///
     /// # Errors
     /// If no gateway can be reached.
@@ -81,9 +83,10 @@ impl KeyHistory {
         }
     }
 
-    /// [`KeyHistory::next`] has returned every write in the blocks from this height on. If `next`
-    /// has returned `None` and this height is above 1, the older blocks were not read: no gateway
-    /// that answers keeps them, or [`KeyHistory::down_to`] left them out.
+    /// The height from which the history is complete: [`KeyHistory::next`] has returned every write
+    /// at this height or above. If `next` has returned `None` and this height is above 1, the older
+    /// blocks were not read: no gateway that answers keeps them, or [`KeyHistory::down_to`] left
+    /// them out.
     pub fn complete_from(&self) -> u64 {
         let read = self.found.front().map(|next| next.height).or(self.top);
         read.map_or(u64::MAX, |height| height + 1)
@@ -138,7 +141,7 @@ fn place(write: &PastWrite) -> (u64, Option<u32>) {
     (write.height, write.index)
 }
 
-/// What one transaction did last to the key.
+/// The net effect of one transaction on the key.
 #[derive(Clone, Debug)]
 struct Step {
     index: u32,
@@ -158,7 +161,7 @@ struct Steps {
     steps: Vec<Step>,
 }
 
-/// Reads these blocks, and returns their steps, from the highest block down.
+/// Reads the blocks `begin..=end`, and returns their steps, from the highest block down.
 async fn steps_of(client: &Client, key: &[u8], begin: u64, end: u64) -> Result<Vec<Steps>, ClientError> {
     let mut blocks = client.blocks(begin);
     let mut found = Vec::new();
@@ -184,7 +187,7 @@ impl Steps {
 }
 
 impl Step {
-    /// Notes what an operation did to the key.
+    /// Notes what `operation` did to the key `of`.
     fn take(&mut self, operation: Operation, output: &OperationOutput, of: &[u8]) {
         let existed = *output == (OperationOutput::Done { existed: true });
         let (key, kind, value) = match operation {
@@ -216,8 +219,8 @@ struct Walk {
 }
 
 impl Walk {
-    /// The writes of the next block. If the key expired in a later block, and this block set the
-    /// time of the expiry, the result has the expiry too. The newest comes first.
+    /// Returns the writes of `block`, newest first. If `block` set an expiry time that took effect
+    /// in a later block, the result includes that expiry.
     fn writes(&mut self, block: Steps) -> Vec<PastWrite> {
         let Steps { height, time, steps } = block;
         if self.times.is_empty() {

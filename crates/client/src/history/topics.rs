@@ -1,6 +1,6 @@
 //! The entries of one topic.
 //!
-//! Nodes know in which transaction an entry is. So the client asks for the receipt of that
+//! Nodes know which transaction appended each entry. So the client asks for the receipt of that
 //! transaction, which proves the entry and its index. Indexes have no gaps, so no gateway can leave
 //! out an entry.
 
@@ -24,7 +24,7 @@ const PAGE: u64 = 64;
 /// How long a gateway may take to find the certificate of an old block.
 const RECEIPT_WAIT: Duration = Duration::from_secs(2);
 
-/// The entries of one topic, newest first. [`crate::Topic::history`] begins one.
+/// The entries of one topic, newest first. [`crate::Topic::history`] creates this value.
 #[derive(Debug)]
 pub struct TopicHistory {
     client: Client,
@@ -44,7 +44,7 @@ impl TopicHistory {
         Self { client, topic, end: None, before: u64::MAX, page: PAGE, found, is_over: false }
     }
 
-    /// Leaves out the entry with this index and all later ones. To continue a history, give the
+    /// Leaves out the entry at index `entry` and all later ones. To continue a history, give the
     /// index of the last entry that you have.
     #[must_use]
     pub fn before(mut self, entry: u64) -> Self {
@@ -85,8 +85,8 @@ impl TopicHistory {
         }
     }
 
-    /// The index of the last entry from [`TopicHistory::next`]. If this is above 0 when `next` has
-    /// returned `None`, no gateway that answers keeps older entries.
+    /// The index of the last entry that [`TopicHistory::next`] returned. If the index is above 0
+    /// when `next` has returned `None`, no gateway that answers keeps older entries.
     pub fn complete_from(&self) -> u64 {
         let unread = self.found.front().and_then(|next| next.entry).map(|next| next + 1);
         unread.or(self.end).unwrap_or(u64::MAX)
@@ -101,7 +101,7 @@ impl TopicHistory {
         Ok(end)
     }
 
-    /// The entries with these indexes, newest first.
+    /// The entries with the indexes `begin..end`, newest first.
     async fn entries(&self, begin: u64, end: u64) -> Result<Vec<PastWrite>, ClientError> {
         for _ in 0..self.client.endpoints().count() {
             let (endpoint, places) = self.places(begin, end).await?;
@@ -116,8 +116,8 @@ impl TopicHistory {
         Err(ClientError::Unreachable(why))
     }
 
-    /// Asks a gateway which transactions appended these entries. Returns the address of the
-    /// gateway, and its answer.
+    /// Asks a gateway which transactions appended the entries `begin..end`. Returns the address of
+    /// the gateway, and its answer.
     async fn places(&self, begin: u64, end: u64) -> Result<(String, Vec<v1::TopicEntry>), ClientError> {
         let mut places: Vec<v1::TopicEntry> = Vec::new();
         loop {
@@ -137,8 +137,8 @@ impl TopicHistory {
     }
 }
 
-/// The transactions that appended these entries. A transaction that appended several entries in a
-/// row is listed once.
+/// The transactions that appended the entries in `places`. A transaction that appended several
+/// entries in a row is listed once.
 fn ids(places: &[v1::TopicEntry]) -> Vec<TransactionId> {
     let id = |place: &v1::TopicEntry| TransactionId(place.txid[..].try_into().unwrap_or_default());
     let mut ids: Vec<TransactionId> = places.iter().map(id).collect();
@@ -146,7 +146,7 @@ fn ids(places: &[v1::TopicEntry]) -> Vec<TransactionId> {
     ids
 }
 
-/// The entries with these indexes, newest first; `None` if these outcomes do not prove all of them.
+/// The entries at `indexes`, newest first; `None` if `outcomes` do not prove all of them.
 fn in_order(indexes: Range<u64>, outcomes: Vec<Outcome>, topic: &[u8]) -> Option<Vec<PastWrite>> {
     let mut entries = BTreeMap::new();
     for outcome in outcomes {
@@ -157,7 +157,7 @@ fn in_order(indexes: Range<u64>, outcomes: Vec<Outcome>, topic: &[u8]) -> Option
     indexes.rev().map(|index| entries.remove(&index)).collect()
 }
 
-/// The entries that a transaction appended to this topic, by their indexes.
+/// The entries that a transaction appended to `topic`, by their indexes.
 fn appended(transaction: &Transaction, verified: &VerifiedReceipt, topic: &[u8]) -> Vec<(u64, PastWrite)> {
     let TransactionResult::Committed { output } = &verified.result else { return Vec::new() };
     let outputs = OperationOutput::list_from_bytes(output).unwrap_or_default();

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 /// How often [`suspension`] looks at the clocks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
-/// Shorter suspensions count only once they add up to this duration, because the time that passes
-/// between the readings of the two clocks can look like a short suspension.
+/// Shorter suspensions count only once they add up to this duration. The client detects a
+/// suspension by comparing two clocks, and the time that passes between the two readings can look
+/// like a short suspension.
 const SHORTEST_SUSPENSION: Duration = Duration::from_millis(50);
 
 /// A moment, and how long the machine had been suspended until then.
@@ -22,7 +23,7 @@ impl Moment {
         Self { at: Instant::now(), suspended: suspended() }
     }
 
-    /// When a period that began at this moment ends. Each suspension of the machine makes the
+    /// The end of `period`, counted from this moment. Each suspension of the machine makes the
     /// result earlier.
     pub(super) fn after(self, period: Duration) -> Instant {
         self.after_with(period, suspended())
@@ -54,7 +55,7 @@ fn suspended() -> Duration {
     *known
 }
 
-/// The new reading, or the known one if the two differ by less than [`SHORTEST_SUSPENSION`].
+/// Returns `reading`, or `known` if the two differ by less than [`SHORTEST_SUSPENSION`].
 fn without_noise(known: Duration, reading: Duration) -> Duration {
     if reading.saturating_sub(known) < SHORTEST_SUSPENSION { known } else { reading }
 }

@@ -34,7 +34,7 @@ pub struct Change {
     /// The transaction that made the change; all zeros for an expiry, which has none.
     pub id: TransactionId,
     /// The zero-based position of the transaction in its block. The block's height and this
-    /// position together are the key's revision. For an expiry it is [`u32::MAX`].
+    /// position together are the key's revision. For an expiry, `index` is [`u32::MAX`].
     pub index: u32,
 }
 
@@ -52,7 +52,7 @@ pub struct Appended {
 }
 
 impl VerifiedBlock {
-    /// Checks a block from a gateway. Height 0 accepts any height.
+    /// Checks a block from a gateway. If `height` is 0, the block may have any height.
     pub(super) fn from_wire(pool: &Pool, wire: v1::Block, height: u64) -> Result<Self, String> {
         let header = header_from(&wire.header.ok_or("no header")?).map_err(|error| error.to_string())?;
         if header.ledger != pool.root().ledger() || (height != 0 && header.height.get() != height) {
@@ -102,8 +102,8 @@ impl VerifiedBlock {
     }
 
     /// The keys that this block's transactions set or deleted, in order. If a transaction changes a
-    /// key several times, only the last change counts. Keys that expired are not among them, since
-    /// an earlier block set the time of the expiry; [`crate::Kv::watch`] also reports those.
+    /// key several times, only the last change counts. Keys that expired are left out, since an
+    /// earlier block set the time of the expiry; [`crate::Kv::watch`] does report them.
     pub fn changes(&self) -> Vec<Change> {
         let mut changes: Vec<Change> = Vec::new();
         for (index, id, operations) in self.committed() {

@@ -18,8 +18,8 @@ use tonic::Streaming;
 const SILENCE_LIMIT: Duration = Duration::from_secs(2);
 /// How long a gateway may take to open a stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// If a stream lasted longer than this before it ended, the client asks the same gateway for
-/// another one. Nodes end streams when the members change, and when the stream's access token ends.
+/// If a stream lasted longer than this before it ended, the client asks the same gateway for a new
+/// stream. Nodes end streams when the members change, and when the stream's access token expires.
 const MIN_STREAM_TIME: Duration = Duration::from_secs(10);
 
 /// A stream of blocks without gaps or repetitions, whatever the gateways do.
@@ -91,7 +91,7 @@ impl Blocks {
             let gateways = self.pool.gateways.len();
             let why = format!("{}: {}", self.pool.gateways[self.gateway].url, status.message());
             // The blocks in `unproven` have no certificate yet, so the gateway that failed may have
-            // invented them.
+            // invented them. The client therefore drops them.
             (self.stream, self.gateway) = (None, (self.gateway + 1) % gateways);
             self.unproven.clear();
             // Among f + 1 gateways, at least one is correct. So if that many refuse to send blocks,

@@ -15,10 +15,12 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// If a watch begins in the past, it first reads this many earlier blocks. A key that was set in
-/// one of them may have expired since then, so that the current state no longer has it.
+/// If a watch begins in the past, it first reads this many earlier blocks. It needs them to find
+/// keys that were set in those blocks and have expired since, because the current state does not
+/// have such keys.
 const EARLIER_BLOCKS: u64 = 256;
-/// How long to ask which keys will expire. No gateway may hold up the changes for longer.
+/// How long the client waits to learn which keys will expire. The limit keeps a gateway from
+/// holding up the watch.
 const EXPIRING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A stream of changes of keys, in order, without gaps or repetitions. [`crate::Kv::watch`] opens
@@ -45,7 +47,7 @@ impl Changes {
     }
 
     /// Waits for the next change, and returns it with the height of its block. To continue after a
-    /// restart, begin a new watch at that height. It repeats all changes of that block.
+    /// restart, begin a new watch at that height. The new watch repeats all changes of that block.
     ///
     /// # Errors
     /// Those of [`Blocks::next`].
@@ -90,7 +92,8 @@ impl Changes {
         }
     }
 
-    /// The client that made the last change from [`Changes::next`]; `None` if the key expired.
+    /// The client that made the change that [`Changes::next`] returned last; `None` if the key
+    /// expired.
     pub fn sender(&self) -> Option<PublicKey> {
         self.sender
     }
@@ -107,7 +110,7 @@ async fn begin(pool: Arc<Pool>, prefix: Vec<u8>, from: u64) -> (Blocks, Expiries
     let mut expiries = Expiries::new(prefix.clone());
     let mut first = from.saturating_sub(EARLIER_BLOCKS).max(1);
     if from > 1 {
-        // If this question fails or takes too long, the watch still learns of most keys that will
+        // If `read_expiring` fails or takes too long, the watch still learns of most keys that will
         // expire: it reads up to `EARLIER_BLOCKS` blocks before `from`.
         if let Ok(Ok((height, keys))) = timeout(EXPIRING_TIMEOUT, read_expiring(&pool, &prefix)).await {
             if height < from {

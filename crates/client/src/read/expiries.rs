@@ -1,6 +1,6 @@
 //! Keys that expire. No transaction removes such a key. So a watch computes which block is the
-//! first without the key: from the transaction that set the time of the expiry, and from the times
-//! of later blocks.
+//! first without the key. It uses the transaction that set the expiry time, and the times of later
+//! blocks.
 
 use super::block::{Change, VerifiedBlock};
 use quorate_types::{LedgerTime, Operation, OperationOutput, TransactionId};
@@ -14,14 +14,14 @@ impl Change {
         Self { key, value: None, id: TransactionId([0; 32]), index: Self::EXPIRED }
     }
 
-    /// Whether the key expired. Otherwise a transaction set or deleted it.
+    /// Whether the key expired. If `false`, a transaction set or deleted it.
     pub fn is_expiry(&self) -> bool {
         self.index == Self::EXPIRED
     }
 }
 
-/// The keys with one prefix that have a time of expiry, as of the last block that
-/// [`Expiries::changes`] got.
+/// The expiry times of the keys with one prefix, as of the last block passed to
+/// [`Expiries::changes`].
 #[derive(Debug, Default)]
 pub(super) struct Expiries {
     prefix: Vec<u8>,
@@ -45,8 +45,8 @@ impl Expiries {
         }
     }
 
-    /// The changes that this block made to keys with the prefix. Keys that expired come first,
-    /// since the block's first transaction already found them absent.
+    /// The changes that `block` made to keys with the prefix. Keys that expired come first, since
+    /// the block's first transaction already found them absent.
     pub(super) fn changes(&mut self, block: &VerifiedBlock) -> Vec<Change> {
         let time = block.header.time;
         let mut changes = Vec::new();

@@ -8,7 +8,7 @@ use quorate_proof::Expiry;
 use quorate_types::SignedTransaction;
 
 /// How long a gateway may wait for a block whose time is after `valid_until`, in milliseconds. A
-/// ledger in use makes such a block sooner.
+/// busy ledger produces such a block within this time.
 const BLOCK_WAIT_MS: u32 = 200;
 
 /// Reads the leaf of the transaction's session at a block whose time is after `valid_until`, and

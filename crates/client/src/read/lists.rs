@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// The pause before the client asks all gateways again. It does so if no gateway sent the list, but
-/// at least one was only behind.
+/// at least one failed only because it was behind.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// How many entries the client asks for at once.
@@ -72,7 +72,7 @@ enum Lack {
     Other(String),
 }
 
-/// All keys with this prefix, in order, from a state at this height or a later one.
+/// All keys with `prefix`, in order, from a state at `height` or later.
 pub(crate) async fn read_all_keys(
     pool: &Pool,
     prefix: &[u8],
@@ -88,8 +88,8 @@ pub(crate) async fn read_all_keys(
     Ok(answer.entries.into_iter().map(key_value).collect())
 }
 
-/// The keys with this prefix that will expire, with their proven values, and the lowest height of
-/// the states that the answers come from.
+/// Returns a height, and the keys with `prefix` that will expire, each with its proven value. The
+/// answers can come from states at different heights; the returned height is the lowest of those.
 pub(super) async fn read_expiring(
     pool: &Pool,
     prefix: &[u8],
@@ -116,8 +116,8 @@ pub(super) async fn read_expiring(
     Ok((height, found))
 }
 
-/// The entries of a topic from this index on, from a state at this height or a later one. If the
-/// index is 0, all of them are proven.
+/// The entries of `topic`, beginning at index `from`. They come from a state at `height` or later.
+/// If `from` is 0, all entries are proven.
 pub(crate) async fn read_topic(
     pool: &Pool,
     (topic, from): (&[u8], u64),
@@ -142,8 +142,7 @@ pub(crate) async fn read_topic(
     Ok(answer.topic_entries.into_iter().map(entry).collect())
 }
 
-/// Reads a whole list from the first gateway that has it, in the state at this height or a later
-/// one.
+/// Reads a whole list from the first gateway that has it, in the state at `height` or later.
 async fn read_list(pool: &Pool, list: &List<'_>, height: u64) -> Result<ReadLocalResponse, ClientError> {
     let begun = Instant::now();
     loop {
@@ -225,8 +224,8 @@ fn next_page(list: &List<'_>, whole: &ReadLocalResponse) -> Query {
     }
 }
 
-/// Checks what can be checked of a whole list. Removes entries that were appended after the client
-/// read the topic's leaf.
+/// Checks the assembled list `whole` as far as possible. Removes entries that were appended after
+/// the client read the topic's leaf.
 fn check(list: &List<'_>, whole: &mut ReadLocalResponse) -> Result<(), &'static str> {
     match list {
         List::Keys(prefix) => {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// How long a gateway may wait for a block that is new enough, in milliseconds.
 const BLOCK_WAIT_MS: u32 = 500;
-/// Why the client refuses an answer that does not repeat the time of the request (X4).
+/// The error text for an answer that does not echo the request's timestamp, `asked_ms` (X4).
 const OTHER_REQUEST: &str = "it answers another request";
 
 /// What an answer guarantees (X4).
@@ -58,19 +58,20 @@ pub struct ProvenRead {
 }
 
 impl ProvenRead {
-    /// The value of the key at this zero-based position in the request; `None` if the key was
+    /// The value of the key at the zero-based position `at` in the request; `None` if the key was
     /// absent.
     pub fn kv(&self, at: usize) -> Option<StoredValue> {
         let leaf = self.state.leaves.get(at)?.value.as_deref()?;
         StoredValue::from_bytes(leaf).ok().filter(|stored| stored.holds_at(self.state.header.time))
     }
 
-    /// The bytes of the leaf at this zero-based position in the request; `None` if it was absent.
+    /// The bytes of the leaf at the zero-based position `at` in the request; `None` if it was
+    /// absent.
     pub fn leaf(&self, at: usize) -> Option<&[u8]> {
         self.state.leaves.get(at)?.value.as_deref()
     }
 
-    /// The lease on the name at this zero-based position in the request
+    /// The lease on the name at the zero-based position `at` in the request
     /// ([`quorate_types::StateKey::Lease`]); `None` if no client held it at that block.
     pub fn lease(&self, at: usize) -> Option<Lease> {
         let leaf = self.state.leaves.get(at)?.value.as_deref()?;

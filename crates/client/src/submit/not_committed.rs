@@ -123,7 +123,7 @@ impl fmt::Display for Outcome {
 }
 
 impl ProvenOutcome {
-    /// Returns this proof if the transaction committed, and an error that contains it if the
+    /// Returns this proof if the transaction committed, and an error that contains the proof if the
     /// transaction failed.
     ///
     /// # Errors

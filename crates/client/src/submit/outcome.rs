@@ -78,11 +78,11 @@ pub enum Outcome {
         /// The reason.
         code: ErrorCode,
     },
-    /// Gateways refuse the transaction: either all that the client knows, or `f + 1` for the same
-    /// reason, so that at least one of these is correct. If the client knows only `f` gateways or
-    /// fewer, all of them may be faulty. From [`crate::Client::outcome`], this can be the refusal
-    /// of a single gateway. A refusal is advice, not proof: the transaction may still be executed
-    /// later.
+    /// Gateways refuse the transaction. Either all gateways that the client knows refuse it, or
+    /// `f + 1` gateways give the same reason. Among `f + 1` gateways, at least one is correct. If
+    /// the client knows only `f` gateways or fewer, all of them may be faulty.
+    /// [`crate::Client::outcome`] can return this variant even if only one gateway refuses. A
+    /// refusal is advice, not proof: the transaction may still be executed later.
     Refused {
         /// The transaction.
         id: TransactionId,

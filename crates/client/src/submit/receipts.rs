@@ -43,8 +43,8 @@ pub(crate) fn outcome_from(
     Ok(Outcome::Superseded(Box::new(proven)))
 }
 
-/// Checks a receipt, and returns the outcome that it proves for the transaction with this id.
-/// `sent` is the transaction, if this client has submitted it.
+/// Checks a receipt, and returns the outcome that it proves for the transaction with `id`. `sent`
+/// is the transaction, if this client has submitted it.
 pub(crate) fn outcome_of(
     receipt: v1::Receipt,
     trust: &Trust,
@@ -112,7 +112,7 @@ mod tests {
     }
 
     /// Only a lying quorum can certify a block with a transaction that its sender never signed. A
-    /// client that did not submit the transaction itself must notice this too.
+    /// client that did not submit the transaction itself must also notice the invalid signature.
     #[test]
     fn a_receipt_proves_a_transaction_only_if_the_sender_signed_it() {
         let member = |id: u8| {

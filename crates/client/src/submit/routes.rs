@@ -85,9 +85,9 @@ impl Attempts {
         }
     }
 
-    /// Sends the transaction to one more gateway: one of those that got it least often. If every
-    /// gateway has refused the transaction or still has to answer, the one that has owed an answer
-    /// longest gets the same bytes again.
+    /// Sends the transaction to one more gateway: one of those that got it least often. Once every
+    /// gateway has either refused or still owes an answer, resends the same bytes to the gateway
+    /// that has owed its answer longest.
     pub(crate) fn send_to_another(&mut self, routes: &mut [Route], preferred: usize) {
         let now = Instant::now();
         let free = |index: &usize| !self.waiting.contains_key(index) && !self.refused.contains_key(index);
@@ -103,8 +103,8 @@ impl Attempts {
         self.delay = (self.delay * 2).min(MAX_RETRY_DELAY);
         let Some(index) = index else { return };
         if routes[index].avoid_until > now {
-            // The client avoids every gateway that could get the transaction. The next attempt
-            // comes as soon as the client no longer avoids the gateway chosen here.
+            // At the moment, the client is avoiding every gateway that could get the transaction.
+            // It tries again as soon as the chosen gateway's `avoid_until` has passed.
             self.next = routes[index].avoid_until;
         }
         match routes[index].transactions.try_send(transaction_to(&self.transaction)) {
@@ -117,8 +117,9 @@ impl Attempts {
     }
 }
 
-/// The best of the allowed gateways. The number of invalid answers counts first, then whether the
-/// client avoids the gateway, then its distance from the preferred gateway in the list.
+/// The best gateway that `allowed` accepts: the one with the fewest invalid answers. In a tie, a
+/// gateway that the client is not avoiding wins. If the tie remains, the first gateway in the list
+/// wins, counting from `preferred`.
 pub(crate) fn best(routes: &[Route], preferred: usize, allowed: impl Fn(usize) -> bool) -> Option<usize> {
     let now = Instant::now();
     let order = (0..routes.len()).map(|step| (preferred + step) % routes.len());

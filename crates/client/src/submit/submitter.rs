@@ -38,8 +38,8 @@ impl Submitter {
         self.window.forget(nonce);
     }
 
-    /// The lowest number in flight in the session of `nonce`; that of `nonce` itself if none is
-    /// lower.
+    /// The lowest number in flight in the session of `nonce`, or the number of `nonce` itself if
+    /// none is lower.
     pub(crate) fn lowest_in_flight(&self, nonce: TransactionNonce) -> Number {
         self.window.lowest_in_flight(nonce)
     }
@@ -48,8 +48,8 @@ impl Submitter {
     /// it, or the deadline passes. `window` is the width of a session's window.
     ///
     /// `replaceable` means that the caller can sign the same operations again, with another number.
-    /// If the ledger would refuse the transaction's number, this then sends nothing, and returns an
-    /// outcome for which [`Outcome::is_unsent`] is true.
+    /// If `replaceable` is true and the ledger would refuse the transaction's number, this function
+    /// sends nothing, and returns an outcome for which [`Outcome::is_unsent`] is true.
     pub(crate) async fn submit(
         &self,
         id: TransactionId,
@@ -73,8 +73,8 @@ impl Submitter {
         };
         match tokio::time::timeout_at(deadline, outcome).await {
             Ok(outcome) => {
-                // This must come before `entry` is dropped. Otherwise transactions that wait for
-                // this one would see its number as unused, and the session as blocked.
+                // `set_used` must run before `entry` is dropped. Otherwise transactions that wait
+                // for this one would see its number as unused, and the session as blocked.
                 if matches!(&outcome, Ok(outcome) if outcome.done().is_some()) {
                     entry.set_used();
                 }

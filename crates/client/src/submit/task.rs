@@ -1,7 +1,7 @@
 //! The task that sends all transactions of a client until each has an outcome.
 //!
-//! A transaction goes to one gateway first, and to others while no outcome comes (C2). All gateways
-//! get the same bytes, so the transaction is executed at most once.
+//! A transaction goes to one gateway first, and to others as long as no outcome arrives (C2). All
+//! gateways get the same bytes, so the transaction is executed at most once.
 
 use super::outcome::Outcome;
 use super::receipts::{outcome_from, permanent_fault};
@@ -23,14 +23,14 @@ use tokio::time::Instant;
 const MAX_FIRST_DELAY: Duration = Duration::from_secs(1);
 const MIN_FIRST_DELAY: Duration = Duration::from_millis(200);
 const FIRST_DELAY_LATENCIES: u32 = 8;
-/// One in this many transactions goes first to another gateway than the preferred one. The
+/// One in this many transactions goes first to a gateway other than the preferred one. The
 /// latencies then show whether the preferred gateway delays transactions. If the preferred gateway
-/// is the primary, a second replica then knows the transaction, and suspects a primary that does
-/// not order it (V12).
+/// is the primary, sampling also shows the transaction to a backup, which suspects the primary if
+/// the transaction is not ordered (V12).
 const SAMPLING_RATIO: u64 = 16;
-/// The shortest time between two transactions that go first to another gateway than the preferred
-/// one. Such transactions cost more than others, since the other gateway has to forward them to the
-/// primary.
+/// The shortest time between two samples. A sample is a transaction that goes first to a gateway
+/// other than the preferred one. Samples cost more than other transactions, since the other gateway
+/// has to forward them to the primary.
 const SAMPLING_INTERVAL: Duration = Duration::from_millis(50);
 /// If a gateway refuses a transaction and asks the client to pause, the client pauses for at most
 /// this long.
@@ -72,7 +72,7 @@ pub(crate) struct SubmitTask {
     preferred: usize,
     /// How many transactions were submitted so far.
     submitted: u64,
-    /// How many transactions went first to another gateway than the preferred one, and the earliest
+    /// How many transactions went first to a gateway other than the preferred one, and the earliest
     /// time for the next such transaction.
     samples: u64,
     next_sample: Instant,
@@ -155,8 +155,8 @@ impl SubmitTask {
         }
     }
 
-    /// A gateway's stream closed. If only this gateway had a transaction, the client at once sends
-    /// the transaction to another one.
+    /// A gateway's stream closed. Each transaction that only this gateway had goes to another
+    /// gateway at once.
     fn on_closed(&mut self, index: usize, why: &str) {
         let route = &mut self.routes[index];
         route.avoid();
@@ -313,8 +313,8 @@ impl SubmitTask {
         (self.preferred + usize::try_from(step).unwrap_or(0)) % self.routes.len()
     }
 
-    /// Prefers the gateway with the lowest latency, if this is less than half of the latency of the
-    /// preferred one.
+    /// Makes the fastest gateway the preferred one, if its latency is less than half that of the
+    /// currently preferred gateway.
     fn prefer_the_fastest(&mut self) {
         let latency = |route: &Route| route.latency.unwrap_or(Duration::MAX);
         let honest = self.routes.iter().enumerate().filter(|(_, route)| route.invalid_answers == 0);

@@ -4,9 +4,9 @@
 //! its number. Such transactions wait in the client instead.
 //!
 //! A number that was taken and never used blocks the session for good, for example if its
-//! transaction was signed and never sent. Then the client needs a new session. It must notice this
-//! before it sends a transaction: only an unsent transaction can safely be signed again with
-//! another number.
+//! transaction was signed and never sent. Then the client needs a new session. It must notice the
+//! blocked session before it sends a transaction: only an unsent transaction can safely be signed
+//! again with another number.
 
 use quorate_types::{Number, Transaction, TransactionNonce};
 use std::collections::BTreeSet;
@@ -14,8 +14,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
-/// How many numbers without a transaction in flight are remembered. If there are more, the client
-/// forgets all, and finds out about a blocked session from the ledger.
+/// How many idle numbers the client remembers. A number is idle if it is taken and its transaction
+/// is not in flight. Above this limit, the client forgets all idle numbers, and finds out about a
+/// blocked session from the ledger.
 const MAX_IDLE: usize = 4_096;
 
 /// The numbers that this client has taken, and that the ledger has not used yet as far as the
@@ -48,8 +49,8 @@ pub(crate) struct InFlight<'a> {
     used: AtomicBool,
 }
 
-/// The lowest of these numbers in the session of `nonce`, or the number of `nonce` itself if none
-/// is lower.
+/// The lowest of `numbers` in the session of `nonce`, or the number of `nonce` itself if none is
+/// lower.
 fn lowest(numbers: &BTreeSet<TransactionNonce>, nonce: TransactionNonce) -> Number {
     let first = TransactionNonce { number: Number::ZERO, ..nonce };
     numbers.range(first..nonce).next().map_or(nonce.number, |lowest| lowest.number)
@@ -85,8 +86,8 @@ impl SessionWindow {
         lowest(&self.lock().in_flight, nonce)
     }
 
-    /// Whether the ledger would refuse this nonce, since a number at least `width` below it is
-    /// unused and not in flight.
+    /// Whether the ledger would refuse `nonce`, since a number at least `width` below it is unused
+    /// and not in flight.
     pub(crate) fn is_blocked(&self, nonce: TransactionNonce, width: u32) -> bool {
         nonce.number.above(lowest(&self.lock().idle, nonce)) >= u64::from(width)
     }

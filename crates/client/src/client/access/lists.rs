@@ -1,7 +1,7 @@
 //! The lists of clients, operators and proposals, as gateways report them.
 //!
-//! One gateway sends a list, in several answers. Nothing proves that the list is complete, but a wrong
-//! one does no harm: the ledger checks every change again.
+//! One gateway sends a list, in several answers. Nothing proves that the list is complete, but a
+//! wrong list does no harm: the ledger checks every change again.
 
 use super::Access;
 use crate::error::ClientError;
@@ -13,8 +13,8 @@ use quorate_types::{
 };
 use std::time::{Duration, Instant};
 
-/// How long a quorum of members may take to say how far they have executed. Without their answers, a
-/// list can lack the latest changes.
+/// How long a quorum of members may take to say how far they have executed. Without their answers,
+/// a list can lack the latest changes.
 const HEIGHT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause before the client asks all gateways again, if the state of at least one was too old.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -56,7 +56,8 @@ pub struct OperatorKey {
     pub key: PublicKey,
     /// The operator's name.
     pub name: String,
-    /// The first key of the person who has this key. The approvals of one person count once.
+    /// The first key of the person who has this key. If a person approves with several keys, only
+    /// one approval counts.
     pub person: PublicKey,
 }
 
@@ -81,8 +82,8 @@ impl Access<'_> {
 
     /// All keys of clients that may send transactions or are frozen, sorted by key.
     ///
-    /// The list includes every change that was acknowledged before this call, if a quorum of members
-    /// answers within 2 seconds and the gateway that sends the list is honest.
+    /// The list includes every change that was acknowledged before this call, on two conditions: a
+    /// quorum of members answers within 2 seconds, and the gateway that sends the list is honest.
     ///
     /// # Errors
     /// If no gateway sends the list, or the client may not read the ledger.
@@ -90,7 +91,7 @@ impl Access<'_> {
         self.clients_named("").await
     }
 
-    /// The keys of the clients with this name. Several clients can have the same name.
+    /// The keys of the clients called `name`. Several clients can have the same name.
     ///
     /// # Errors
     /// Those of [`Access::clients`].
@@ -98,7 +99,7 @@ impl Access<'_> {
         client_keys(self.whole(|after| Some(List::Clients(page(after, name)))).await?)
     }
 
-    /// The former keys of clients with this name: keys of removed clients, and keys that their
+    /// The former keys of clients called `name`: keys of removed clients, and keys that their
     /// clients have replaced. An empty name stands for all clients.
     ///
     /// # Errors
@@ -119,8 +120,8 @@ impl Access<'_> {
         found.operators.into_iter().map(operator).collect()
     }
 
-    /// The changes of clients, operators and settings that wait for approvals. For changes of members,
-    /// see [`crate::Client::members`].
+    /// The changes of clients, operators and settings that wait for approvals. For changes of
+    /// members, see [`crate::Client::members`].
     ///
     /// # Errors
     /// Those of [`Access::clients`].
@@ -134,10 +135,12 @@ impl Access<'_> {
         found.proposals.into_iter().map(proposal).collect()
     }
 
-    /// Reads all pages of a list. `list` returns the request for the page after a key.
+    /// Reads all pages of a list. `list` takes a key, and returns the request for the page that
+    /// follows that key.
     async fn whole(&self, list: impl Fn(Vec<u8>) -> Option<List>) -> Result<v1::Access, ClientError> {
         let client = self.client;
-        // This request finds out whether the client may read, and whether the gateways know such lists.
+        // This request finds out whether the client may read, and whether the gateways support
+        // these lists.
         let ask = |api| ask(api, None);
         let first = client.pool.first_valid(&client.pool.local_delay, ask, |_| None, Ok);
         let (_, settings) = client.in_time(first).await?;
@@ -149,7 +152,7 @@ impl Access<'_> {
         client.in_time(self.read_one(&list, height)).await
     }
 
-    /// Reads a list from the first gateway that sends it, from a state at this height or a later one.
+    /// Reads a list from the first gateway that sends it, from a state at `height` or later.
     async fn read_one(
         &self,
         list: &impl Fn(Vec<u8>) -> Option<List>,
@@ -181,7 +184,8 @@ fn page(after: Vec<u8>, name: &str) -> v1::AccessPage {
     v1::AccessPage { after, limit: 0, name: name.to_owned() }
 }
 
-/// Asks a gateway for one page. A program that does not know the request gives an empty answer.
+/// Asks a gateway for one page. Returns an empty answer if the gateway does not implement the
+/// request.
 async fn ask(mut api: Api, list: Option<List>) -> Result<tonic::Response<v1::Access>, tonic::Status> {
     match api.get_access(v1::GetAccessRequest { list }).await {
         Err(status) if status.code() == tonic::Code::Unimplemented => {
@@ -195,7 +199,7 @@ fn is_unknown(answer: &v1::Access) -> bool {
     answer.registry.is_empty()
 }
 
-/// Reads all pages from one gateway; `None` if its state is older than this height.
+/// Reads all pages from one gateway; `None` if its state is older than `height`.
 async fn pages(
     gateway: &Gateway,
     list: &impl Fn(Vec<u8>) -> Option<List>,
@@ -227,8 +231,8 @@ async fn pages(
     }
 }
 
-/// The list of a ledger whose gateways know only the first two versions of the rules. On such a
-/// ledger, the clients and operators are those of the genesis.
+/// Builds `list` from the genesis, for a ledger whose gateways know only the first two versions of
+/// the rules. On such a ledger, the clients and operators are those of the genesis.
 fn of_genesis(genesis: &Genesis, list: Option<List>) -> v1::Access {
     let timeouts = genesis.parameters.view_timeouts();
     let answer = v1::Access {

@@ -2,8 +2,8 @@ use super::*;
 
 const NOW_MS: u64 = 1_800_000_000_000;
 
-/// Whether a client goes on once gateways have answered with these clocks. The ledger has four
-/// members, and the client knows `gateways` of them.
+/// Whether a client stops waiting once gateways have reported the times in `clocks`. The ledger has
+/// four members, and the client knows `gateways` of them.
 fn enough(clocks: &[u64], gateways: usize) -> bool {
     is_enough(clocks.iter().copied(), gateways, &Quorums::new(4).unwrap(), NOW_MS)
 }
@@ -16,8 +16,8 @@ fn a_client_does_not_wait_for_a_machine_that_is_off() {
     assert!(enough(&[NOW_MS], 2) && enough(&[NOW_MS], 1));
 }
 
-/// The median of a quorum corrects this machine's clock. With fewer answers, a liar could determine
-/// the median.
+/// The median of a quorum's clocks corrects this machine's clock. With fewer answers, a liar could
+/// determine the median.
 #[test]
 fn a_client_whose_clock_may_be_wrong_waits_for_a_quorum() {
     let apart = NOW_MS + 300_000;

@@ -14,7 +14,7 @@ struct Ledger {
     held: Option<Option<u64>>,
     /// The transaction that chose the time of the expiry.
     expires_by: u8,
-    /// All writes so far: how, height, index, and the first byte of the transaction's id.
+    /// All writes so far: kind, height, index, and the first byte of the transaction's id.
     writes: Vec<(WriteKind, u64, Option<u32>, u8)>,
 }
 

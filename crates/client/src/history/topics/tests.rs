@@ -5,8 +5,8 @@ fn append(topic: &str, entry: &str) -> Operation {
     Operation::Append { topic: topic.into(), entry: entry.into() }
 }
 
-/// The entries of the topic `log` in a transaction with these appends. Its outputs say that the
-/// first append got the index 7, the next one 8, and so on.
+/// The entries that a transaction with `operations` appends to the topic `log`. The transaction's
+/// outputs say that the first append got the index 7, the next one 8, and so on.
 fn entries(operations: Vec<Operation>, committed: bool) -> Vec<(u64, Option<Vec<u8>>)> {
     let outputs: Vec<_> =
         (7..).take(operations.len()).map(|index| OperationOutput::Appended { index }).collect();

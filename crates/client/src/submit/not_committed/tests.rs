@@ -6,8 +6,8 @@ use quorate_types::{
     PublicKey, Seq, SessionId, Signature, SignedTransaction, Transaction, TransactionResult, operation,
 };
 
-/// The outcome of a transaction in block 7. Its receipt has no valid signatures, which these tests
-/// do not check.
+/// The outcome of a transaction in block 7. Its receipt has no valid signatures, since these tests
+/// check none.
 fn outcome(operations: Vec<Operation>, result: TransactionResult) -> Outcome {
     let transaction = Transaction {
         ledger: LedgerId([0; 32]),

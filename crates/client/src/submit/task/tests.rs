@@ -22,8 +22,9 @@ async fn c2_a_repeated_refusal_does_not_delay_the_next_attempt() {
     assert_eq!(task.submissions[&id][0].attempts.next, next);
 }
 
-/// A sample is a transaction that goes first to another gateway, to measure its latency. Even if
-/// transactions come at a steady rate, the samples must reach every other gateway.
+/// A sample is a transaction that goes first to a gateway other than the preferred one, to measure
+/// that gateway's latency. Even if transactions come at a steady rate, the samples must reach each
+/// of those gateways.
 #[tokio::test]
 async fn v12_samples_go_to_every_other_gateway() {
     let (routes, _waiting) = routes(4);

@@ -11,8 +11,8 @@ fn genesis() -> Genesis {
     genesis
 }
 
-/// Nodes of earlier versions do not know the request. On their ledgers, clients and operators never
-/// change, so the client takes both from the genesis.
+/// Nodes of earlier versions do not implement `GetAccess`. On their ledgers, clients and operators
+/// never change, so the client takes these two lists from the genesis.
 #[test]
 fn the_genesis_answers_for_earlier_nodes() {
     let genesis = genesis();
