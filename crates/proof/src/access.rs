@@ -8,12 +8,12 @@ use std::str::FromStr;
 /// A signed permission to read a private ledger with the rights of a key. It does not allow
 /// writing: each transaction needs its own signature.
 ///
-/// Anyone who sees a token can read with it until it ends. Send it only over TLS or loopback.
+/// Anyone who sees a token can read with it until it expires. Send it only over TLS or loopback.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AccessToken {
     /// The key that signs the token.
     pub key: PublicKey,
-    /// When the token ends, in milliseconds since 1970.
+    /// When the token expires, in milliseconds since 1970.
     pub until_ms: u64,
     /// The signature of [`AccessToken::signed_bytes`] by the key.
     pub signature: Signature,
@@ -25,10 +25,10 @@ pub enum AccessError {
     /// The text is not an access token.
     #[error("it is not an access token")]
     Malformed,
-    /// The token's time is over.
+    /// The token has expired.
     #[error("the access token has ended")]
     Ended,
-    /// The token ends more than [`AccessToken::LONGEST_MS`] from now.
+    /// The token expires more than [`AccessToken::LONGEST_MS`] from now.
     #[error("the access token is valid for longer than {} hours", AccessToken::LONGEST_MS / 3_600_000)]
     TooLong,
     /// The signature is by another key, or for another ledger.
@@ -41,15 +41,15 @@ impl AccessToken {
     pub const TAG: &'static str = "quorate/access/v1";
     /// The scheme in an `authorization` header, before the token.
     pub const SCHEME: &'static str = "Quorate";
-    /// A token that ends more than this many milliseconds from now is refused.
+    /// A token that expires more than this many milliseconds from now is refused.
     pub const LONGEST_MS: u64 = 24 * 3_600_000;
 
-    /// The bytes that the key signs: tag ‖ ledger ‖ end.
+    /// The bytes that the key signs: tag ‖ ledger ‖ `until_ms`.
     pub fn signed_bytes(ledger: &LedgerId, until_ms: u64) -> Vec<u8> {
         Writer::tagged(Self::TAG).fixed(&ledger.0).u64(until_ms).finish()
     }
 
-    /// Signs a token that ends at `until_ms`.
+    /// Signs a token that expires at `until_ms`.
     pub fn issue(signer: &dyn Signer, ledger: &LedgerId, until_ms: u64) -> Self {
         let signature = signer.sign(&Self::signed_bytes(ledger, until_ms));
         Self { key: signer.public_key(), until_ms, signature }
@@ -72,8 +72,8 @@ impl AccessToken {
         token.trim().parse()
     }
 
-    /// Checks that the key signed the token for this ledger, and that the token is valid at this
-    /// time. The caller must check that the key may read the ledger.
+    /// Checks that the key signed the token for `ledger`, and that the token is valid at `now_ms`.
+    /// The caller must check that the key may read the ledger.
     ///
     /// # Errors
     /// The first check that fails.

@@ -36,7 +36,8 @@ pub enum Fault {
     /// The header names the wrong members.
     #[error("its header does not name the members of the next block")]
     OtherMembers,
-    /// The block was added after the block at this height, but does not have the next height.
+    /// The block's height does not follow the height of the chain's last block. The value is the
+    /// height of that last block.
     #[error("it comes after block {0}, but does not have the next height")]
     OutOfOrder(Seq),
     /// The header has the wrong parent.
@@ -96,7 +97,7 @@ pub struct CheckedContents {
     /// The transactions; `None` for the null batch (M5).
     batch: Option<Arc<HashedBatch>>,
     /// The transactions that committed or failed in this block, each with its `valid_until`. Void
-    /// transactions are left out.
+    /// transactions, which the block includes but does not execute, are left out.
     outcomes: Vec<(LedgerTime, TransactionId)>,
 }
 
@@ -116,15 +117,15 @@ impl CheckedContents {
 /// digest of the batch, both roots, and the signatures of clients and of joining members (M5 to M7,
 /// G5). Returns one result for each block, in order.
 ///
-/// All signatures are verified in one call. In a call with hundreds of signatures, each takes less
-/// than half of the time that it takes alone.
+/// All signatures are verified in one call. In a batch of hundreds, verifying a signature takes
+/// less than half as long as verifying it alone.
 pub fn check_contents(
     trust: &TrustRoot,
     blocks: &[(&Block, &[TransactionResult])],
 ) -> Vec<Result<CheckedContents, ChainError>> {
     let mut claims = Vec::new();
-    // For each claim, that is, each signature to verify: the position of its transaction in the
-    // block.
+    // A claim is a signature to verify. For each claim, `places` holds the position of the claim's
+    // transaction in its block.
     let mut places = Vec::new();
     let checked: Vec<_> = blocks
         .iter()
@@ -276,8 +277,8 @@ pub struct Totals {
 /// A chain of checked blocks, from the genesis or from a later certified block.
 ///
 /// Its memory grows by 32 bytes for each block. It also keeps the id of each executed transaction
-/// until the transaction expires, to find one that is executed twice. C1 forbids this, and forbids
-/// the execution of an expired transaction.
+/// until the transaction expires, to detect a second execution. C1 forbids executing a transaction
+/// twice, or after it has expired.
 #[derive(Clone, Debug)]
 pub struct Chain {
     time: LedgerTime,
@@ -357,7 +358,7 @@ impl Chain {
         self.hash_at(self.height()).expect("a chain must have at least one block")
     }
 
-    /// The hash of the header at this height; `None` if that block is not in the chain.
+    /// The hash of the header at `height`; `None` if that block is not in the chain.
     pub fn hash_at(&self, height: Seq) -> Option<Digest> {
         self.hashes.get(usize::try_from(height.get().checked_sub(self.start.get())?).ok()?).copied()
     }
@@ -382,7 +383,7 @@ impl Chain {
     ///
     /// # Errors
     /// If the block does not follow from the last one, executes a transaction again or too late, or
-    /// is not the block for which an earlier call of [`Chain::certify`] has a certificate.
+    /// does not match a certificate that [`Chain::certify`] received earlier for the same height.
     pub fn link(&mut self, block: &CheckedContents) -> Result<(), ChainError> {
         let header = &block.header;
         let fault = |fault| ChainError { height: header.height, fault };
@@ -421,7 +422,7 @@ impl Chain {
     /// a block below the start of the chain is ignored.
     ///
     /// # Errors
-    /// If the certificate is for another header than the block at its height.
+    /// If the chain has a different header at the certificate's height.
     pub fn certify(&mut self, certificate: CheckedCertificate) -> Result<(), ChainError> {
         let height = certificate.height;
         if height < self.start {

@@ -69,8 +69,8 @@ pub struct VerifiedExpiry {
 }
 
 /// Checks that the state at a block proves that a transaction was not executed and never will be.
-/// Takes the time of that block, and the leaf of the transaction's session in that state; `None` if
-/// the state has no such session.
+/// `time` is the time of that block. `leaf` is the leaf of the transaction's session in that state,
+/// or `None` if the state has no such session.
 ///
 /// # Errors
 /// If the state does not prove this.

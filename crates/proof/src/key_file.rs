@@ -1,4 +1,5 @@
-//! What a key may do at one block, with its proof as a JSON file (A).
+//! The rights of a key at one block, and their proof as a JSON file (`docs/protocol.md`, section
+//! A).
 
 use crate::portable::{
     BlockProof, BlockProofFile, PathEndFile, from_text, hex_bytes, malformed, path_from_file, path_to_file,

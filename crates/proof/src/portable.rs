@@ -22,9 +22,9 @@ const MAX_STATE_PATH: usize = 256;
 
 /// The last fields of each proof file: from the header of the block to the signatures of a quorum.
 ///
-/// The files embed it with `serde(flatten)`, which serde cannot combine with `deny_unknown_fields`.
-/// [`from_text`] refuses unknown fields all the same, since they are missing when it writes the
-/// file again.
+/// The files embed this struct with `serde(flatten)`, which serde cannot combine with
+/// `deny_unknown_fields`. [`from_text`] refuses unknown fields all the same, since they are missing
+/// when it writes the file again.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct BlockProofFile {
     header: HeaderFile,
@@ -175,8 +175,8 @@ impl CertificateFile {
         }
     }
 
-    /// Reads the certificate for this header. The file does not repeat the header's epoch, height
-    /// and hash.
+    /// Reads the certificate for `header`. The file does not repeat the header's epoch, height and
+    /// hash.
     fn read(&self, header: &Header) -> Result<BlockCertificate, ReceiptError> {
         let kind = match self.kind.as_str() {
             "attest" => CertificateKind::Attest,
@@ -260,7 +260,8 @@ pub(crate) fn from_text<File: DeserializeOwned, T>(
             "the proof is inside a JSON string; save only the text of the string, for example with jq -r",
         ));
     }
-    // This refuses a file that repeats a field. `Value` would keep the last of the repeated fields.
+    // Parsing into `File` refuses a file that repeats a field. `Value` would keep the last of the
+    // repeated fields.
     let file = serde_json::from_str(text).map_err(|error| malformed(&error.to_string()))?;
     let found = read(&file)?;
     let written = write(&found);

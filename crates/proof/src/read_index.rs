@@ -34,7 +34,7 @@ impl ReadMark {
         writer.fixed(&ledger.0).u64(epoch.get()).fixed(nonce).u64(executed.get()).finish()
     }
 
-    /// Whether a member of the last known epoch signed the mark for this nonce.
+    /// Whether a member of the last known epoch signed the mark for `nonce`.
     pub fn verify(&self, trust: &TrustRoot, nonce: &Nonce) -> bool {
         let members = trust.members();
         let Some(member) = members.get(self.member).filter(|_| self.epoch == members.epoch()) else {
@@ -65,9 +65,9 @@ impl ReadIndex {
         let valid = mark.verify(trust, &self.nonce);
         if valid {
             if mark.epoch != self.epoch {
-                // A quorum must be of one epoch: if marks of two epochs counted together, perhaps
-                // none of their members would have executed the last blocks. So this mark replaces
-                // all marks of the other epoch.
+                // All marks of a quorum must come from one epoch. A quorum that mixed two epochs
+                // might contain no member that has executed the latest blocks. So this mark
+                // replaces all marks of the other epoch.
                 (self.epoch, self.marks) = (mark.epoch, BTreeMap::new());
             }
             self.marks.insert(mark.member, mark.executed);
@@ -75,7 +75,7 @@ impl ReadIndex {
         valid
     }
 
-    /// From how many members the collection has a mark.
+    /// How many members have a mark in the collection.
     pub fn count(&self) -> usize {
         self.marks.len()
     }
@@ -83,9 +83,9 @@ impl ReadIndex {
     /// The read index; `None` until a quorum has answered. The state at this height, or at a later
     /// one, contains every write that was acknowledged before the nonce was drawn.
     ///
-    /// Any quorum is enough, so the index is the highest mark in the quorum with the lowest marks.
-    /// A lying member that claims too great a height can raise the index only until enough other
-    /// members have answered.
+    /// Any quorum is enough, so this function picks the quorum of members with the lowest marks.
+    /// The index is the highest of their marks. A lying member that claims too great a height can
+    /// raise the index only until enough other members have answered.
     pub fn height(&self, trust: &TrustRoot) -> Option<Seq> {
         let members = trust.members();
         let mut marks: Vec<Seq> = self.marks.values().copied().collect();

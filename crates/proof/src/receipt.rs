@@ -1,5 +1,6 @@
-//! Receipts: a transaction, its result, and the proof that a quorum signed the header that covers
-//! both, or a later header that links back to it (C3, C4, M8).
+//! Receipts. A receipt holds a transaction, its result, and the block header that covers the two.
+//! It proves that a quorum signed either that header or a later one that links back to it (C3, C4,
+//! M8).
 
 use crate::trust::{CertificateError, HandoverError, TrustRoot};
 use quorate_crypto::{Claim, Ed25519Verifier, MerklePath, Rule, Verifier, last_linked, transaction_id};
@@ -34,7 +35,7 @@ pub struct Receipt {
 /// Why a receipt does not verify.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReceiptError {
-    /// The receipt is for another ledger than the genesis.
+    /// The receipt and the genesis belong to different ledgers.
     #[error("it is for ledger {found}, the genesis is of ledger {expected}")]
     OtherLedger {
         /// The ledger id in the receipt.
@@ -72,12 +73,13 @@ pub enum ReceiptError {
     /// The transaction was included in the block but not executed there.
     #[error("the transaction is void in this block, which is not an outcome")]
     NotAnOutcome,
-    /// The file does not have the form of a proof. It may be damaged, or another file.
+    /// The file does not have the form of a proof. It may be damaged, or be a different kind of
+    /// file.
     #[error("the file does not have the form of a proof: {0}")]
     Malformed(String),
 }
 
-/// Refuses anything that is for another ledger than the genesis.
+/// Fails unless `found` is the ledger id of the genesis.
 pub(crate) fn check_ledger(trust: &TrustRoot, found: &LedgerId) -> Result<(), ReceiptError> {
     let expected = trust.ledger();
     if *found == expected {

@@ -34,7 +34,7 @@ pub enum StateError {
     /// The header or its certificate is invalid.
     #[error("{0}")]
     Header(#[from] ReceiptError),
-    /// The answer has another number of keys than the request.
+    /// The answer and the request have different numbers of keys.
     #[error("it has {found} keys, but the request had {asked}")]
     OtherKeys {
         /// The number of requested keys.
@@ -42,7 +42,8 @@ pub enum StateError {
         /// The number of keys in the answer.
         found: usize,
     },
-    /// Under the state root, the key at this zero-based position of the request has another value.
+    /// The state root does not prove the value that the answer gives for a key. The number is the
+    /// key's zero-based position in the request.
     #[error("key {0} of the request has another value under the state root")]
     OtherValue(usize),
 }
@@ -68,7 +69,8 @@ impl ProvenState {
         }
     }
 
-    /// Verifies that `keys` have the values in `leaves`, with the signatures of the certificate.
+    /// Verifies that `keys` have the values in `leaves`, and also verifies the certificate's
+    /// signatures.
     ///
     /// # Errors
     /// The first check that fails.

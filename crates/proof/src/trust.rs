@@ -29,7 +29,8 @@ pub struct TrustRoot {
 #[derive(Debug)]
 struct Named {
     genesis: Genesis,
-    /// The places of the clients, by their keys. This index is made when it is first needed.
+    /// Maps each client's key to the client's position in the genesis. This index is made when it
+    /// is first needed.
     places: OnceLock<BTreeMap<PublicKey, usize>>,
 }
 
@@ -168,7 +169,7 @@ impl TrustRoot {
         Ok(Self { genesis, ledger, sets })
     }
 
-    /// Adds the members of the next epoch if this handover proves them. Returns `false`, without
+    /// Adds the members of the next epoch if `handover` proves them. Returns `false`, without
     /// checking the handover, if those members are known already.
     ///
     /// # Errors
@@ -223,7 +224,7 @@ impl TrustRoot {
         &self.sets.last().expect("the members of the genesis must be known").seats
     }
 
-    /// The known handovers from the genesis to the members of this epoch.
+    /// The known handovers that lead from the genesis to `epoch`.
     pub fn handovers_to(&self, epoch: Epoch) -> Vec<Handover> {
         let until = usize::try_from(epoch.get()).unwrap_or(usize::MAX).saturating_add(1);
         self.sets.iter().take(until).filter_map(|known| known.by.clone()).collect()
@@ -234,7 +235,7 @@ impl TrustRoot {
         self.known(epoch).map(|known| &known.members)
     }
 
-    /// The name of the client, operator or member that has this key, as far as the genesis and the
+    /// The name of the client, operator or member that has `key`, as far as the genesis and the
     /// known handovers say.
     pub fn name_of(&self, key: &PublicKey) -> Option<&str> {
         let operators = self.genesis().operators.iter().filter(|named| named.key == *key);
@@ -248,7 +249,7 @@ impl TrustRoot {
         self.sets.get(usize::try_from(epoch.get()).ok()?)
     }
 
-    /// Whether a block of this height can belong to this epoch, as far as the known handovers show.
+    /// Whether a block at `height` can belong to `epoch`, as far as the known handovers show.
     fn belongs(&self, height: Seq, epoch: Epoch) -> bool {
         let begun = |members: &Members| height > members.after() || epoch == Epoch::ZERO;
         let ended = self.members_of(epoch.next()).is_some_and(|next| height > next.after());
@@ -256,8 +257,9 @@ impl TrustRoot {
     }
 
     /// Whether a header names the members that decide the next block, as M7 requires. The last
-    /// header of an epoch names the members of the next epoch. While these are not known, the
-    /// header of a checkpoint may name any members.
+    /// header of an epoch names the members of the next epoch. As long as the next epoch's members
+    /// are unknown, the header of a checkpoint may name any members, since that checkpoint could
+    /// end the epoch.
     pub fn names_members(&self, header: &Header) -> bool {
         let Some(own) = self.known(header.epoch).filter(|_| self.belongs(header.height, header.epoch)) else {
             return false;
@@ -276,7 +278,7 @@ impl TrustRoot {
     /// members (M8). An invalid signature counts as absent.
     ///
     /// # Errors
-    /// If fewer members have signed, or the members are not known.
+    /// If fewer members than a quorum have signed, or the members are not known.
     pub fn check_certificate(
         &self,
         certificate: &BlockCertificate,
@@ -316,8 +318,8 @@ impl TrustRoot {
         claimed.into_iter().map(|claimed| claimed.and_then(judge)).collect()
     }
 
-    /// Adds a claim for each signature by a member. Returns the signers, and how many valid
-    /// signatures the certificate needs.
+    /// Adds each member's signature in `certificate` to `claims`, the list of signatures to verify.
+    /// Returns the signers, and how many valid signatures the certificate needs.
     fn claims_of(
         &self,
         certificate: &BlockCertificate,

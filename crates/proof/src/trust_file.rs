@@ -9,7 +9,7 @@ use std::path::Path;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TrustFileError {
-    /// The file cannot be read, or is no text.
+    /// The file cannot be read, or is not a text file.
     #[error("{0}: {1}")]
     Text(String, TextFileError),
     /// The text is not a genesis.
@@ -22,7 +22,8 @@ pub enum TrustFileError {
 
 impl TrustRoot {
     /// Reads a genesis file, and checks its rules. The ledger id is the hash of the genesis. If
-    /// somebody else sent you the file, ask them for the ledger id, and compare.
+    /// somebody else sent you the file, ask them for the ledger id, and compare it with the result
+    /// of `TrustRoot::ledger`.
     ///
     /// # Errors
     /// If the file cannot be read, is malformed, or its genesis breaks a rule.

@@ -1,6 +1,6 @@
 //! The byte layouts of docs/formats.md as vectors for other implementations: `docs/vectors/*.json`.
-//! A difference means that a format changed by mistake. After a deliberate change,
-//! QUORATE_REWRITE=1 writes the files again.
+//! If the code's output differs from these files, a format changed by mistake. After a deliberate
+//! change, QUORATE_REWRITE=1 writes the files again.
 
 mod kept;
 
@@ -26,7 +26,7 @@ fn digest(byte: u8) -> Digest {
     Digest([byte; 32])
 }
 
-/// The key whose 32-byte seed repeats this byte.
+/// The key whose 32-byte seed repeats the byte `seed`.
 fn key(seed: u8) -> Ed25519Signer {
     Ed25519Signer::from_seed(&[seed; 32])
 }

@@ -5,9 +5,9 @@ use quorate_crypto::sparse::{Terminal, key_hash, leaf_hash};
 use quorate_crypto::{Signer, SparsePath, sha256};
 use quorate_types::{Digest, Number, TransactionResult};
 
-/// A proof that the example transaction expired. The transaction has this number, and the block of
-/// the proof is `late_ms` after `valid_until`. The state contains only the sender's session, or
-/// nothing if `session` is `None`.
+/// A proof that the example transaction expired. The transaction is numbered `number`, and the
+/// block of the proof is `late_ms` after `valid_until`. The state contains only the sender's
+/// session, or nothing if `session` is `None`.
 pub(crate) fn expiry(trust: &TrustRoot, number: u64, session: Option<&SessionLeaf>, late_ms: u64) -> Expiry {
     let receipt = receipt_with(trust, TransactionResult::Committed { output: Vec::new() });
     let (number, valid_until) = (Number::new(number), LedgerTime(10_000_000));

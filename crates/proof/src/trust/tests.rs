@@ -10,7 +10,7 @@ use quorate_types::{
     Transaction, TransactionResult,
 };
 
-/// The vote key of the member that joins at the beginning of this epoch.
+/// The vote key of the member that joins at the beginning of `epoch`.
 fn newcomer(epoch: u64) -> Ed25519Signer {
     Ed25519Signer::from_seed(&[100 + u8::try_from(epoch).expect("few"); 32])
 }
@@ -169,7 +169,7 @@ fn g4_an_invalid_handover_is_refused() {
     }
 }
 
-/// A receipt from the block at this height, which the members of epoch `by` have signed.
+/// A receipt from the block at `height`, which the members of epoch `by` have signed.
 fn receipt(trust: &TrustRoot, height: Seq, by: u64) -> Receipt {
     let client = Ed25519Signer::from_seed(&[201; 32]);
     let put = Operation::Put { key: b"hello".to_vec(), value: b"world".to_vec() };

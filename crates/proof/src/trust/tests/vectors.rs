@@ -89,7 +89,8 @@ fn changed(line: &str) -> Option<String> {
     Some(format!("{}{other}{}", &line[..end - 1], &line[end..]))
 }
 
-/// For each line of a file: the file with that line changed, and without that line.
+/// Makes two variants of `text` for each line: one with the line changed, and one with the line
+/// removed.
 fn changes(holds: &dyn Fn(&str) -> bool, (kind, place): (&str, usize), text: &str) -> Vec<Value> {
     let lines: Vec<&str> = text.lines().collect();
     let with = |line: usize, new: Option<&str>| {
@@ -109,8 +110,8 @@ fn changes(holds: &dyn Fn(&str) -> bool, (kind, place): (&str, usize), text: &st
     found
 }
 
-/// Checks that `holds` accepts the valid files and refuses the invalid ones. It must also refuse
-/// every valid file after one line was changed or removed. Then compares all files with
+/// Checks that `holds` accepts the valid files and refuses the invalid ones. `holds` must also
+/// refuse every valid file after one line was changed or removed. Then compares all files with
 /// `docs/vectors`. In `texts`, the valid files come first.
 fn keep(
     (file, kind, kinds): (&str, &str, &str),
