@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// # Errors
 /// Says why there is no certificate, without naming the file.
 pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    // These are the first bytes of every DER certificate, and of no text.
+    // Every DER certificate begins with these bytes, and no text file does.
     if let [0x30, 0x81 | 0x82, ..] = file {
         let certificate = CertificateDer::from(file.to_vec());
         return match RootCertStore::empty().add(certificate.clone()) {
@@ -67,7 +67,7 @@ fn contents(text: &str) -> String {
 /// Checks that a client or a server can use a certificate.
 ///
 /// # Errors
-/// Says why TLS libraries refuse it.
+/// Says why TLS libraries refuse the certificate.
 pub fn usable(certificate: &CertificateDer<'_>) -> Result<(), String> {
     match ParsedCertificate::try_from(certificate) {
         Ok(_) => Ok(()),
@@ -84,15 +84,16 @@ pub fn usable(certificate: &CertificateDer<'_>) -> Result<(), String> {
 /// the file.
 ///
 /// # Errors
-/// Says why servers refuse them, without naming the file.
+/// Says why servers refuse the certificate or the key, without naming the file.
 pub fn identity(file: &[u8]) -> Result<String, String> {
     usable(&certificates(file)?[0])?;
     private_key(file)?;
     pem(file)
 }
 
-/// Why clients that connect to `host` refuse this certificate of a node, whatever authority they
-/// trust. This function does not check whether the certificate has expired.
+/// The reason why clients would refuse a node's certificate, no matter which authorities they
+/// trust. The certificate is the first one in `chain`, and the clients connect to `host`. This
+/// function does not check whether the certificate has expired.
 pub fn refusal(chain: &[CertificateDer<'_>], host: Option<&str>, now: UnixTime) -> Option<String> {
     use CertificateError::{Expired, ExpiredContext, UnknownIssuer};
     let own = chain.first()?;

@@ -210,8 +210,8 @@ fn leaf_from(wire: v1::ProvenLeaf) -> Result<ProvenLeaf, Malformed> {
     Ok(ProvenLeaf { value: wire.value, path: SparsePath { siblings, terminal } })
 }
 
-/// Converts proven entries of the state for gRPC. Leaves `silent_ms` and `asked_ms` at zero. The
-/// node sets these two, which are not part of the proof.
+/// Converts proven entries of the state for gRPC. Leaves `silent_ms` and `asked_ms` at zero. These
+/// two fields are not part of the proof, and the node sets them.
 pub fn proven_state_to(state: &ProvenState) -> v1::ProvenState {
     v1::ProvenState {
         header: Some(header_to(&state.header)),

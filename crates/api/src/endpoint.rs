@@ -20,7 +20,7 @@ pub struct Tls {
     pub identity: Option<Vec<u8>>,
     /// The certificate of a node whose files are on this machine, with its chain. The client
     /// accepts this certificate for every host. It also trusts the authorities of the chain, so it
-    /// accepts certificates that they issued to other nodes.
+    /// accepts certificates that those authorities issued to other nodes.
     pub known: Option<Vec<u8>>,
 }
 
@@ -52,8 +52,8 @@ pub fn endpoint(address: &str, tls: &Tls) -> Result<(String, Endpoint), Endpoint
         return Err(malformed());
     }
     let endpoint = Endpoint::from_shared(url.clone()).map_err(|_| malformed())?;
-    // The library would treat an impossible port, such as 72380, like a missing one, and connect to
-    // port 80.
+    // tonic would treat an impossible port, such as 72380, like a missing one, and connect to port
+    // 80.
     let authority = endpoint.uri().authority().ok_or_else(malformed)?;
     if has_port(authority.as_str()) && authority.port_u16().is_none() {
         return Err(malformed());

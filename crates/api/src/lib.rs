@@ -21,7 +21,7 @@ pub use convert::{
 pub use certificates::{certificates, identity, private_key, refusal, usable};
 pub use endpoint::{EndpointError, Tls, causes, endpoint};
 
-/// The largest answer that a node sends and a client accepts. It has room for one block with all
-/// its transactions and their outputs. Once the outputs of a block have used up 8 MiB, each further
-/// transaction may still have 10 KiB of output.
+/// The largest answer that a node sends and a client accepts. The limit leaves room for one block
+/// with all its transactions and their outputs. Once the outputs of a block have used up 8 MiB,
+/// each further transaction may still have 10 KiB of output.
 pub const MAX_MESSAGE_BYTES: usize = 32 * 1024 * 1024;
