@@ -20,7 +20,7 @@ pub struct Caps {
     pub small_frame: usize,
 }
 
-/// The most bytes of an encoded header, or of a signed statement without its lists.
+/// The maximum size of an encoded header, or of a signed statement without its lists.
 const STATEMENT_BYTES: usize = 256;
 /// A signer's id has 2 bytes, and its signature 64.
 const SIGNATURE_BYTES: usize = 66;
@@ -39,7 +39,7 @@ impl Caps {
         let new_view = STATEMENT_BYTES + n * 34 + window * (32 + 64) + strong * (LENGTH_BYTES + view_change);
         let transactions = parameters.block_max_transactions as usize;
         // The encoding also has the lengths of lists, which `block_max_bytes` does not count. These
-        // are at most 128 bytes for each transaction.
+        // lengths take at most 128 bytes for each transaction.
         let batch = parameters.block_max_bytes as usize + transactions * 128 + STATEMENT_BYTES;
         let small_frame = (batch
             + 2 * certificate

@@ -85,8 +85,8 @@ pub fn decode<T: bincode::Decode<()>>(bytes: &[u8]) -> Result<T, DecodeError> {
 /// Decodes a value with a limit on memory: at most about 256 bytes for each encoded byte, or 64 KiB
 /// if the encoding is short. A valid value needs about four bytes of memory for each encoded byte.
 /// The library checks the claimed length of a list against this limit before it allocates the list.
-/// So a short message that claims a long list is refused at once. The library takes the limit as a
-/// constant, so the limit rises in steps.
+/// So a short message that claims a long list is refused at once. The library needs the limit as a
+/// compile-time constant, so this function picks one of a few fixed limits.
 fn read_within_memory<T: bincode::Decode<()>>(
     bytes: &[u8],
 ) -> Result<(T, usize), bincode::error::DecodeError> {

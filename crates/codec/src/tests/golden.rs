@@ -194,7 +194,7 @@ fn records() -> Vec<(&'static str, Record)> {
 }
 
 /// The line of `golden.txt` for one value: its name, its length in bytes, and its bytes. If there
-/// are more than 1,024 bytes, their hash stands for them.
+/// are more than 1,024 bytes, the line has their hash instead.
 fn line(name: &str, bytes: &[u8]) -> String {
     let shown = match bytes.len() {
         0..=1024 => hex::encode(bytes),
