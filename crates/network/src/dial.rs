@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Dials one member, and dials again whenever the connection fails or ends, until the endpoint
-/// closes. The pause between two tries begins at 50 ms, and doubles up to 2 s.
+/// Dials `peer`, and dials again whenever the connection fails or ends, until the endpoint closes.
+/// The pause between two tries begins at 50 ms, and doubles up to 2 s.
 pub(crate) async fn dial(endpoint: Endpoint, shared: Arc<Shared>, peer: ReplicaId) {
     const MIN_PAUSE: Duration = Duration::from_millis(50);
     const MAX_PAUSE: Duration = Duration::from_secs(2);
@@ -60,7 +60,7 @@ struct Failures {
 }
 
 impl Failures {
-    /// Notes a failed try. Returns the reason of the failure if the node should report it: the
+    /// Records a failed try. Returns `reason` for the node to report if two conditions hold: the
     /// member has been unreachable for at least [`HANDSHAKE_TIMEOUT`], and the last report had a
     /// different reason. So members that start a little later than this node cause no report.
     fn add(&mut self, reason: String, began: Instant, now: Instant) -> Option<String> {
@@ -106,9 +106,9 @@ pub(crate) async fn connect(
     Err(if failed.is_empty() { "no address is known".to_owned() } else { failed.join("; ") })
 }
 
-/// Sorts the addresses of a name. Addresses of the same IP version as the node's own socket come
-/// first, since an IPv4 socket reaches no IPv6 address, and an IPv6 socket may reach no IPv4
-/// address.
+/// Sorts the addresses that a host name resolves to. Addresses of the same IP version as the node's
+/// own socket come first, since an IPv4 socket reaches no IPv6 address, and an IPv6 socket may
+/// reach no IPv4 address.
 fn in_order(found: impl Iterator<Item = SocketAddr>, own: SocketAddr) -> Vec<SocketAddr> {
     let mut addresses: Vec<SocketAddr> = Vec::new();
     for address in found {

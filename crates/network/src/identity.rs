@@ -36,8 +36,8 @@ pub(crate) fn key_of(spki: &[u8]) -> Option<PublicKey> {
     key.try_into().ok().map(PublicKey)
 }
 
-/// Accepts the transport keys of the other members. The dialling side accepts only the key of the
-/// member that it dials, which is `expected`.
+/// Accepts the transport keys of the other members. The dialling side accepts only the key of
+/// `expected`, the member that it dials.
 #[derive(Debug)]
 struct MemberVerifier {
     members: Arc<Members>,

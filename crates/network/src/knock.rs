@@ -16,20 +16,21 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often this node looks whether a member is connected.
+/// How often this node checks whether a member is connected.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// After this many looks without a connection, this node knocks. This takes longer than the idle
-/// timeout of connections, so the member no longer has a connection to an earlier process of this
-/// node.
+/// This node knocks after this many checks in a row have found no connection. The checks take
+/// longer than the idle timeout, so by then the member has dropped any connection to an earlier
+/// process of this node.
 const LOOKS_BEFORE_KNOCK: u32 = 15;
-/// After a knock, this node waits for this many further looks before it knocks again.
+/// After a knock, this node waits for this many further checks before it knocks again.
 const LOOKS_BETWEEN_KNOCKS: u32 = 10;
-/// If a member gets a knock while it has a connection that is older than this, the connection
-/// belongs to another node: the node that knocks has had none for longer than this.
+/// A node knocks only after it has been disconnected for longer than `MIN_AGE`. So if the member
+/// that gets the knock has an older connection with the same keys, that connection belongs to
+/// another node.
 const MIN_AGE: Duration = Duration::from_secs(10);
 
-/// Knocks at one member with a lower index, whenever it does not connect for some time, until the
-/// endpoint closes.
+/// Knocks at `peer`, a member with a lower index, whenever `peer` has been disconnected for some
+/// time. Runs until the endpoint closes.
 pub(crate) async fn knock(endpoint: Endpoint, shared: Arc<Shared>, peer: ReplicaId) {
     let mut closing = shared.closing.subscribe();
     let mut silent = 0;
@@ -53,8 +54,8 @@ pub(crate) async fn knock(endpoint: Endpoint, shared: Arc<Shared>, peer: Replica
     }
 }
 
-/// Whether a member that knocks from `new` is another node than the one that connected from `old`
-/// at `since`.
+/// Whether the node that knocks from address `new` differs from the node that connected from
+/// address `old` at time `since`.
 pub(crate) fn is_rival((old, since): (SocketAddr, Instant), new: SocketAddr, now: Instant) -> bool {
     old != new && now.duration_since(since) >= MIN_AGE
 }

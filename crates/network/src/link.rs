@@ -17,8 +17,8 @@ pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The reason that a node gives when it closes its connections because it stops.
 pub(crate) const STOPPING: &[u8] = b"stopping";
 
-/// Serves a connection until it ends. Returns the reason for its end: in `Ok` if the prefaces were
-/// exchanged, and in `Err` if the connection ended before.
+/// Serves a connection until it ends, and returns why it ended. The result is `Ok` if the two ends
+/// had exchanged prefaces, and `Err` if they had not.
 pub(crate) async fn serve(
     shared: Arc<Shared>,
     peer: ReplicaId,
@@ -112,8 +112,8 @@ async fn exchange_prefaces(
     Ok(preface)
 }
 
-/// Writes to this side's streams and reads from those of the peer, until one of them ends. Returns
-/// why it ended.
+/// Writes to this node's streams and reads from the peer's streams, until any stream ends. Returns
+/// why that stream ended.
 async fn run_streams(shared: &Arc<Shared>, peer: ReplicaId, connection: &Connection) -> String {
     let mut tasks = tokio::task::JoinSet::new();
     for stream in Stream::ALL {

@@ -62,7 +62,7 @@ pub struct Config {
     pub addresses: Addresses,
     /// The largest frame of each stream, in bytes.
     pub caps: [usize; 3],
-    /// The version text of this program. Peers decide by this text whether they accept this node.
+    /// The version text of this program. Peers use this text to decide whether to accept this node.
     pub version: String,
     pub refuses: Refuses,
 }
@@ -98,8 +98,8 @@ pub enum Event {
         /// Whether the peer closed the connection because it stops or begins another epoch.
         stopped: bool,
     },
-    /// This node must dial the peer, and has failed to reach it for some seconds. Reported again if
-    /// the reason changes.
+    /// This node must dial the peer, and has failed to reach it for some seconds. The event repeats
+    /// if the reason changes.
     Unreachable {
         peer: ReplicaId,
         reason: String,
@@ -123,8 +123,8 @@ pub enum Event {
         /// endpoint delivers no further frame of that peer.
         permit: OwnedSemaphorePermit,
     },
-    /// This node refused a connection: the peer is no member, has another ledger or an unsuitable
-    /// program, or failed in the handshake.
+    /// This node refused a connection: the peer is not a member, belongs to another ledger, runs an
+    /// incompatible program, or failed the handshake.
     Refused {
         address: SocketAddr,
         reason: String,
@@ -154,7 +154,8 @@ pub(crate) struct Peer {
     pub(crate) frame_permits: Arc<Semaphore>,
     /// Do not read from the peer until this time.
     paused_until: Mutex<Option<Instant>>,
-    /// The number of connections so far, and the present one with the time at which it began.
+    /// How many connections to this peer there have been, and the current connection with its start
+    /// time.
     connection: Mutex<(u64, Option<(Connection, Instant)>)>,
     rivals: Mutex<Rivals>,
 }
@@ -214,8 +215,8 @@ impl Shared {
         self.connection(peer).1.is_some()
     }
 
-    /// If a node knocks from `new` with the peer's keys while another node with these keys is
-    /// connected, returns the address of the connected one.
+    /// Checks a knock that came from `new` with the keys of `peer`. If a different node is
+    /// connected with the same keys, returns the address of that node.
     fn rival_of(&self, peer: ReplicaId, new: SocketAddr) -> Option<SocketAddr> {
         let current = self.connection(peer);
         let (connection, since) = current.1.as_ref()?;
@@ -251,8 +252,8 @@ impl Shared {
         (current.0, competing)
     }
 
-    /// Forgets a connection that ended. If a newer connection has replaced it already, keeps that
-    /// one and returns false.
+    /// Forgets a connection that ended. If a newer connection has replaced it already, keeps the
+    /// newer connection and returns false.
     pub(crate) fn remove_connection(&self, peer: ReplicaId, generation: u64) -> bool {
         let mut current = self.connection(peer);
         if current.0 != generation {
@@ -309,8 +310,8 @@ impl Network {
         Ok((network, receiver))
     }
 
-    /// The address of the endpoint's UDP socket. If the configuration has port 0, this has the port
-    /// that the system chose.
+    /// The address of the endpoint's UDP socket. If the configuration has port 0, the address has
+    /// the port that the system chose.
     ///
     /// # Panics
     /// If the system does not know the address of the socket.
@@ -334,8 +335,8 @@ impl Network {
     }
 
     /// Stops reading from a peer that sends invalid messages, so that flow control slows the peer
-    /// down. Adds `longer` to a pause that is still running, but no pause ends later than 2 s from
-    /// now.
+    /// down. If reading is paused already, extends the pause by `longer`. No pause ends later than
+    /// 2 s from now.
     pub fn pause_reading(&self, peer: ReplicaId, longer: Duration) {
         if let Some(peer) = self.shared.peers.get(peer.index()) {
             let now = Instant::now();
@@ -388,10 +389,11 @@ impl Statistics {
 }
 
 /// Binds the endpoint. Its connection ids and stateless resets (RFC 9000, 10.3) are derived from
-/// the transport key. So if a node was killed, its next process can reset the connections of the
-/// killed one. Otherwise, peers that dial this member would notice the restart only at the idle
-/// timeout. Until then, they could not exchange messages with it, and a view change could lack a
-/// quorum. A shorter idle timeout is no remedy, since it would close working connections.
+/// the transport key. So a node that restarts after a kill can reset the connections of its
+/// previous process. Without the reset, peers that dial this member would notice the restart only
+/// at the idle timeout. Until then, they could not exchange messages with the member, and a view
+/// change could lack a quorum. A shorter idle timeout is no remedy, since it would close working
+/// connections.
 fn bind(config: &Config, server: quinn::ServerConfig) -> std::io::Result<Endpoint> {
     let secret = quorate_crypto::sha256(&config.transport.sign(b"quorate/stateless-reset/v1").0).0;
     let (reset, ids) = secret.split_at(24);
@@ -410,7 +412,7 @@ pub(crate) fn transport(caps: &[usize; 3]) -> Arc<TransportConfig> {
     let window = u32::try_from(largest.clamp(2 << 20, 64 << 20)).unwrap_or(64 << 20);
     let mut transport = TransportConfig::default();
     // With jumbo frames a proposal needs only a sixth of the packets. Probing finds out whether the
-    // network supports them.
+    // network supports such frames.
     let mut probing = quinn::MtuDiscoveryConfig::default();
     probing.upper_bound(JUMBO_PAYLOAD_BYTES);
     transport
@@ -431,8 +433,8 @@ pub(crate) fn is_replaced(closed: &quinn::ConnectionError) -> bool {
     matches!(closed, quinn::ConnectionError::ApplicationClosed(end) if end.error_code == REPLACED.into())
 }
 
-/// Accepts connections from members with lower indices. Members with higher ones only
-/// [`knock`](crate::knock). The TLS verifier refuses all others.
+/// Accepts connections from members with lower indices. Members with higher indices only
+/// [`knock`](crate::knock). The TLS verifier refuses non-members.
 async fn accept(endpoint: Endpoint, shared: Arc<Shared>) {
     let handshakes = Arc::new(Semaphore::new(MAX_HANDSHAKES));
     while let Some(incoming) = endpoint.accept().await {

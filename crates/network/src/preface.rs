@@ -65,7 +65,7 @@ impl Preface {
         Ok(preface)
     }
 
-    /// Why this node refuses a peer with this preface, if it does.
+    /// Why this node refuses the peer that sent the preface `self`. `None` if it accepts the peer.
     pub(crate) fn refusal(&self, own: &Preface) -> Option<String> {
         if self.format > own.format {
             return Some(format!(

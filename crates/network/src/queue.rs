@@ -1,5 +1,5 @@
-//! The queue of frames to send on one stream of a peer. It is bounded in frames and bytes. One
-//! write sends many frames.
+//! The queue of frames to send on one stream to a peer. The queue limits the number of frames and
+//! their total size. One write sends many frames.
 
 use crate::network::Stream;
 use bytes::Bytes;
@@ -72,8 +72,8 @@ impl SendQueue {
         self.notify.notify_one();
     }
 
-    /// Waits for frames, and returns as many as one write takes. Each frame has its length in
-    /// front. Returns `None` once the queue is closed.
+    /// Waits for frames, and returns as many as fit into one write. Each frame is prefixed with its
+    /// length. Returns `None` once the queue is closed.
     pub(crate) async fn gather(&self) -> Option<Vec<u8>> {
         loop {
             let notified = self.notify.notified();

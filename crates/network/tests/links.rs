@@ -21,8 +21,8 @@ struct World {
     outdated: Option<u16>,
     /// The member for which the others have only an address without a port.
     unnamed: Option<u16>,
-    /// The only address of member 1 that the others have, if the test sets it, and how often they
-    /// have asked for it.
+    /// An optional override, which becomes the only address that the others have for member 1. The
+    /// number counts how often they have asked for the address.
     moved: Arc<Mutex<(Option<String>, usize)>>,
 }
 
@@ -117,8 +117,8 @@ fn up(of: u16) -> impl Fn(&Event) -> Option<()> {
     move |event| matches!(event, Event::PeerUp { peer, .. } if peer.get() == of).then_some(())
 }
 
-/// Finds the event that the connection to this member has ended, and returns whether the member
-/// stopped.
+/// Matches the event that reports the end of the connection to member `of`. The matcher returns
+/// whether that member stopped.
 fn down(of: u16) -> impl Fn(&Event) -> Option<bool> {
     move |event| match event {
         Event::PeerDown { peer, stopped, .. } if peer.get() == of => Some(*stopped),
@@ -323,8 +323,8 @@ async fn strangers_and_members_of_another_ledger_are_refused() {
 }
 
 /// A killed process does not close its connections. The next process with the same key answers
-/// their packets with a stateless reset, so the peer dials again at once and not after the idle
-/// timeout.
+/// packets on those connections with a stateless reset, so the peer dials again at once and not
+/// after the idle timeout.
 #[test]
 fn a_restarted_member_is_dialled_again_at_once() {
     let runtime = || tokio::runtime::Runtime::new().unwrap();
