@@ -73,7 +73,8 @@ pub struct ApiSection {
     /// The file in which the node logs who reads what, and whom it refuses. By default there is no
     /// such log.
     pub access_log: Option<PathBuf>,
-    /// The size of this file in MiB at which the node renames it and begins a new one.
+    /// The size in MiB at which the node rotates the access log: it renames the file and begins a
+    /// new one.
     pub access_log_mib: NonZeroU16,
 }
 
@@ -119,8 +120,8 @@ pub struct PeerSection {
     /// such a gateway asks for a certificate, this node shows `gateways-cert`.
     pub gateways_trust: Option<PathBuf>,
     /// The certificate that this node shows to gateways, in PEM, and its key. By default it shows
-    /// the certificate of its own client API. This certificate must then be valid not only for a
-    /// server, but also for a client.
+    /// the certificate of its own client API. The API's certificate must then be valid for both
+    /// server and client authentication.
     pub gateways_cert: Option<PathBuf>,
     pub gateways_key: Option<PathBuf>,
 }
@@ -178,10 +179,10 @@ pub struct StorageSection {
     /// How many blocks to keep below the local checkpoint. By default, the node keeps all blocks.
     /// It removes only whole files of blocks, so it may keep some more.
     pub retain_blocks: Option<u64>,
-    /// The size of a block file in MiB. If this is above 4,095, a new file still begins at 4 GiB.
+    /// The size of a block file in MiB. Values above 4,095 are capped at 4 GiB.
     pub block_file_mib: NonZeroU16,
-    /// If the data directory is larger than this, in MiB, the node warns the operator. The node
-    /// removes no data because of this limit.
+    /// If the data directory is larger than this, in MiB, the node warns the operator. Exceeding
+    /// this limit never makes the node remove data.
     pub max_disk_mib: Option<u64>,
 }
 
@@ -311,8 +312,8 @@ impl FileConfig {
         for path in [&mut node.dir, &mut node.genesis, &mut node.keys].into_iter().chain(named) {
             *path = base.join(&*path);
         }
-        // A variable with one underscore where two belong usually causes only a warning. Here it is
-        // an error, since the node would otherwise serve without TLS.
+        // A variable name with `_` in place of `__` usually causes only a warning. For a TLS
+        // setting the typo is an error, since the node would serve without the intended protection.
         let has_tls = config.api.tls_cert.is_some() && config.api.tls_key.is_some();
         let is_missed = |name: &String| match name.as_str() {
             "QUORATE_API_TLS_CERT" | "QUORATE_API_TLS_KEY" => !has_tls,
@@ -379,9 +380,9 @@ fn override_key(
     Err(wrong(first_error.unwrap_or_default()))
 }
 
-/// What a text from the environment can mean, in this order: a number, a boolean, or a list or
-/// table in TOML; the text itself; a comma-separated list. The first meaning that the key allows
-/// counts, so `node.name` can be `0`.
+/// The possible interpretations of an environment variable's `text`. First comes a TOML value
+/// (number, boolean, list or table), then the plain string, then a comma-separated list. The caller
+/// uses the first interpretation that fits the key's type, so `0` is a valid `node.name`.
 fn values(text: &str) -> impl Iterator<Item = toml::Value> {
     let structure = || {
         let document: toml::Table = toml::from_str(&format!("value = {text}")).ok()?;

@@ -83,8 +83,8 @@ impl NodeError {
             Self::Key(_) => ErrorCode::BadKey,
             Self::NotAMember { .. } => ErrorCode::NotAMember,
             Self::Directory(error) => error.code(),
-            // `InvalidData` means that the disk can be read, but returns other bytes than were
-            // written.
+            // `InvalidData` means that the disk is readable, but the bytes differ from those that
+            // were written.
             Self::Disk(error) | Self::Recovery(RecoveryError::Disk(error))
                 if error.kind() == std::io::ErrorKind::InvalidData =>
             {
@@ -106,7 +106,7 @@ impl NodeError {
 mod tests {
     use super::*;
 
-    /// Recovery also writes to the log, so a failed disk can show itself there.
+    /// Recovery also writes to the log, so a failed disk can also surface as a recovery error.
     #[test]
     fn d3_a_failed_disk_has_one_code_wherever_it_fails() {
         let failed = || std::io::Error::other("the sync failed");

@@ -68,7 +68,8 @@ pub async fn run(
     run_with(config, None, ready, stop).await
 }
 
-/// Like [`run`]. If `outgoing` is set, it sends the messages to peers in place of the node.
+/// Like [`run`]. If `outgoing` is set, the node hands it all messages for peers instead of sending
+/// them.
 ///
 /// # Errors
 /// As [`run`].
@@ -153,7 +154,7 @@ impl RunningNode {
     }
 
     /// Lets the threads finish their work, then closes all files and sockets. Waits for the threads
-    /// no longer than `limit`. Passes the open stores to `keep`, and returns its result.
+    /// no longer than `limit`. Passes the open stores to `keep`, and returns what `keep` returns.
     async fn stop(self, limit: Duration, keep: fn(Stores) -> Option<Stores>) -> Option<Stores> {
         let Handles { shared, verify, core, state_server } = self.handles;
         post(&core, CoreInput::Stop);
@@ -288,9 +289,10 @@ async fn start_network(
     }
 }
 
-/// The addresses to try for each member: the one in the configuration, or else the hints of the
-/// state, of the proven member set and of the genesis, in this order. Operators can change the hint
-/// in the state (A9). A wrong hint is harmless, since peers prove their identity with their keys.
+/// The addresses to try for each member. An address in the configuration overrides all others.
+/// Without one, the node tries the address in the state, then the one in the proven member set,
+/// then the one in the genesis. Operators can change the address in the state (A9). A wrong address
+/// is harmless, since peers prove their identity with their keys.
 fn addresses(config: &FileConfig, member: &Member, state: SharedState) -> Addresses {
     let overrides: &BTreeMap<String, String> = &config.peer.addresses;
     let genesis = &member.trust.genesis().members;

@@ -9,9 +9,9 @@
 //! The core thread owns the protocol. The protocol answers each input with a *turn*: records for
 //! the log, and effects, such as messages to send. The core thread gives each turn to the log
 //! thread, which makes the records durable and only then performs the effects. There are two
-//! exceptions. The core thread itself performs the effects of a turn without records if no earlier
-//! turn waits for the log. And it sends PRE-PREPAREs and PREPAREs at once if a durable reservation
-//! covers them (D7).
+//! exceptions. First, if a turn has no records and no earlier turn waits for the log, the core
+//! thread performs the effects itself. Second, the core thread sends PRE-PREPAREs and PREPAREs at
+//! once if a durable reservation covers them (D7).
 
 pub(crate) mod channel;
 pub(crate) mod checkpoints;

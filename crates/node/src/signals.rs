@@ -5,13 +5,13 @@ use std::io;
 use std::os::unix::net::UnixDatagram;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Resolves when the node must stop: at SIGTERM, at SIGINT, and, if it runs on a terminal, at
-/// SIGHUP, which means that the terminal was closed. Without a terminal, the node ignores SIGHUP.
-/// Other daemons often read their files again at this signal. A node needs no signal for this,
-/// since it regularly looks for renewed certificates.
+/// Resolves when the node must stop, which is on SIGTERM or SIGINT. If `on_terminal` is true,
+/// SIGHUP also stops the node, since it means that the terminal was closed. Without a terminal, the
+/// node ignores SIGHUP. Many daemons reload their files on SIGHUP, but a node needs no such signal:
+/// it regularly looks for renewed certificates.
 ///
 /// # Errors
-/// If the system refuses to report a signal.
+/// If a signal handler cannot be installed.
 pub fn stop_signal(on_terminal: bool) -> io::Result<impl Future<Output = ()> + Send + 'static> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;

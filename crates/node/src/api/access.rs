@@ -1,4 +1,5 @@
-//! Who may send transactions, read the ledger and change both (A).
+//! Reports who may send transactions, who may read the ledger, and who may change these permissions
+//! (A).
 
 use crate::api::access_log;
 use crate::api::reads::max_entries;
@@ -110,8 +111,8 @@ fn each(
     Vec::new()
 }
 
-/// The largest number of keys that the operators can lose, whichever keys these are, and still
-/// approve changes; `None` if there are no operators.
+/// How many keys the operators can lose in the worst case and still approve changes. `None` if
+/// there are no operators.
 pub(crate) fn spare_operator_keys(state: &State) -> Option<u32> {
     let mut persons: BTreeMap<PublicKey, u32> = BTreeMap::new();
     for (_, _, person) in state.operators() {
@@ -121,8 +122,8 @@ pub(crate) fn spare_operator_keys(state: &State) -> Option<u32> {
     (!persons.is_empty()).then(|| spare_keys(persons.into_values().collect(), needed))
 }
 
-/// The largest number of keys that can be lost, whichever keys these are, so that at least `needed`
-/// persons still have a key. `keys` has the number of keys of each person.
+/// How many keys can be lost in the worst case while at least `needed` persons still have a key.
+/// `keys` says how many keys each person has.
 fn spare_keys(mut keys: Vec<u32>, needed: usize) -> u32 {
     keys.sort_unstable();
     let fatal = (keys.len() + 1).saturating_sub(needed);

@@ -22,7 +22,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
-/// A line contains at most this many characters of a name or path. Legal names are not longer.
+/// The log truncates a name or path to this many characters. Every valid name fits.
 const MAX_CHARS: usize = 1_024;
 
 tokio::task_local! {
@@ -91,7 +91,7 @@ impl Caller {
     }
 }
 
-/// Answers a request, and logs it if it reads the ledger.
+/// Answers `request`. Logs the call if its route reads the ledger.
 pub(crate) async fn record(State(caller): State<Caller>, request: Request, next: Next) -> Response {
     let path = request.uri().path();
     let is_read = !is_public(path);
@@ -130,17 +130,17 @@ fn note(add: impl FnOnce(&mut Noted)) {
     let _ = CALL.try_with(|call| add(&mut call.noted.lock().unwrap_or_else(PoisonError::into_inner)));
 }
 
-/// Adds to the line of this call what the call reads.
+/// Notes what the current call reads, for the call's log line.
 pub(crate) fn reads(what: impl FnOnce() -> Value) {
     note(|noted| noted.read = Some(what()));
 }
 
-/// Adds to the line of this call who owns its access token.
+/// Notes who owns the access token of the current call, for the call's log line.
 pub(crate) fn reader(key: PublicKey, name: impl FnOnce() -> Option<String>) {
     note(|noted| noted.reader = Some((key, name())));
 }
 
-/// Adds to the line of this call why its access token was refused.
+/// Notes why the node refused the access token of the current call, for the call's log line.
 pub(crate) fn refused(why: &str) {
     note(|noted| noted.refused = Some(cut(why)));
 }
@@ -153,7 +153,8 @@ pub(crate) fn refused_sender(sender: &PublicKey, name: impl FnOnce() -> Option<S
     });
 }
 
-/// Runs `task` as a part of this call: what `task` notes gets into the line of the call.
+/// Runs `task` as part of the current call, so that the notes of `task` appear in the call's log
+/// line.
 pub(crate) fn in_call<T>(task: impl Future<Output = T>) -> impl Future<Output = T> {
     let call = CALL.try_with(Arc::clone).ok();
     async move {
@@ -176,8 +177,8 @@ pub(crate) fn name_of(state: &LedgerState, key: &PublicKey) -> Option<String> {
     registered.map(text).or_else(earlier).filter(|name| !name.is_empty())
 }
 
-/// What a request reads, in the form of the access log: a key, a topic, a lock, or the hex digits
-/// of another key of the state.
+/// Describes the state key `key` for the access log: as a key of the key-value store, a topic or a
+/// lock. Any other state key appears in hex.
 pub(crate) fn state_key(key: &[u8]) -> Value {
     let below = |kind: StateKey<'_>| key.strip_prefix(&kind.to_bytes()[..]);
     if let Some(name) = below(StateKey::Kv(b"")) {
@@ -191,7 +192,7 @@ pub(crate) fn state_key(key: &[u8]) -> Value {
     }
 }
 
-/// Bytes as text, or else as `0x` and their hex digits.
+/// Formats `bytes` as text if they are UTF-8, and as `0x` with hex digits if they are not.
 pub(crate) fn text(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) => cut(text),

@@ -38,11 +38,12 @@ const PUBLIC_ROUTES: [&str; 12] = [
 const ENDLESS_ROUTES: [&str; 2] = ["/v1/events", "/quorate.v1.Ledger/Subscribe"];
 /// How often a node checks whether the reader of an endless stream is still registered.
 const REGISTRY_CHECK: Duration = Duration::from_millis(500);
-/// More routes that need no access token, by the beginning of their paths: the gRPC services for
-/// health and reflection, and the explanations of error codes.
+/// Path prefixes of further routes that need no access token: the gRPC services for health and
+/// reflection, and the explanations of error codes.
 const PUBLIC_BEGINNINGS: [&str; 2] = ["/grpc.", "/v1/errors/"];
 
-/// Passes a request on if its route is public or its sender may read. Otherwise answers why not.
+/// Passes a request on if its route is public or its sender may read. Refuses any other request,
+/// and gives the reason.
 pub(crate) async fn check(State(shared): State<Arc<Shared>>, request: Request, next: Next) -> Response {
     let path = request.uri().path();
     if is_public(path) {
@@ -51,7 +52,8 @@ pub(crate) async fn check(State(shared): State<Arc<Shared>>, request: Request, n
     let (is_endless, is_grpc) = (ENDLESS_ROUTES.contains(&path), is_grpc(request.headers()));
     if !is_private(&shared) {
         let response = next.run(request).await;
-        // Only a stream must end when the ledger becomes private. An error is just a short answer.
+        // A stream must end when the ledger becomes private. An error response is short and ends by
+        // itself.
         return match is_endless && response.status().is_success() {
             true => response.map(|body| end_after(body, became_private(shared), is_grpc)),
             false => response,
@@ -74,7 +76,8 @@ pub(crate) async fn check(State(shared): State<Arc<Shared>>, request: Request, n
     }
 }
 
-/// Whether a path needs no access token, since it reveals nothing of the ledger's content.
+/// Whether `path` is public. A public path reveals nothing of the ledger's content, so it needs no
+/// access token.
 pub(crate) fn is_public(path: &str) -> bool {
     PUBLIC_ROUTES.contains(&path) || PUBLIC_BEGINNINGS.iter().any(|beginning| path.starts_with(beginning))
 }

@@ -16,7 +16,7 @@ use tonic::Status;
 const BLOCKS_READ_AHEAD: usize = 2;
 
 impl Service {
-    /// The block at this height, or the newest one for height 0.
+    /// The block at `asked.height`, or the newest block if that height is 0.
     pub(crate) fn get_block(&self, asked: v1::GetBlockRequest) -> Result<v1::Block, Status> {
         access_log::reads(|| json!({ "block": asked.height }));
         let height = match asked.height {
@@ -35,7 +35,8 @@ impl Service {
         with_store(&self.shared.blocks, |blocks| Ok::<_, std::io::Error>(blocks.first()))
     }
 
-    /// Says that this node lacks an old block, and which ones it has.
+    /// An error message that says that this node lacks the block at `height`, and which blocks the
+    /// node has.
     pub(crate) fn lacks(&self, height: Seq) -> String {
         lacks(&self.shared, height)
     }
@@ -71,7 +72,8 @@ impl Service {
     }
 }
 
-/// Says that this node lacks an old block, and which ones it has.
+/// An error message that says that this node lacks the block at `height`, and which blocks the node
+/// has.
 fn lacks(shared: &Shared, height: Seq) -> String {
     let first = with_store(&shared.blocks, |blocks| Ok::<_, std::io::Error>(blocks.first()));
     let first = first.map_or_else(|_| String::new(), |first| format!("; it has the blocks from {first} on"));
@@ -100,8 +102,7 @@ async fn send_all(
     }
 }
 
-/// The block at this height, if this node has it. The certificate of this block comes with it, if
-/// there is one.
+/// The block at `height`, if this node has it. Includes the block's certificate, if there is one.
 fn stored(shared: &Shared, height: Seq, without_outputs: bool) -> Result<Option<v1::Block>, Status> {
     let Some(stored) = with_store(&shared.blocks, |blocks| blocks.block(height))? else { return Ok(None) };
     let certificate = with_store(&shared.blocks, |blocks| blocks.certificate(height))?;

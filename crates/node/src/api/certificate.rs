@@ -24,9 +24,10 @@ const WARNING_DAYS: u64 = 30;
 /// A certificate with its key, ready for connections.
 pub(crate) struct Served {
     pub(crate) acceptor: TlsAcceptor,
-    /// When the certificate expires, in milliseconds since 1970. `None` if it cannot be read.
+    /// When the certificate expires, in milliseconds since 1970. `None` if the expiry time cannot
+    /// be read.
     pub(crate) expires_ms: Option<u64>,
-    /// The certificate, and the certificates of its issuers as far as the file has them.
+    /// The certificate, followed by any issuer certificates in the same file.
     pub(crate) chain: Vec<CertificateDer<'static>>,
 }
 
@@ -41,7 +42,7 @@ struct State {
     served: Served,
     /// The [`fingerprint`] of the files that the node read last.
     files: u64,
-    /// When the log last named the expiry of this certificate.
+    /// When the node last logged the expiry time of this certificate.
     logged_ms: Option<u64>,
 }
 
@@ -96,8 +97,9 @@ impl RenewedTls {
         }
     }
 
-    /// Logs when the certificate expires. If clients that connect to the address `api` refuse the
-    /// certificate, also logs why. Logs this once, and again each day while there is a warning.
+    /// Logs the expiry time of the certificate. If clients that connect to `api` would refuse the
+    /// certificate, also logs why. These lines appear once, and repeat daily while one of them is a
+    /// warning.
     fn log_state(&self, now_ms: u64, api: &str) {
         let mut state = self.state();
         let Some(expires_ms) = state.served.expires_ms else { return };
@@ -170,7 +172,8 @@ fn fingerprint(api: &ApiSection) -> u64 {
     hasher.finish()
 }
 
-/// When this certificate expires, in milliseconds since 1970. `None` if it cannot be read.
+/// When `certificate` expires, in milliseconds since 1970. `None` if the certificate cannot be
+/// parsed.
 pub(crate) fn expiry_ms(certificate: &[u8]) -> Option<u64> {
     let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let seconds = certificate.validity().not_after.timestamp();

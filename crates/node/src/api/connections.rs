@@ -18,13 +18,13 @@ use tokio::time::Sleep;
 
 /// A new connection is closed if its first bytes take longer than this.
 const SILENCE_LIMIT: Duration = Duration::from_secs(10);
-/// How many bytes must arrive in that time. Every HTTP/2 connection begins with a preface of this
-/// length. Nearly every HTTP/1 request is longer.
+/// How many bytes must arrive within `SILENCE_LIMIT`. Every HTTP/2 connection begins with a preface
+/// of this length. Nearly every HTTP/1 request is longer.
 const FIRST_BYTES: usize = 24;
 /// The largest number of connections, even if the process may open many more file descriptors.
 const MAX_CONNECTIONS: u64 = 8_192;
-/// How many further connections the node accepts once all others are taken. Only health probes and
-/// metrics get answers on them.
+/// How many spare connections the node accepts beyond the limit for clients. On a spare connection,
+/// it answers only health probes and requests for metrics.
 const PROBE_CONNECTIONS: usize = 32;
 /// After `KEEP_ALIVE_IDLE` without traffic, the system asks whether the client's machine still
 /// knows the connection. Without an answer, it asks again at each `KEEP_ALIVE_INTERVAL`, and closes
@@ -81,7 +81,7 @@ impl<L: Listener<Addr = SocketAddr>> Limited<L> {
         }
     }
 
-    /// Logs the calls on these connections.
+    /// Records the calls on this listener's connections in `log`.
     pub(crate) fn logged(self, log: Option<AccessLog>) -> Self {
         Self { log, ..self }
     }

@@ -6,22 +6,23 @@ use quorate_types::operation::{self, StoredValue};
 use quorate_types::state::KV_EXPIRY;
 use quorate_types::{LedgerTime, StateKey};
 
-/// How many expiries the node examines for one answer. The limit is low, since execution waits in
-/// the meantime.
+/// How many expiry records the node examines for one answer. The limit is low, since the scan
+/// blocks execution.
 const EXAMINED: usize = 4_096;
-/// An expiry in the state begins with a time of this many bytes. The key follows.
+/// An expiry record in the state consists of a time of this many bytes, followed by the key that
+/// expires.
 const TIME_BYTES: usize = 8;
 
-/// Up to `limit` keys that will expire, without their values. Also returns where the next answer
-/// begins, which is empty if there are no more such keys.
+/// Up to `limit` keys that will expire, without their values. Also returns the cursor for the next
+/// page. The cursor is empty if there are no more such keys.
 ///
-/// When a client changes the time at which a key expires, the earlier expiry stays in the state. So
-/// one key may have several expiries, and only one of them counts (see `counting_expiry`). The
-/// times of expiries are rounded up.
+/// When a client changes the time at which a key expires, the old expiry record stays in the state.
+/// So one key may have several records, of which only one is in effect (see `counting_expiry`). The
+/// times in the records are rounded up.
 pub(crate) fn expiring(state: &State, asked: &KvExpiring, limit: usize) -> (Vec<KvEntry>, Vec<u8>) {
     let kind = StateKey::Of(operation::APP, &[KV_EXPIRY]).to_bytes();
     // The zero byte makes the range begin just after `asked.after`. If `asked.after` is empty, the
-    // range leaves out the leaf whose key is only `kind`, which is no expiry.
+    // range leaves out the leaf whose key is only `kind`, since that leaf is not an expiry record.
     let from = [&kind[..], &asked.after, &[0]].concat();
     let leaves = state.tree().leaves().range(from..).map(|(leaf, _)| leaf.as_slice());
     let expiries = leaves.map_while(|leaf| leaf.strip_prefix(&kind[..]));
@@ -35,8 +36,8 @@ pub(crate) fn expiring(state: &State, asked: &KvExpiring, limit: usize) -> (Vec<
     (entries, Vec::new())
 }
 
-/// The entry for the key of this expiry. `None` if the key does not begin with `prefix`, or if this
-/// expiry does not count.
+/// The entry for the key in the record `expiry`. `None` if the key does not begin with `prefix`, or
+/// if the record is not in effect.
 fn entry(state: &State, expiry: &[u8], prefix: &[u8]) -> Option<KvEntry> {
     let (due, key) = expiry.split_at_checked(TIME_BYTES)?;
     if !key.starts_with(prefix) {
@@ -49,9 +50,9 @@ fn entry(state: &State, expiry: &[u8], prefix: &[u8]) -> Option<KvEntry> {
     counts.then(|| KvEntry { key: key.to_vec(), value, height: stored.height, index, expires_ms })
 }
 
-/// The time in the expiry that counts for a key which expires at `expires`. This time is `expires`,
-/// rounded up to a multiple of some power of two. If the state has several expiries of the key with
-/// such a time, the earliest one counts.
+/// Finds the expiry record that is in effect for `key`, and returns the time in that record. This
+/// time is `expires`, rounded up to a multiple of some power of two. If several records of `key`
+/// have such a time, the earliest one is in effect.
 fn counting_expiry(state: &State, key: &[u8], expires: LedgerTime) -> Option<[u8; TIME_BYTES]> {
     let steps = (0..u64::BITS).map(|bit| 1_u64 << bit);
     let mut times = steps.map(|step| expires.0.div_ceil(step).saturating_mul(step).to_be_bytes());

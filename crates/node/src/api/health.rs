@@ -21,8 +21,8 @@ const MAX_SILENCE_MS: u64 = 4_000;
 const KNOWN_SERVICES: [&str; 2] = ["", "quorate.v1.Ledger"];
 
 /// Why this node cannot take transactions, or why no quorum can commit them; `None` if the node is
-/// ready. The age of the last commit does not count. Otherwise all nodes of an idle ledger would
-/// become unready.
+/// ready. The check ignores the age of the last commit, so that the nodes of an idle ledger stay
+/// ready.
 pub(crate) fn why_not_ready(shared: &Shared) -> Option<String> {
     let published = shared.published();
     let status = published.status;
@@ -52,8 +52,9 @@ pub(crate) fn why_not_ready(shared: &Shared) -> Option<String> {
     }
 }
 
-/// Why this member reaches no quorum. A link to a frozen machine stays open for 10 s, so the time
-/// since the last messages of the others counts too.
+/// Why this member cannot reach a quorum. A link to a frozen machine stays open for 10 s, so
+/// counting links is not enough. The check also uses `silence_ms`, the time since this member last
+/// heard from a quorum.
 fn why_no_quorum(reachable: usize, needed: usize, silence_ms: u64) -> Option<String> {
     if needed == 1 {
         None

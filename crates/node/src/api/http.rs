@@ -24,7 +24,7 @@ use utoipa_axum::routes;
 /// If the core thread publishes no status for this long, it counts as stuck.
 const STUCK_LIMIT: Duration = Duration::from_secs(5);
 
-/// What metrics and health probes need.
+/// The state that the handlers for metrics and health probes share.
 #[derive(Clone)]
 struct Probed {
     service: Service,

@@ -15,8 +15,8 @@ use tonic::Status;
 /// The largest number of handovers in one answer.
 const MAX_HANDOVERS: usize = 64;
 
-/// What a node needs to sign two statements for clients: READY says that it follows the ledger
-/// (G3), READ-MARK how far it has executed (X1). Neither is a vote.
+/// What a node needs to sign two statements for clients. READY says that the node follows the
+/// ledger (G3). READ-MARK says how far the node has executed (X1). Neither is a vote.
 pub(crate) struct Readiness {
     pub(crate) store: StoreId,
     keys: Mutex<Vec<Ed25519Signer>>,
@@ -71,7 +71,8 @@ impl Service {
         }
     }
 
-    /// The first block for which this node may vote, if the next member set names its store (L2).
+    /// If the next member set names this node's store, returns the first block for which the node
+    /// may vote (L2).
     pub(crate) fn named_from(&self) -> Option<Seq> {
         let next = self.shared.state.read().member_set(self.shared.trust.members().epoch().next())?;
         let named = next.seats.iter().any(|seat| seat.member.store == Some(self.readiness.store));

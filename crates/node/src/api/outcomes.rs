@@ -83,8 +83,8 @@ impl Service {
         Ok(self.wait_for(id, wait).await)
     }
 
-    /// Whether this replica has removed this block, or never had it because it fetched a later
-    /// state.
+    /// Whether the block at `height` is too old for this replica: the replica has pruned the block,
+    /// or skipped it in a state transfer.
     pub(crate) fn is_pruned(&self, height: Seq) -> bool {
         with_store(&self.shared.blocks, |blocks| Ok::<_, std::io::Error>(blocks.first()))
             .is_ok_and(|first| height < first)

@@ -1,16 +1,17 @@
-//! Slows down a client's stream of transactions after rejected ones (C5). The node stops reading
-//! the stream for a while. Flow control then slows down this client and no other.
+//! Slows down a client's stream after the node has refused transactions from it (C5). The node
+//! stops reading the stream for a while. Flow control then slows down this client and no other.
 
 use quorate_engine::Answer;
 use quorate_types::{ErrorCode, limits};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long the node stops reading after a transaction that it refused at once or with `Busy`, or
-/// whose signature is invalid.
+/// How long the node stops reading after it refuses a transaction in one of three ways: before
+/// verification, with `Busy`, or for an invalid signature.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(50);
-/// How long the node stops reading for each validly signed transaction whose refusal the sender
-/// could have foreseen. This is about a hundred times as long as the verification took.
+/// How long the node stops reading for each useless transaction. Such a transaction has a valid
+/// signature, but its sender could have foreseen the refusal. The pause is about a hundred times as
+/// long as verifying the signature.
 const USELESS_PAUSE: Duration = Duration::from_millis(5);
 /// How many transactions a new stream may have in flight. Each executed transaction allows one
 /// more.
@@ -72,8 +73,8 @@ impl Pace {
         }
     }
 
-    /// The number of invalid signatures if it has reached the limit that ends the stream, else
-    /// `None`.
+    /// The number of invalid signatures, once there are enough to end the stream. `None` until
+    /// then.
     pub(crate) fn too_many_invalid(&self) -> Option<u32> {
         (self.invalid >= MAX_INVALID).then_some(self.invalid)
     }
@@ -85,7 +86,7 @@ impl Pace {
         self.paused_until = self.paused_until.max(Some(until));
     }
 
-    /// Lengthens the current pause, so that each useless transaction counts.
+    /// Extends the pause by `USELESS_PAUSE`, so that the pauses for useless transactions add up.
     fn extend_pause(&mut self) {
         let now = Instant::now();
         self.paused_until = Some(self.paused_until.unwrap_or(now).max(now) + USELESS_PAUSE);

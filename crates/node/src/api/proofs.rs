@@ -10,7 +10,8 @@ use quorate_types::Seq;
 use std::time::Duration;
 use tonic::Status;
 
-/// The largest number of keys in one request. For each key the answer has a path of the state tree.
+/// The largest number of keys in one request. For each key the answer has a Merkle path in the
+/// state tree.
 const MAX_KEYS: usize = 64;
 /// How long a call waits for the certificate of an executed block.
 const CERTIFICATE_WAIT: Duration = Duration::from_secs(2);

@@ -13,7 +13,8 @@ use quorate_types::{PublicKey, SessionId, limits};
 use serde_json::{Value, json};
 use tonic::Status;
 
-/// How many entries an answer has at most, if the request asks for `limit`. Zero asks for no limit.
+/// The maximum number of entries in an answer, given the request's `limit`. A `limit` of zero asks
+/// for as many as the node allows.
 pub(crate) fn max_entries(limit: u32) -> usize {
     match limit as usize {
         0 => limits::MAX_LIST_ENTRIES,
@@ -136,7 +137,7 @@ impl Service {
     }
 }
 
-/// What a query asks for, in the access log.
+/// Describes `query` for the access log.
 fn query_text(query: Option<&Query>) -> Value {
     let (field, name) = match query {
         Some(Query::KvGet(key)) => ("key", key),

@@ -1,4 +1,5 @@
-//! Declares, before a raise of the ledger's rules, that this node's program knows the next version.
+//! Declares that this node's program knows the next version of the ledger's rules. Members make
+//! such declarations before a *raise*, which upgrades the ledger to that version.
 
 use crate::api::service::Service;
 use crate::diagnostics::fatal::disk_failed;
@@ -30,8 +31,8 @@ impl Service {
         rules
     }
 
-    /// Signs that this program knows the next version of some rules. First marks the data
-    /// directory, so that no older program can open it.
+    /// Signs a declaration that this program knows the next version of the rules named in `asked`.
+    /// Before signing, marks the data directory so that no older program can open the directory.
     pub(crate) fn declare_rules(
         &self,
         asked: v1::DeclareRulesRequest,
@@ -70,8 +71,9 @@ impl Service {
                 "this program knows the rules of {subject} only up to version {newest}"
             )));
         }
-        // A raise must end within a day. The ledger time stands still while no blocks are executed,
-        // so the day counts from the wall clock if that is ahead.
+        // The deadline of a raise may be at most a day away. Ledger time stands still while no
+        // blocks are executed, so the day starts at the ledger time or the wall-clock time,
+        // whichever is later.
         let now = time.max(LedgerTime(wall_millis()));
         if target.until <= time || target.until > now.plus_millis(raise::LONGEST_MS) {
             return Err(refused(

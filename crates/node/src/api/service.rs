@@ -33,7 +33,7 @@ pub(crate) struct Service {
     pub(crate) tls: Option<Arc<RenewedTls>>,
 }
 
-/// Runs `work` on a store. If the store is damaged or closed, returns the gRPC status for that.
+/// Runs `work` on a store. If the store is damaged or closed, returns a gRPC error.
 pub(crate) fn with_store<T, R, E: std::fmt::Display>(
     store: &Closable<T>,
     work: impl FnOnce(&mut T) -> Result<R, E>,
@@ -46,8 +46,8 @@ pub(crate) fn with_store<T, R, E: std::fmt::Display>(
 }
 
 impl Service {
-    /// The result of `future`. `None` if `limit` passes, the epoch ends or the node stops before
-    /// that.
+    /// Awaits `future`. Gives up and returns `None` when `limit` passes, the epoch ends or the node
+    /// stops.
     pub(crate) async fn within<T>(&self, limit: Duration, future: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             found = tokio::time::timeout(limit, future) => found.ok(),

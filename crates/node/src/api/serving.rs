@@ -27,8 +27,8 @@ const HEADERS_LIMIT: Duration = Duration::from_secs(60);
 /// take.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_LIMIT: Duration = Duration::from_secs(20);
-/// How many calls one HTTP/2 connection may have at the same time. Calls that wait for outcomes
-/// must leave room for others, and one client may have 1,024 transactions in flight.
+/// How many calls one HTTP/2 connection may have at the same time. One client may wait for the
+/// outcomes of 1,024 transactions, and needs room for other calls too.
 const CALLS_PER_CONNECTION: u32 = 4_096;
 /// If only health probes may use a connection, the node closes it after this time.
 const PROBE_LIMIT: Duration = Duration::from_secs(5);

@@ -1,5 +1,5 @@
-//! Reports the status of this node to `quorate status` and `quorate why`, and what the node waits
-//! for to `quorate why`.
+//! Reports the status of this node to `quorate status` and `quorate why`. Also tells `quorate why`
+//! what the node waits for.
 
 use crate::api::access::spare_operator_keys;
 use crate::api::health::why_not_ready;
@@ -40,7 +40,7 @@ impl Service {
             why = format!("{VOTES_FROM} {from} on");
         }
         // The lock is released at the end of this block, since a thread that locks the state twice
-        // can wait for itself for ever.
+        // can deadlock.
         let (ledger_time_ms, registry, spare_operator_keys) = {
             let state = shared.state.read();
             (state.time().0, state.registry_mode().name(), spare_operator_keys(&state))
@@ -210,8 +210,8 @@ fn timer_name(timer: WaitTimer) -> &'static str {
 pub(crate) const QUARANTINED: &str =
     "its ledger contradicts a certificate, so it answers no reads: see its log";
 
-/// Once the members have named a learner's store, the learner's status contains this text and the
-/// height of the first block for which it votes.
+/// Once the next member set names a learner's store, the learner's status contains this text and
+/// the height of the first block for which it votes.
 pub const VOTES_FROM: &str = "votes with this store from block";
 
 /// The state of a node in one word, and what it waits for if it does not vote.

@@ -20,8 +20,8 @@ use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-/// The verification of signatures takes turns between streams. All unary calls together count as
-/// one stream, with this number.
+/// Streams take turns to have their signatures verified. All unary calls together count as one
+/// stream, which has this number.
 const UNARY_CALLS: u64 = 0;
 /// The longest time that a client may ask a call to wait.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(300);
@@ -32,7 +32,7 @@ pub(crate) type OutcomeStream = Pin<Box<dyn Stream<Item = Result<v1::Outcome, St
 struct Submitted {
     id: TransactionId,
     sender: PublicKey,
-    /// The key under which the store's index has the transaction's sender, session and number.
+    /// The key for looking up the transaction's sender, session and number in the store's index.
     number: Vec<u8>,
 }
 
@@ -72,8 +72,8 @@ impl Service {
     }
 
     /// Turns an answer of the core into an outcome for the client. The core knows only recent
-    /// blocks. So before a client gets a refusal, this looks in the store for an older block that
-    /// used the transaction's number.
+    /// blocks. So before a client gets a refusal, this function looks in the store for an older
+    /// block that used the transaction's number.
     fn settle(&self, submitted: &Submitted, answer: &Answer) -> v1::Outcome {
         let id = submitted.id;
         let Answer::Refused(refusal) = answer else { return answered(id, answer) };
@@ -88,8 +88,8 @@ impl Service {
             return answered(id, answer);
         }
         match with_store(&self.shared.state_store, |store| store.number(&submitted.number)) {
-            // This replica may have removed the block that used the number, or never had it because
-            // it fetched a later state.
+            // This replica may have pruned the block that used the number, or skipped that block in
+            // a state transfer.
             Ok(None) if refusal.code == ErrorCode::NumberUsed && self.is_pruned(Seq::new(1)) => {
                 refused(id, ErrorCode::Pruned, 0)
             }
@@ -209,8 +209,8 @@ impl Service {
     }
 }
 
-/// A call that waits for an answer. Dropping it, as when the client disconnects, makes the core
-/// forget its token.
+/// A call that waits for an answer. When the call is dropped, for example because the client
+/// disconnects, the core forgets the call's token.
 struct Call<'a> {
     service: &'a Service,
     token: u64,
@@ -218,8 +218,8 @@ struct Call<'a> {
 }
 
 impl Call<'_> {
-    /// Returns `outcome`, the core's answer. The core forgets the token of a call when it answers,
-    /// so dropping this value then sends the core no message.
+    /// Marks the call as answered, and returns `outcome`. The core forgot the call's token when it
+    /// answered, so dropping `self` sends the core no message.
     fn answered(mut self, outcome: v1::Outcome) -> v1::Outcome {
         self.waits = false;
         outcome

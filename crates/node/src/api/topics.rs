@@ -1,5 +1,6 @@
-//! Reads the entries of a topic. The state has only their number and hash, so the entries come from
-//! the blocks that this replica still has.
+//! Reads the entries of a topic. The state does not store the entries: it stores only how many
+//! there are, and a running hash over them. So this module reads the entries from the blocks that
+//! this replica still has.
 
 use crate::api::service::{Service, with_store};
 use quorate_api::v1::{TopicEntry, read_local_request::TopicRead};
@@ -8,7 +9,8 @@ use quorate_types::{Batch, Operation, Operations, PublicKey, Seq, TransactionId,
 use std::sync::Arc;
 use tonic::Status;
 
-/// The place of an entry: height, index of the transaction, index of the operation.
+/// Where an entry is stored: the block height, the transaction's index in the block, and the
+/// operation's index in the transaction.
 type Place = (Seq, u32, u32);
 
 /// The batch and the transaction that were read last. Neighbouring entries are mostly in the same
@@ -31,7 +33,7 @@ impl Service {
     /// entries that the topic has after the block at `height`.
     ///
     /// # Errors
-    /// If this replica lacks the first of these entries.
+    /// If this replica lacks the first requested entry, `read.from`.
     pub(crate) fn topic_entries(
         &self,
         read: &TopicRead,
@@ -62,7 +64,7 @@ impl Service {
             }
         }
         // A new entry is in the state a moment before it is in the index. If the index lacks the
-        // entry only for this reason, the answer is empty and no error.
+        // entry only for this reason, the client gets an empty answer instead of an error.
         let is_indexed = self.shared.status().executed >= height;
         if entries.is_empty() && read.from < length && is_indexed {
             let held = first_held(read.from, length, |index| Ok::<_, Status>(place(index)?.is_some()))?;
@@ -99,8 +101,8 @@ impl LastRead {
     }
 }
 
-/// Says that this replica lacks the entry `from`, and which later entries it has. `held` is the
-/// first of these.
+/// An error message that says that this replica lacks the entry `from`, and which later entries the
+/// replica has. `held` is the index of the first such entry.
 fn lacks(from: u64, held: Option<u64>) -> String {
     let has = match held {
         Some(held) => format!("it has the entries from {held} on"),

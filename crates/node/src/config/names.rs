@@ -1,5 +1,5 @@
-//! The names of all configuration keys and of their environment variables, to find what a user
-//! meant by a name that does not exist.
+//! The names of all configuration keys and of their environment variables. They serve to suggest a
+//! correction for a misspelt name.
 
 /// All keys by section. A test compares them with [`super::FileConfig`].
 const KEYS: [(&str, &[&str]); 7] = [
@@ -27,8 +27,8 @@ pub fn nearest<'n>(name: &str, known: impl Iterator<Item = &'n str>) -> Option<&
     let plain = |name: &str| name.replace(['_', '-', '.'], "").to_lowercase();
     let name = plain(name);
     let distance = |known: &&str| strsim::damerau_levenshtein(&name, &plain(known));
-    // With one letter changed, a short name can be another word. So a short name is similar only to
-    // a name with the same letters.
+    // With one letter changed, a short name can be another word. So a short name must match
+    // exactly, apart from case and separators.
     let most = if name.len() < 6 { 0 } else { 2 };
     known.map(|known| (distance(&known), known)).filter(|(far, _)| *far <= most).min().map(|(_, known)| known)
 }

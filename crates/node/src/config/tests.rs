@@ -60,7 +60,7 @@ fn a_node_does_not_serve_without_tls_because_of_a_missing_underscore() {
     let certificate = [("QUORATE_API_TLS_CERT", "tls.pem")];
     let error = load("", &certificate).expect_err("ignored").to_string();
     assert!(error.contains("QUORATE_API_TLS_CERT:") && error.contains("QUORATE_API__TLS_CERT?"), "{error}");
-    // The file sets the key, so the node serves with TLS, and the wrong variable is no error.
+    // The file configures TLS, so the misspelt variable does not cause an error.
     assert!(load("[api]\ntls-cert = \"tls.pem\"\ntls-key = \"key.pem\"\n", &certificate).is_ok());
 }
 

@@ -1,4 +1,4 @@
-//! The file of the access log. A thread of its own writes it, so a slow or full disk delays no
+//! The file of the access log. A dedicated thread writes the file, so a slow or full disk delays no
 //! request.
 
 use std::fs::{File, OpenOptions};
@@ -91,7 +91,7 @@ struct Writer {
     checked: Instant,
 }
 
-/// Opens the file to append to it. Only its owner may read it.
+/// Opens the file at `path` for appending. A new file is readable only by its owner.
 fn open(path: &Path) -> io::Result<(File, u64)> {
     let file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
     let len = file.metadata()?.len();

@@ -23,8 +23,9 @@ pub(crate) fn disk_failed(what: &str, error: &dyn std::fmt::Display) -> ! {
     std::process::exit(i32::from(text.exit))
 }
 
-/// Ends the process before it executes a block or installs a state with rules that it does not
-/// know. The data directory stays unchanged for a newer program.
+/// Ends the process because a block or a fetched state needs rules that this program does not know.
+/// The node neither executes the block nor installs the state. The data directory stays unchanged,
+/// so that a newer program can continue from it.
 pub(crate) fn program_too_old(unknown: &UnknownRules) -> ! {
     let text = ErrorCode::ProgramTooOld.text();
     let _ = writeln!(

@@ -14,8 +14,9 @@ pub(crate) fn lost_lines() -> u64 {
     LOST_LINES.load(Ordering::Relaxed)
 }
 
-/// Writes log lines. If a line cannot be written, for example because the disk is full, this counts
-/// the line and reports success. `tracing` would answer an error with `eprintln!`, which panics.
+/// Writes log lines. If a line cannot be written, for example because the disk is full, the writer
+/// counts the line as lost and reports success. If it returned an error, `tracing` would print that
+/// error with `eprintln!`, which would panic.
 struct Lossy<'c, W> {
     to: W,
     lost: &'c AtomicU64,
@@ -87,9 +88,9 @@ fn level(word: &str) -> Option<&'static str> {
     })
 }
 
-/// Translates `log.level` for `tracing`. `tracing` would take an unknown level for the name of a
-/// module, and then log only that module. If the text names only modules, all other modules still
-/// log their warnings.
+/// Translates `text`, the value of `log.level`, into filter directives for `tracing`. Rejects an
+/// unknown level, since `tracing` would mistake it for a module name and log only that module. If
+/// `text` names only modules, all other modules still log their warnings.
 fn directives(text: &str) -> Result<String, String> {
     let unknown =
         |word: &str| format!("{word:?} is no level. The levels are off, error, warn, info, debug and trace");

@@ -340,8 +340,8 @@ impl Metrics {
         self.sync_seconds.get_or_create(&FileLabel { file }).observe(took.as_secs_f64());
     }
 
-    /// Records that one sync of the log covered this many turns of the core thread. A turn is what
-    /// the core answers to one input.
+    /// Records that one sync of the log covered `turns` turns of the core thread. A turn consists
+    /// of the records and effects that the core produces for one input.
     pub fn flushed(&self, turns: usize) {
         self.log_flush_records.observe(number(turns));
     }
@@ -416,7 +416,7 @@ fn raise(counter: &Counter, counted: u64) {
     counter.inc_by(counted.saturating_sub(counter.get()));
 }
 
-/// Converts a count for a histogram. Counts above `u32::MAX` become the largest value.
+/// Converts a count for a histogram. Counts above `u32::MAX` become `f64::MAX`.
 fn number(count: usize) -> f64 {
     u32::try_from(count).map_or(f64::MAX, f64::from)
 }
@@ -441,8 +441,8 @@ pub fn process_usage() -> (f64, i64) {
     (ticks.as_secs_f64(), resident_bytes(&status))
 }
 
-/// The resident memory that /proc/self/status names. Unlike /proc/self/stat, that file counts in
-/// KiB, whatever the page size.
+/// Parses the resident memory from `status`, the text of /proc/self/status. That file counts in
+/// KiB, whereas /proc/self/stat counts in pages, whose size varies between systems.
 fn resident_bytes(status: &str) -> i64 {
     let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
     resident.and_then(|kib| kib.trim().parse::<i64>().ok()).map_or(0, |kib| kib.saturating_mul(1_024))

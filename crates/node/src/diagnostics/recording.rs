@@ -46,8 +46,8 @@ type StartFrame = (
 );
 /// Clocks, kind and payload of the input.
 type InputFrame = ((u64, u64), u8, Vec<u8>);
-/// The signatures that the replica made for an input, and the digest of its verdict, records and
-/// effects.
+/// The signatures that the replica made for an input, and the digest of the resulting verdict,
+/// records and effects.
 type OutcomeFrame = (Vec<Signature>, Digest);
 
 const REQUESTS: u8 = 0;
@@ -241,7 +241,7 @@ pub struct Replayed {
     /// The status after the last input.
     pub status: quorate_pbft::ReplicaStatus,
     /// How many bytes follow the last complete input. More than zero if the process was killed
-    /// while it wrote.
+    /// during a write.
     pub cut_bytes: usize,
 }
 
@@ -261,8 +261,8 @@ impl Signer for ReplaySigner {
     fn sign(&self, bytes: &[u8]) -> Signature {
         let next = self.recorded.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
         let claim = |signature| Claim::new(self.key, bytes.to_vec(), signature, Rule::Zip215);
-        // If the recorded signature is not valid, zeros take its place. They change the digest of
-        // the effects, so the replay fails.
+        // If the recorded signature is not valid, zeros take its place. The zeros change the digest
+        // of the effects, so the replay fails.
         next.filter(|signature| Ed25519Verifier.verify(&[claim(*signature)]) == [true])
             .unwrap_or(Signature([0; 64]))
     }
@@ -302,7 +302,7 @@ impl Frames {
 /// Runs the core again with the inputs of a recording.
 ///
 /// # Errors
-/// If the file cannot be read, or the core has other effects than in the recording.
+/// If the file cannot be read, or the core's effects differ from the recorded ones.
 pub fn replay(path: &Path) -> Result<Replayed, ReplayError> {
     let mut frames = Frames::open(path)?;
     let mut replayer = Replayer::start(&mut frames)?;
@@ -331,7 +331,7 @@ struct Replayer {
     replica: Replica<ReplaySigner>,
 }
 
-/// Checks the version of a recording, and makes the trust root of its genesis.
+/// Checks the version of a recording, and builds the trust root from `genesis_text`.
 fn trusted(version: u32, genesis_text: &str) -> Result<TrustRoot, ReplayError> {
     let malformed = |why: String| ReplayError::Malformed(0, why);
     if version != VERSION {

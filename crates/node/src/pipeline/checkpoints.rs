@@ -27,8 +27,8 @@ enum Work {
 pub(crate) struct Checkpoints {
     work: Option<Sender<Work>>,
     thread: Option<JoinHandle<()>>,
-    /// The height of the last state that became durable, until [`Checkpoints::became_durable`]
-    /// takes it.
+    /// The height of the last state that became durable. [`Checkpoints::became_durable`] reads and
+    /// clears this value.
     durable: Arc<Mutex<Option<Seq>>>,
 }
 
@@ -88,8 +88,8 @@ impl Drop for Checkpoints {
     }
 }
 
-/// Removes old blocks, except the last `retain` blocks below the checkpoint `durable` and those
-/// that the node needs to start again.
+/// Removes old blocks. Keeps the last `retain` blocks below the checkpoint `durable`, and all
+/// blocks that the node needs for a restart.
 fn prune(shared: &Shared, durable: Seq, retain: u64) {
     let status = shared.status();
     let pruned = shared.blocks.with(|blocks| {

@@ -194,8 +194,8 @@ impl<S: Signer> CoreThread<S> {
         self.hand_over(turn);
     }
 
-    /// Performs at once the effects that need not wait for the log, and gives the rest of the turn
-    /// to the log thread.
+    /// Immediately performs the effects that need not wait for the log. Gives the rest of `turn` to
+    /// the log thread.
     fn hand_over(&mut self, turn: Output) {
         let Output { mut outbox, actions, .. } = turn;
         self.dispatcher.shared.set_read_index(&self.host.status());
@@ -208,8 +208,8 @@ impl<S: Signer> CoreThread<S> {
         if outbox.is_empty() {
             return;
         }
-        // If no earlier turn waits for the log, and this one has nothing to record, its effects
-        // need not pass the log thread.
+        // If `turn` has no records and no earlier turn waits for the log, the effects can bypass
+        // the log thread.
         let is_idle = self.dispatcher.shared.released() == self.handed_over;
         match if is_idle { outbox.into_free_effects() } else { Err(outbox) } {
             Ok(effects) => effects.into_iter().for_each(|effect| self.dispatcher.apply(effect)),

@@ -1,6 +1,7 @@
 //! Performs the actions of the engine: sends messages, and gives work to the other threads.
 //!
-//! The log thread performs the actions that had to wait for the log, the core thread all others.
+//! The log thread performs the actions that had to wait for the log. The core thread performs all
+//! others.
 
 use crate::pipeline::channel::{Sender, post};
 use crate::pipeline::inputs::{CoreInput, ExecutionInput, StateInput};
@@ -40,8 +41,9 @@ impl PeerLinks {
         }
     }
 
-    /// C5: slows down a peer that sent a malformed message or an invalid signature. For some time
-    /// after an invalid signature, the node also calls this if the peer sends more than its share.
+    /// C5: slows down a peer that sent a malformed message or an invalid signature. The node also
+    /// calls this function when a peer overflows its verification queue while on probation for an
+    /// earlier invalid signature.
     pub(crate) fn pause_reading(&self, peer: ReplicaId) {
         self.network.pause_reading(peer, INVALID_MESSAGE_PAUSE);
     }

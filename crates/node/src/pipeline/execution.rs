@@ -1,5 +1,5 @@
 //! The execution thread: executes committed batches, and writes blocks and their index entries
-//! without waiting for the disk. The checkpoint thread makes them durable (K1).
+//! without waiting for the disk. The checkpoint thread makes these writes durable (K1).
 
 use crate::diagnostics::fatal::{disk_failed, program_too_old};
 use crate::diagnostics::faults::Corruption;

@@ -1,5 +1,5 @@
-//! The queue in front of verification. It keeps sources apart, so that a peer or client that sends
-//! too much, or invalid signatures, does not hold up the others (Aardvark: Clement et al.,
+//! The queue in front of verification. It keeps sources apart, so that a peer or client that floods
+//! the node or sends invalid signatures does not hold up the others (Aardvark: Clement et al.,
 //! NSDI'09).
 //!
 //! Peers and clients are two classes, and peers get more turns than clients. Within a class the
@@ -33,8 +33,8 @@ pub(crate) const QUANTUM: usize = 64;
 const PEER_TURNS_PER_CLIENT_TURN: usize = 3;
 /// How many items of one source may wait.
 pub(crate) const MAX_ITEMS_PER_SOURCE: usize = 1_024;
-/// How many bytes of one source may wait: twice as many as the proposals that a primary may have in
-/// flight.
+/// How many bytes of one source may wait: twice the total size of the proposals that a primary may
+/// have in flight.
 pub(crate) const MAX_BYTES_PER_SOURCE: usize = 16 * 1024 * 1024;
 /// How many items of all clients together may wait.
 pub(crate) const MAX_CLIENT_ITEMS: usize = 4_096;
@@ -45,8 +45,9 @@ pub(crate) const MAX_ITEMS_ON_PROBATION: usize = 128;
 /// After a batch with an invalid signature, sources on probation wait this many times as long as
 /// the verification of that batch took. So they take at most a tenth of a CPU core's time.
 const REST_FACTOR: u32 = 9;
-/// For this long after an invalid signature of any client, each new stream begins on probation for
-/// one item. Otherwise a client could escape its probation with a new stream.
+/// This period begins whenever a client sends an invalid signature. During the period, each new
+/// stream is on probation for its first item. Without this rule, a client could escape probation by
+/// opening a new stream.
 const WARY_PERIOD: Duration = Duration::from_secs(10);
 
 /// What an item costs.
@@ -61,8 +62,8 @@ pub(crate) struct Weight {
 struct Lane<T> {
     items: VecDeque<(Weight, T)>,
     bytes: usize,
-    /// How many signatures are left over from the source's earlier turns. In its next turn, this
-    /// node verifies up to this many more. The credit is lost when the lane becomes empty.
+    /// The deficit counter: how many signature checks the source left unused in earlier turns. The
+    /// source may use them in its next turn. The credit is lost when the lane becomes empty.
     credit: usize,
     /// For how many more items the source is on probation. Zero if it is trusted.
     probation: usize,
@@ -112,8 +113,8 @@ struct State<T> {
     closed: bool,
 }
 
-/// A queue with a limit for each source. If one source sends too fast, the queue refuses its items,
-/// and still takes those of the other sources.
+/// A queue with a limit for each source. If one source sends too fast, the queue refuses that
+/// source's items, and still takes those of the other sources.
 pub(crate) struct FairQueue<T> {
     state: Mutex<State<T>>,
     filled: Condvar,
@@ -165,8 +166,8 @@ impl<T> Class<T> {
         !self.trusted.is_empty() || (!resting && !self.on_probation.is_empty())
     }
 
-    /// Gives the next source its turn, and adds the items that fit into the batch. Sources on
-    /// probation get every other turn, each with a batch of its own.
+    /// Gives the next source its turn, and adds the items that fit into the batch. Every second
+    /// turn goes to a source on probation, which gets a batch to itself.
     fn serve(&mut self, batch: &mut Batch<T>, resting: bool) {
         let may_serve_probation = !resting && batch.items.is_empty() && !self.on_probation.is_empty();
         let serve_probation = may_serve_probation && (self.trusted.is_empty() || !self.served_probation);

@@ -81,7 +81,7 @@ pub(crate) enum StateInput {
     ReadHandover { to: ReplicaId, epoch: Epoch },
     /// Store a fetched part of a state, so that the node need not fetch it again after a restart.
     KeepTransfer(TransferRecord),
-    /// End the thread. Without this message it would go on running as long as an open client
-    /// connection holds a sender of its channel.
+    /// End the thread. Without this message, the thread would run as long as any client connection
+    /// holds a `Sender` of the thread's channel.
     Stop,
 }

@@ -16,14 +16,14 @@ const RIVALS_LIMIT: Duration = Duration::from_secs(30);
 pub(crate) struct PeerFaults {
     /// Why this node cannot connect to members that it must dial.
     unreachable: Mutex<BTreeMap<ReplicaId, String>>,
-    /// The members whose keys two nodes use, with the addresses of both nodes, and when these last
-    /// competed.
+    /// For each member whose keys are used by two nodes: the addresses of the two nodes, and when
+    /// the nodes last competed.
     rivals: Mutex<BTreeMap<ReplicaId, (Vec<String>, Instant)>>,
 }
 
 impl PeerFaults {
-    /// Replaces the reason why a member cannot be reached. Returns whether it is the first reason
-    /// since the last connection, so that the log names the fault once.
+    /// Records why `peer` is unreachable. Returns true for the first failure since the last
+    /// connection, so that the caller logs the fault only once.
     pub(crate) fn unreachable(&self, peer: ReplicaId, reason: String) -> bool {
         lock(&self.unreachable).insert(peer, reason).is_none()
     }
@@ -33,14 +33,14 @@ impl PeerFaults {
         lock(&self.unreachable).remove(&peer);
     }
 
-    /// Why this node cannot connect to a member. Empty if it can, or if the member must dial this
-    /// node.
+    /// Why this node cannot connect to `peer`. Empty if this node can connect, or if `peer` is the
+    /// side that dials.
     pub(crate) fn why_unreachable(&self, peer: ReplicaId) -> String {
         lock(&self.unreachable).get(&peer).cloned().unwrap_or_default()
     }
 
-    /// Notes that two nodes compete with the keys of one member. Returns whether they have just
-    /// begun, so that the log names the fault once.
+    /// Records that two nodes use the keys of `member`. Returns whether the conflict is new, so
+    /// that the caller logs it only once.
     pub(crate) fn compete(&self, member: ReplicaId, mut addresses: Vec<String>, now: Instant) -> bool {
         addresses.sort();
         let previous = lock(&self.rivals).insert(member, (addresses, now));

@@ -17,8 +17,9 @@ const MAX_INACTIVE: usize = 10_000;
 /// can use up the quota of another.
 pub(crate) struct ClientQuota {
     limiter: RateLimiter<PublicKey, HashMapStateStore<PublicKey>, MonotonicClock>,
-    /// Once there are more keys than this, the inactive ones are forgotten. That takes time for
-    /// each key, so it must not happen for each transaction while many clients are active.
+    /// Once the limiter has more keys than this, it forgets the inactive ones. That cleanup visits
+    /// every key. So the threshold grows with the number of active clients, or every transaction
+    /// would trigger a cleanup.
     most: Cell<usize>,
 }
 

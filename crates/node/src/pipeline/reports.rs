@@ -1,5 +1,5 @@
-//! Publishes the reports of the protocol as log lines and metrics. Scripts of operators match on
-//! the event names, so these must not change.
+//! Publishes the reports of the protocol as log lines and metrics. Operators' scripts match on the
+//! event names, so the names must not change.
 
 use crate::diagnostics::stall::{results_text, sides_text};
 use crate::pipeline::shared::Shared;

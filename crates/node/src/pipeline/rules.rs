@@ -51,8 +51,8 @@ pub(crate) fn refuses_outdated(state: SharedState) -> Refuses {
     })
 }
 
-/// Marks the data directory with the rules that the ledger follows. This must happen before
-/// anything is stored that an older program would read differently.
+/// Marks the data directory with the rules that the ledger follows. Call this before storing
+/// anything that an older program would read differently.
 pub(crate) fn mark_directory(shared: &Shared, time: LedgerTime, versions: Versions) {
     let application = shared.trust.genesis().app.as_str();
     let followed = [(raise::LEDGER, versions.ledger), (application, versions.application)];

@@ -179,7 +179,7 @@ impl Shared {
         self.next_client.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// X1: sets the height for READ-MARKs. Call this before any message leaves that depends on
+    /// X1: sets the height for READ-MARKs. Call this before sending any message that depends on
     /// `status`. Otherwise a client could learn of a write, and then get a READ-MARK with a height
     /// below that write.
     pub(crate) fn set_read_index(&self, status: &ReplicaStatus) {
@@ -210,8 +210,8 @@ impl Shared {
         self.proven.send_if_modified(|proven| std::mem::replace(proven, height.max(*proven)) < height);
     }
 
-    /// The last durable reservation, if any. Votes that it covers may leave before they are durable
-    /// (D7).
+    /// The last durable reservation, if any. The node may send a vote that the reservation covers
+    /// before the vote itself is durable (D7).
     pub(crate) fn reserved(&self) -> Option<Reservation> {
         *lock(&self.reserved)
     }
@@ -290,7 +290,8 @@ pub(crate) struct Waiters {
 }
 
 impl Waiters {
-    /// Returns the token under which the answer is sent to `to`.
+    /// Registers a waiting call, and returns its token. The answer will arrive on `to` with that
+    /// token.
     pub(crate) fn register(&self, to: mpsc::Sender<(u64, Answer)>) -> u64 {
         let token = self.next.fetch_add(1, Ordering::Relaxed);
         lock(&self.waiting).insert(token, to);

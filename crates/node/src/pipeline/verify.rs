@@ -99,8 +99,8 @@ impl VerifyQueue {
     }
 }
 
-/// Tells the core thread with [`CoreInput::Verify`] that items wait. Does not repeat this until the
-/// core thread has handled it.
+/// Tells the core thread with [`CoreInput::Verify`] that items wait. Sends no further wake-up until
+/// the core thread has handled the previous one.
 struct CoreWaker {
     sent: AtomicBool,
     core: Sender<CoreInput>,
@@ -254,9 +254,9 @@ pub(crate) fn start(
     (VerifyQueue { handle: Arc::new(Handle { queue, waker: None }) }, None)
 }
 
-/// Lets other threads run and add items, as long as the queue grows, so that the next batch is
-/// larger. Otherwise, if several replicas share a machine, the workers would empty the queue before
-/// a batch forms. On an idle machine this costs only one system call.
+/// Yields to other threads for as long as they keep adding items, so that the next batch is larger.
+/// If several replicas share a machine, workers that did not yield would empty the queue before a
+/// batch forms. On an idle machine, yielding costs only one system call.
 fn gather(queue: &FairQueue<Unverified>) {
     const MAX_YIELDS: usize = 16;
     let mut waiting = queue.len();

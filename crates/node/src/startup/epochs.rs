@@ -67,8 +67,9 @@ fn tls(config: &FileConfig) -> Tls {
     }
 }
 
-/// Why gateways with the same `api.tls-clients` as this node refuse the certificate that this node
-/// shows them. `None` if they accept it, or if this node accepts clients without certificates.
+/// Predicts why gateways would refuse this node's client certificate, assuming that they have the
+/// same `api.tls-clients` as this node. `None` if they would accept the certificate, or if this
+/// node accepts clients without certificates.
 fn refusal(config: &FileConfig) -> Option<String> {
     let read = |path: &PathBuf| -> Option<Vec<CertificateDer<'static>>> {
         CertificateDer::pem_file_iter(path).ok()?.collect::<Result<_, _>>().ok()
@@ -183,7 +184,7 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
     }
 }
 
-/// Logs that no gateway answered, with the reason of the last one.
+/// Logs that no gateway answered, and why `gateway` failed.
 fn warn_of_silence(gateway: &str, why: &str) {
     tracing::warn!(
         event = "gateways_silent",
@@ -236,8 +237,8 @@ async fn ask_all(
 
 /// Looks for a later epoch when the keys of this node belong to no member of the last known epoch.
 /// Asks every gateway once. If the members have yet to admit the node's store, goes on asking until
-/// there is a later epoch. Returns whether there is a later epoch. If `was_member` is set, this
-/// process has run as a member, and the members have removed it.
+/// there is a later epoch. Returns whether there is a later epoch. `was_member` means that this
+/// process ran as a member and was then removed; such a node does not wait for admission.
 pub(crate) async fn catch_up(config: &FileConfig, keys: &Keys, was_member: bool) -> Result<bool, NodeError> {
     let directory = handovers_at(config)?;
     let Some(trust) = follow_stored(keys, &directory)? else { return Ok(false) };

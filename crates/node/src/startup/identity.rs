@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The files of the current vote key and of the next one. When a change of the member set names the
-/// next key, its file replaces the file of the current key (G4).
+/// next key, that key's file replaces the file of the current key (G4).
 const VOTE: [&str; 2] = ["vote.pem", "vote.next.pem"];
 const TRANSPORT: [&str; 2] = ["transport.pem", "transport.next.pem"];
 
@@ -59,7 +59,7 @@ impl Keys {
     }
 
     /// Does the same as [`Keys::load`], for the next epoch. If the genesis file still has the same
-    /// text, its rules are not checked again: the check takes long for a genesis with many clients.
+    /// text, it is not validated again, since validation is slow for a genesis with many clients.
     ///
     /// # Errors
     /// Those of [`Keys::load`].
@@ -147,7 +147,7 @@ impl Keys {
     }
 }
 
-/// The trust root of a genesis file with this text.
+/// Parses and validates the genesis in `text`, and returns its trust root.
 fn checked(path: &Path, text: &str) -> Result<TrustRoot, NodeError> {
     let genesis =
         genesis_file::parse(text).map_err(|error| NodeError::GenesisFile(path.to_owned(), error))?;

@@ -15,7 +15,8 @@ use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog, Transfer
 use quorate_types::{Members, Record};
 use std::sync::Arc;
 
-/// An open data directory, and the member that this node is in the epoch of the directory's log.
+/// An open data directory, and this node's identity as a member. The directory's log determines the
+/// epoch.
 pub(crate) struct Loaded {
     pub(crate) member: Member,
     pub(crate) metrics: Arc<Metrics>,
@@ -51,8 +52,8 @@ pub(crate) struct Previous {
     pub(crate) was_taken_over: bool,
 }
 
-/// Opens the data directory. Takes the open stores out of `previous`, and creates the metrics there
-/// if it has none.
+/// Opens the data directory. Takes the open stores out of `previous`. Creates `previous.metrics` if
+/// that field is `None`.
 pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) -> Result<Loaded, NodeError> {
     let mut directory = DataDirectory::open(&config.node.dir, &keys.identities())?;
     let (ledger, genesis) = (keys.trust().ledger(), keys.trust().genesis());

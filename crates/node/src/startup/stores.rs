@@ -14,8 +14,8 @@ use quorate_types::{Genesis, LedgerId, Record, Seq};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Continues with the stores that the previous epoch left open. If the log does not match them,
-/// closes them and returns `None`: the node must then recover them from disk.
+/// Continues with the stores that the previous epoch left open. If the log does not match the
+/// stores, closes them and returns `None`. The node must then recover the stores from disk.
 pub(crate) fn take_over(mut open: Stores, records: &[Record]) -> Option<Stores> {
     let fits = recovery::take_over(&open.blocks, &open.state, &mut open.machine, records);
     let height = open.machine.height();

@@ -143,8 +143,8 @@ fn may_vote(member: &Member, directory: &DataDirectory) -> bool {
     may_vote
 }
 
-/// Starts the replica from its log, and a recording if the configuration asks for one. Returns the
-/// host of the replica, and the records and effects of the replica's start.
+/// Starts the replica from its log. Also starts a recording if the configuration asks for one.
+/// Returns the host of the replica, and the records and effects of the replica's start.
 fn start_host(
     config: &FileConfig,
     member: &Member,

@@ -11,13 +11,13 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// A log in this directory.
+/// Opens an access log in `directory`.
 fn log(directory: &Path) -> AccessLog {
     let api = ApiSection { access_log: Some(directory.join("access.jsonl")), ..ApiSection::default() };
     AccessLog::open(&api).unwrap().unwrap()
 }
 
-/// Waits for this many lines.
+/// Waits until the log has `count` lines.
 async fn lines(directory: &Path, count: usize) -> Vec<Value> {
     loop {
         let text = std::fs::read_to_string(directory.join("access.jsonl")).unwrap();
@@ -35,7 +35,7 @@ async fn ask(address: SocketAddr, path: &str) {
     tcp.read_to_end(&mut Vec::new()).await.unwrap();
 }
 
-/// A reader cannot forge a line with the name of a key.
+/// A reader cannot forge a log line by putting one into the name of a key.
 #[tokio::test]
 async fn a_line_tells_who_read_what() {
     const NAME: &[u8] = b"a\n{\"event\":\"forged\"}\x1b[2K\xc2\x9b";

@@ -48,8 +48,8 @@ async fn by_address(request: Request, next: Next) -> Response {
     Problem::forbidden("use the IP address of this replica, or localhost").into_response()
 }
 
-/// The routes below `/v1`, among them the description of all routes. `others` describes those that
-/// are not below `/v1`. `local` says that the listener accepts only connections from this machine.
+/// The routes below `/v1`. One of them serves the OpenAPI description, to which `others` adds the
+/// routes outside `/v1`. `local` says that the listener accepts only connections from this machine.
 pub(crate) fn routes(service: Service, local: bool, others: utoipa::openapi::OpenApi) -> Router {
     let (router, mut description) = OpenApiRouter::with_openapi(Description::openapi())
         .routes(routes!(status))
@@ -121,7 +121,7 @@ struct Proven {
     #[serde(default)]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     wait_ms: u32,
-    /// How the key is written.
+    /// The encoding of the key in the URL.
     #[serde(default)]
     #[param(inline)]
     encoding: Encoding,

@@ -10,7 +10,7 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use std::borrow::Cow;
 
-/// The beginnings of paths that end with a key or the name of a topic.
+/// The path prefixes that are followed by a key or the name of a topic.
 const BEFORE_NAMES: [&str; 3] = ["/v1/kv/", "/v1/proof/", "/v1/topics/"];
 
 /// Serves `router`. First rewrites each path to the form that the routes of `router` expect.
@@ -30,10 +30,10 @@ async fn tidy(mut request: Request, next: Next) -> Response {
     next.run(request).await
 }
 
-/// The address in the form that the router knows; `None` if it has this form already.
+/// Rewrites `uri` to the form that the router expects. `None` if `uri` has that form already.
 ///
 /// # Errors
-/// Says why the address cannot be read.
+/// Says why `uri` is invalid.
 fn tidy_uri(uri: &Uri) -> Result<Option<Uri>, String> {
     check_encoding(uri.path())?;
     check_encoding(uri.query().unwrap_or_default())?;

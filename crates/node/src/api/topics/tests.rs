@@ -47,8 +47,8 @@ fn the_entries_of_one_transaction_are_read_together() {
     assert_eq!(reads.get(), 1);
 }
 
-/// The result of [`first_held`], and how many entries it looked at, for a replica that has only the
-/// entries `held`.
+/// Runs [`first_held`] for a replica that has only the entries in `held`. Returns the result and
+/// the number of look-ups.
 fn search(from: u64, length: u64, held: std::ops::Range<u64>) -> (Option<u64>, usize) {
     let mut looked = 0;
     let found = first_held(from, length, |index| {

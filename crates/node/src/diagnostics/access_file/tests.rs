@@ -14,7 +14,7 @@ fn a_full_file_is_renamed() {
     }
     assert_eq!(text(&path), "four\n");
     assert_eq!(text(&place.path().join("access.jsonl.1")), "three\n", "it replaced the first file");
-    // After a restart, the file goes on.
+    // After a restart, the writer appends to the same file.
     Writer::open(&path, 10).unwrap().append(b"five\n").unwrap();
     assert_eq!(text(&path), "four\nfive\n");
 }

@@ -41,7 +41,8 @@ impl Metrics {
         self.evidence.get_or_create(&PeerLabel { peer: peer.to_owned() }).inc();
     }
 
-    /// Sets how many nodes compete for the keys of this peer: two, or zero if there is no conflict.
+    /// Sets how many nodes compete for the connection with the keys of `peer`: two, or zero if
+    /// there is no conflict.
     pub(crate) fn rivals(&self, peer: &str, nodes: usize) {
         let label = PeerLabel { peer: peer.to_owned() };
         self.peer_rivals.get_or_create(&label).set(i64::try_from(nodes).unwrap_or(i64::MAX));

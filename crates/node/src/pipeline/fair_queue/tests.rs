@@ -34,8 +34,8 @@ fn a_source_that_floods_gets_no_more_than_its_share() {
 #[test]
 fn sources_share_signatures_and_not_items() {
     let queue = FairQueue::new();
-    // Each item of the first source has eight quanta of signatures, each item of the second source
-    // one signature.
+    // Each item of the first source has `8 * QUANTUM` signatures. Each item of the second source
+    // has one.
     for number in 0..10 {
         queue.push(PEER, weight(8 * QUANTUM), number).unwrap();
     }

@@ -30,7 +30,7 @@ fn inactive_clients_are_forgotten() {
     assert!(quota.limiter.len() <= MAX_INACTIVE + 1, "{}", quota.limiter.len());
 }
 
-/// The search for inactive clients must become rarer when it finds few of them.
+/// If a cleanup finds few inactive clients, cleanups must become less frequent.
 #[test]
 fn many_active_clients_are_rarely_searched() {
     let an_hour = std::time::Duration::from_secs(3_600);

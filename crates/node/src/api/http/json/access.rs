@@ -22,8 +22,8 @@ pub(super) struct Page {
     #[serde(default)]
     #[param(pattern = "^([0-9a-fA-F]{2})*$")]
     after: String,
-    /// The largest number of entries in one answer, up to 1,000. If there are more entries, `next` of
-    /// the answer has the path of the next page.
+    /// The largest number of entries in one answer, up to 1,000. If there are more entries, the
+    /// answer's field `next` has the path of the next page.
     #[serde(default = "thousand")]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     limit: u32,
@@ -173,14 +173,14 @@ struct Proposal {
     changes: Vec<Change>,
 }
 
-/// One proposed change. Fields that do not concern it are null.
+/// One proposed change. Fields that do not apply to its kind are null.
 #[derive(Serialize, ToSchema)]
 struct Change {
     /// One of: add-client, remove-client, freeze-client, unfreeze-client, add-operator,
     /// remove-operator, approvals, registry, member-address, view-timeouts, end-lease.
     kind: &'static str,
     key: Option<String>,
-    /// The name of the new client or operator, the member or the lease.
+    /// The name of whatever the change concerns: a new client, a new operator, a member or a lease.
     name: Option<Bytes>,
     /// For a spare key, the operator's other key. For a change of settings, the new settings.
     value: Option<String>,

@@ -23,8 +23,9 @@ pub(super) struct Appended {
     entry: Bytes,
 }
 
-/// The operations of a committed transaction of the application `kv`, with their outputs. A
-/// transaction of another application has none, even if its payload looks like operations.
+/// The operations of `transaction` with their outputs, if it committed and belongs to the
+/// application `kv`. A transaction of another application yields no operations, even if its payload
+/// would decode as operations.
 pub(super) fn committed(
     transaction: &v1::Transaction,
     result: &TransactionResult,
@@ -40,8 +41,8 @@ pub(super) fn committed(
     }
 }
 
-/// The keys and topics that these operations changed in a block with this ledger time. If they
-/// change a key several times, only the last change counts.
+/// The keys and topics that `operations` changed in a block with the given ledger time. If the
+/// operations change a key several times, only the last change counts.
 pub(super) fn changes(
     operations: Vec<(Operation, OperationOutput)>,
     time: LedgerTime,
@@ -87,7 +88,7 @@ pub(super) struct Expiries {
 }
 
 impl Expiries {
-    /// Sets when a key expires; `None`: never.
+    /// Sets when `key` expires. `None` means never.
     pub(super) fn set(&mut self, key: Vec<u8>, expires: Option<LedgerTime>) {
         let before = match expires {
             Some(expires) => self.times.insert(key.clone(), expires),
@@ -99,7 +100,7 @@ impl Expiries {
         self.due.extend(expires.map(|expires| (expires, key)));
     }
 
-    /// Removes and returns the keys that have expired when a block with this ledger time begins.
+    /// Removes and returns the keys that have expired by `time`, the ledger time of a block.
     fn expired(&mut self, time: LedgerTime) -> Vec<Vec<u8>> {
         let later = self.due.split_off(&(LedgerTime(time.0.saturating_add(1)), Vec::new()));
         let expired = std::mem::replace(&mut self.due, later);

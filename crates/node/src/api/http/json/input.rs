@@ -1,5 +1,5 @@
-//! Parameters that several routes take. Each route refuses parameters that it does not know, since
-//! it would otherwise answer another question than the one that was asked.
+//! Parameters that several routes take. Each route refuses unknown parameters, since ignoring them
+//! could give the client an answer that it did not ask for.
 
 use super::problem::Problem;
 use crate::api::http::paths::escaped;
@@ -25,7 +25,7 @@ pub(super) struct Wait {
     pub(super) expect: Option<Expected>,
 }
 
-/// The only outcome that a client takes for a success.
+/// The only outcome that a client treats as a success.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Expected {
@@ -47,7 +47,7 @@ pub(super) enum Encoding {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Written {
-    /// How the key is written.
+    /// The encoding of the key in the URL.
     #[serde(default)]
     #[param(inline)]
     pub(super) encoding: Encoding,
@@ -63,7 +63,7 @@ impl Encoding {
         }
     }
 
-    /// The encoding in which all these bytes can be written.
+    /// An encoding that can represent every byte string in `all`.
     fn of<'b>(mut all: impl Iterator<Item = &'b [u8]>) -> Self {
         if all.all(|bytes| std::str::from_utf8(bytes).is_ok()) { Self::Text } else { Self::Hex }
     }
@@ -76,8 +76,8 @@ impl Encoding {
     }
 }
 
-/// The address of the next page of a list. `names` has the parameters whose values are keys or
-/// topics.
+/// The path and query of the next page of a list. `names` has the parameters whose values are keys
+/// or topics.
 pub(super) fn next_page(path: &str, names: &[(&str, &[u8])], limit: u32) -> String {
     let encoding = Encoding::of(names.iter().map(|(_, bytes)| *bytes));
     let names = names.iter().filter(|(_, bytes)| !bytes.is_empty());
@@ -91,7 +91,7 @@ pub(super) fn next_page(path: &str, names: &[(&str, &[u8])], limit: u32) -> Stri
     address
 }
 
-/// The address of the next page of a topic's entries.
+/// The path and query of the next page of a topic's entries.
 pub(super) fn next_entries(topic: &[u8], from: u64, limit: u32) -> String {
     let encoding = Encoding::of(std::iter::once(topic));
     let end = if encoding == Encoding::Hex { "&encoding=hex" } else { "" };

@@ -61,11 +61,11 @@ pub(super) struct ListOf {
     #[serde(default)]
     after: String,
     /// The largest number of entries in one answer, up to 1,000. An answer also ends at about 8
-    /// MiB. If there are more entries, `next` of the answer has the path of the next page.
+    /// MiB. If there are more entries, the answer's field `next` has the path of the next page.
     #[serde(default = "hundred")]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     limit: u32,
-    /// How `prefix` and `after` are written.
+    /// The encoding of `prefix` and `after`.
     #[serde(default)]
     #[param(inline)]
     encoding: Encoding,
@@ -96,8 +96,8 @@ pub(super) async fn kv_list(
     Ok((headers, Json(Listed { height: answer.height, entries, next })).into_response())
 }
 
-/// Reads keys with their values until the answer is full. Answers over gRPC are smaller, so this can
-/// take several reads.
+/// Reads keys with their values until the JSON answer is full. Each read returns one gRPC answer,
+/// which has a lower size limit, so several reads may be needed.
 fn entries_of_one_answer(
     service: &Service,
     prefix: &[u8],
@@ -152,11 +152,11 @@ pub(super) struct EntriesOf {
     #[serde(default)]
     from: u64,
     /// The largest number of entries in one answer, up to 1,000. An answer also ends at about 3
-    /// MiB. If there are more entries, `next` of the answer has the path of the next page.
+    /// MiB. If there are more entries, the answer's field `next` has the path of the next page.
     #[serde(default = "hundred")]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     limit: u32,
-    /// How the topic is written.
+    /// The encoding of the topic in the URL.
     #[serde(default)]
     #[param(inline)]
     encoding: Encoding,

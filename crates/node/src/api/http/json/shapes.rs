@@ -29,7 +29,8 @@ impl From<Vec<u8>> for Bytes {
 pub(super) struct Entry {
     key: Bytes,
     value: Bytes,
-    /// The height and the index of the transaction that wrote the value.
+    /// Identifies the transaction that wrote the value: the height of its block, and its index in
+    /// that block.
     revision: String,
     /// The ledger time at which the key expires; null if it does not.
     expires_ms: Option<u64>,

@@ -15,7 +15,7 @@ fn delete(key: &str, existed: bool) -> (Operation, OperationOutput) {
     (Operation::Delete { key: key.into() }, OperationOutput::Done { existed })
 }
 
-/// A block of this time with one transaction of an application.
+/// A block with the time `time_ms` and one transaction of the application `app`.
 fn block(time_ms: u64, app: &str, operations: Vec<(Operation, OperationOutput)>) -> v1::Block {
     let (operations, outputs): (Vec<_>, Vec<_>) = operations.into_iter().unzip();
     let output = OperationOutput::list_to_bytes(&outputs);
