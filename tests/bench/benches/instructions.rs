@@ -1,7 +1,7 @@
 //! Counts the instructions of the hot functions for one block of 64 transactions, under valgrind.
 //! The load of the machine does not affect this figure. Valgrind has no SHA instructions, so
-//! hashing weighs more than on a processor that has them. Compare these figures only with each
-//! other.
+//! hashing takes a larger share than on a processor with these instructions. Compare these figures
+//! only with each other.
 //!
 //! Run `cargo bench -p quorate-bench --bench instructions`. It needs valgrind and `cargo install
 //! gungraun-runner --version 0.20.0`.

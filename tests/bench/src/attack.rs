@@ -13,7 +13,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// The attacker. The numbers are behaviours of docs/assurance.md.
+/// The attacker. The numbers identify the Byzantine behaviours listed in docs/assurance.md.
 #[derive(Clone, Copy, Debug)]
 enum Attacker {
     None,
@@ -192,8 +192,8 @@ fn measure(program: &Path, attack: &Attack, load: &Load, duration: Duration) -> 
     Ok(Attacked { sample, attacker: taken.unwrap_or_default() })
 }
 
-/// One row for each attack, with its throughput in percent of the throughput that the same round
-/// had without an attack.
+/// A table with one row for each attack. Throughput is a percentage of the baseline, which is the
+/// run without an attack in the same round.
 fn text(attacks: &[Attack], rounds: &[Vec<Attacked>]) -> String {
     let mut text =
         String::from("| attack | tx/s, % of the first row | worst run | p99, ms |\n|---|---|---|---|\n");

@@ -38,7 +38,8 @@ pub(crate) struct Plan {
 /// The name of a figure, how many decimals it has, and its values for both ledgers in each run.
 type Row = (&'static str, usize, Vec<[f64; 2]>);
 
-/// The keys of the clients. Each list begins with the keys of the shorter lists.
+/// The keys of `count` clients. The list for a smaller `count` is a prefix of the list for a larger
+/// one.
 fn clients(count: usize) -> Vec<NamedKey> {
     (0..count)
         .map(|number| NamedKey { name: format!("client {number}"), key: signer(number).public_key() })

@@ -1,5 +1,5 @@
-//! Measures how long a name of `quorate elect` has no holder after the process of its holder has
-//! ended.
+//! Measures how long an election of `quorate elect` stays without a leader after the leader's
+//! process has ended.
 
 use crate::net::Net;
 use crate::processes::Running;
@@ -10,8 +10,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 const ELECTION_TIME_LIMIT: Duration = Duration::from_secs(120);
-/// The script that an elected candidate runs. It appends the process id of the candidate, its
-/// grandparent process, to the file `terms`, then sleeps.
+/// The script that an elected candidate runs. The candidate is the script's grandparent process.
+/// The script appends the candidate's process id to the file `terms`, then sleeps.
 const PROGRAM: &str =
     "read -r _ _ _ candidate _ < /proc/$PPID/stat; echo $candidate >> terms; exec sleep 100000";
 

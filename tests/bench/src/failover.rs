@@ -7,7 +7,7 @@ use quorate_client::{Client, Outcome};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// The maximum duration of the load, which ends earlier, after the last kill.
+/// An upper bound on the duration of the load. The benchmark stops the load after the last kill.
 const LOAD_DURATION: &str = "24h";
 const RESTART_TIME_LIMIT: Duration = Duration::from_secs(60);
 

@@ -49,7 +49,7 @@ pub(crate) struct Load {
     pub(crate) clients: u32,
     /// Bytes per value.
     pub(crate) size: u32,
-    /// Client keys.
+    /// The number of client keys.
     pub(crate) keys: u32,
     /// The number of appends to a topic in each transaction. If `None`, each transaction puts one
     /// value.
@@ -61,7 +61,7 @@ pub(crate) struct Load {
 /// How long a member may take to stop, or to start with a large state.
 const START_TIME_LIMIT: Duration = Duration::from_secs(300);
 
-/// Whether the replica with this client API can take transactions. Waits a moment if it cannot.
+/// Whether the replica at `api` can take transactions. Sleeps briefly before it returns false.
 fn is_ready(api: SocketAddr) -> bool {
     const INTERVAL: Duration = Duration::from_millis(2);
     let ask = || -> std::io::Result<String> {
@@ -165,8 +165,8 @@ impl Net<'_> {
         api.and_then(|api| api.parse().ok()).ok_or_else(|| format!("testnet.toml has no member {member}"))
     }
 
-    /// Stops a member and starts it again. Returns how many seconds the start took until the member
-    /// was ready for transactions.
+    /// Stops `member` and starts it again. Returns the seconds from the start until the member was
+    /// ready for transactions.
     pub(crate) fn restart(&self, member: usize) -> Result<f64, String> {
         self.stop(member)?;
         self.start(member)
@@ -179,7 +179,7 @@ impl Net<'_> {
         self.wait_until("the member has stopped", START_TIME_LIMIT, has_stopped)
     }
 
-    /// Starts a member, and returns after how many seconds it was ready for transactions.
+    /// Starts `member`. Returns how many seconds it took to become ready for transactions.
     pub(crate) fn start(&self, member: usize) -> Result<f64, String> {
         let api = self.api(member)?;
         let start = Instant::now();
@@ -195,14 +195,14 @@ impl Net<'_> {
         serde_json::from_slice(&output.stdout).map_err(|why| why.to_string())
     }
 
-    /// A number in the status of each member, such as `executed` or `epoch`.
+    /// The numeric field `name`, such as `executed` or `epoch`, from the status of each member.
     pub(crate) fn statuses(&self, name: &str) -> Result<Vec<Option<u64>>, String> {
         let status = self.status()?;
         let nodes = status["nodes"].as_array().ok_or("the status has no members")?;
         Ok(nodes.iter().map(|node| node[name].as_u64()).collect())
     }
 
-    /// A number in the status of one member.
+    /// The numeric field `name` from the status of `member`.
     pub(crate) fn status_of(&self, member: usize, name: &str) -> Result<u64, String> {
         let found = self.statuses(name)?.get(member).copied().flatten();
         found.ok_or_else(|| format!("member {member} reports no {name}"))
@@ -228,7 +228,7 @@ impl Net<'_> {
         usize::try_from(primary).map_err(|why| why.to_string())
     }
 
-    /// The log lines of all members that contain one of these words, at most 40 from each member.
+    /// The log lines that contain one of `words`, at most 40 from each member.
     pub(crate) fn logged(&self, words: &[&str]) -> String {
         const MAX_LINES: usize = 40;
         let mut found = String::new();
@@ -257,7 +257,7 @@ impl Net<'_> {
         Ok(())
     }
 
-    /// The last executed block, if it is the same for all these members.
+    /// The last executed block, if it is the same for all `members`.
     fn common_height(&self, members: &[usize]) -> Option<u64> {
         let status = self.status().ok()?;
         let mut heights = members.iter().map(|member| status["nodes"][*member]["executed"].as_u64());
@@ -265,8 +265,8 @@ impl Net<'_> {
         heights.all(|height| height == Some(first)).then_some(first)
     }
 
-    /// Waits until these members have executed the same blocks, and no new ones come. After a flood,
-    /// some of its transactions may still commit.
+    /// Waits until `members` have executed the same blocks, and no new blocks follow. Transactions
+    /// of a flood may still commit after the flood has ended.
     pub(crate) fn settle(&self, members: &[usize]) -> Result<(), String> {
         let before = Cell::new(None);
         self.wait_until("all members stay at the same block", START_TIME_LIMIT, |net| {
@@ -275,10 +275,9 @@ impl Net<'_> {
         })
     }
 
-    /// Waits until these members have executed the same blocks, stops the testnet, and verifies
-    /// their files with `quorate verify`. This command checks each ledger from the genesis,
-    /// executes the blocks of the first member again, and compares the other members' ledgers with
-    /// the first.
+    /// Waits until `members` have executed the same blocks, stops the testnet, and verifies their
+    /// files with `quorate verify`. This command checks each ledger from the genesis, executes the
+    /// blocks of the first member again, and compares the other members' ledgers with the first.
     pub(crate) fn verify_ledgers(&self, members: &[usize]) -> Result<(), String> {
         self.settle(members)?;
         self.run(&["testnet", "down", "."])?;

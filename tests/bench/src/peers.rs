@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 const MEMBERS: u16 = 4;
-/// How many keys sign the transactions. Each key has a session for the clients that use it.
+/// How many keys sign the transactions. Clients with the same key share one session.
 const KEYS: usize = 16;
 const WARM_UP: Duration = Duration::from_secs(1);
 
@@ -30,7 +30,7 @@ struct Sample {
     cpu: f64,
 }
 
-/// Loads etcd and a ledger `runs` times.
+/// Measures etcd and a ledger under load, as often as `runs` says.
 ///
 /// # Errors
 /// If there is no program `etcd`, a command fails, or a write fails.
@@ -90,8 +90,8 @@ async fn put(client: Client, key: String, value: Vec<u8>) -> Result<(), String> 
     }
 }
 
-/// Lets each client send one write after the other. `write` gets the numbers of the client and of
-/// its write.
+/// Lets each client send one write after the other. `write` gets the index of the client and the
+/// sequence number of the write.
 async fn load<F>(
     clients: usize,
     duration: Duration,

@@ -25,7 +25,8 @@ impl Drop for Running {
 pub(crate) struct Guard(Child);
 
 impl Guard {
-    /// Runs the command `stop` before it removes `directory`.
+    /// Creates a guard that, on cleanup, first runs the command `stop` and then removes
+    /// `directory`.
     pub(crate) fn of(directory: &Path, stop: &[&OsStr]) -> Result<Self, String> {
         // When this process ends, the system closes the pipe that `cat` reads. The guard has its own
         // process group, so Ctrl-C does not reach it.
@@ -57,7 +58,7 @@ pub(crate) fn resident_mib(pid: u32) -> Result<f64, String> {
     status_mib(pid, "VmRSS:")
 }
 
-/// A size in the status of a process, in MiB.
+/// The field `name` of `/proc/PID/status`, in MiB.
 fn status_mib(pid: u32, name: &str) -> Result<f64, String> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).map_err(|why| why.to_string())?;
     let line = status.lines().find_map(|line| line.strip_prefix(name));
@@ -84,7 +85,8 @@ pub(crate) fn peak(child: Child) -> Result<(f64, f64), String> {
     const INTERVAL: Duration = Duration::from_millis(2);
     let (mut child, start, mut peak) = (Running(child), Instant::now(), 0.0);
     loop {
-        // The status of a process that has ended has no such line. Then the last value stays.
+        // Once the process has ended, its status has no `VmHWM` line, so `peak` keeps its last
+        // value.
         peak = status_mib(child.0.id(), "VmHWM:").unwrap_or(peak);
         match child.0.try_wait().map_err(|why| why.to_string())? {
             None => std::thread::sleep(INTERVAL),

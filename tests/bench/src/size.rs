@@ -15,13 +15,14 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 
 const MEMBERS: usize = 4;
-/// The member that gets new keys, and whose data directory is removed.
+/// The member whose own keys the benchmark rotates, and whose data directory it removes.
 const CHANGED: usize = 3;
 /// Options with which an operator signs.
 const AS_OPERATOR: [&str; 4] = ["--key", "keys/operator.pem", "--timeout", "60s"];
 /// How long one step may take with a large state.
 const STEP_LIMIT: Duration = Duration::from_secs(1_200);
-/// With small files, members can soon remove the blocks whose transactions set the keys.
+/// Members prune only whole block files. With small files, they can soon prune the blocks that
+/// filled the ledger with keys.
 const SMALL_BLOCK_FILES: &str = "\n[storage]\nblock-file-mib = 1\n";
 const FEW_BLOCKS: &str = "retain-blocks = 10\n";
 
@@ -78,8 +79,8 @@ fn measure(program: &Path, keys: u64, size: usize) -> Result<Vec<Figure>, String
 
     add("wiped member executes all blocks, s", refill(&net)?);
     admit(&net, &runtime, &client)?;
-    // The members remove the blocks whose transactions set the keys, so a wiped member must fetch
-    // the state.
+    // The members prune the blocks that filled the ledger, so a wiped member cannot replay them and
+    // must fetch the state.
     configure(&net, FEW_BLOCKS)?;
     (0..MEMBERS).try_for_each(|member| net.restart(member).map(drop))?;
     while (0..CHANGED).any(|member| has_first_block(&net, member)) {
@@ -122,14 +123,16 @@ impl Checkpoints {
         Ok(Self { count: sample("count"), seconds: sample("sum"), mib: written_mib(pid, "checkpoint")? })
     }
 
-    /// The mean duration of a checkpoint between the two readings, and the MiB that it wrote.
+    /// The mean duration of a checkpoint and the mean MiB that a checkpoint wrote, between the
+    /// readings `self` and `later`.
     fn mean_until(&self, later: &Self) -> (f64, f64) {
         let count = later.count - self.count;
         ((later.seconds - self.seconds) / count, (later.mib - self.mib) / count)
     }
 }
 
-/// Sends single small writes until the first member has stored a state with all present blocks.
+/// Sends single small writes until the first member has stored a state that reflects all blocks
+/// executed before this call.
 fn store_state(net: &Net<'_>, runtime: &Runtime, client: &Client) -> Result<(), String> {
     let executed = net.status_of(0, "executed")?;
     net.wait_until("the state is stored", STEP_LIMIT, |net| {
@@ -144,7 +147,8 @@ fn store_state(net: &Net<'_>, runtime: &Runtime, client: &Client) -> Result<(), 
     })
 }
 
-/// The longest time without a commit while a member gets new keys, under the load of one client.
+/// The longest time without a commit while a member rotates its own keys, under the load of one
+/// client.
 fn pause(net: &Net<'_>, runtime: &Runtime, client: &Client) -> Result<f64, String> {
     let epoch = net.status_of(0, "epoch")?;
     let change = || {

@@ -81,8 +81,8 @@ fn slope(readings: &[Reading], of: impl Fn(&Reading) -> f64) -> f64 {
     3_600.0 * covariance / variance
 }
 
-/// A table with one row. Its ranges cover all members, and its growth is that of the second half of
-/// the load.
+/// A table with one row. Each range covers all members. Growth is measured over the second half of
+/// the run.
 fn text(report: &Value, readings: &[Reading]) -> String {
     let number = |pointer: &str| report.pointer(pointer).and_then(Value::as_f64).unwrap_or(f64::NAN);
     let mut text = String::from(

@@ -1,4 +1,4 @@
-//! Short runs of benchmarks, which check only that these still work.
+//! Runs benchmarks briefly, only to check that they work.
 
 use super::*;
 

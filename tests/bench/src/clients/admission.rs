@@ -1,4 +1,5 @@
-//! Measures what a gateway and a block do to admit a transaction.
+//! Measures the admission checks on a transaction, at a gateway and during the execution of a
+//! block.
 
 use super::signer;
 use quorate_crypto::{
@@ -14,7 +15,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 const CREATED: u64 = 1_000_000;
-/// How often one measurement repeats the work with signatures, and the faster work without them.
+/// How many times one measurement repeats its work: first with signature checks, then without them,
+/// which is faster.
 const REPEATS: [usize; 2] = [1, 25];
 
 /// A ledger with registered clients, and a transaction of each sender.
@@ -65,9 +67,9 @@ impl Admitting {
         }
     }
 
-    /// Microseconds for each transaction: for its admission by a gateway, for the same without the
-    /// check of the signature, and for the checks by a replica that executes all transactions in
-    /// one block.
+    /// Returns three durations, in microseconds per transaction. The first is for admission by a
+    /// gateway. The second is for admission without the signature check. The third is for the
+    /// checks by a replica that executes all transactions in one block.
     ///
     /// # Panics
     /// If a gateway refuses a transaction.

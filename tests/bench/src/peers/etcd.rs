@@ -56,7 +56,8 @@ impl Etcd {
         Ok(Self { nodes, urls, version, _guard: guard, _place: place })
     }
 
-    /// Connects `clients` clients, evenly to all nodes, as soon as the cluster takes writes.
+    /// Connects `clients` clients as soon as the cluster takes writes. Spreads the connections
+    /// evenly over the nodes.
     pub(super) async fn connect(&self, clients: usize) -> Result<Vec<Channel>, String> {
         let count = clients.div_ceil(CLIENTS_PER_CONNECTION).max(NODES);
         let channel = |number: usize| {

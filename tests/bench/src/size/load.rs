@@ -1,4 +1,4 @@
-//! Fills a ledger with keys, and writes while it changes.
+//! Fills a ledger with keys, and sends writes while the member set changes.
 
 use super::keys_in_one;
 use quorate_client::{Client, Operation, Operations, Outcome};
@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 const TRANSACTIONS: u64 = 1_000;
 const IN_FLIGHT: usize = 4;
 
-/// Sets `keys` keys with values of `size` bytes, but not in the order of the keys.
+/// Writes `keys` keys in scattered order, each with a value of `size` bytes.
 pub(super) async fn fill(client: &Client, keys: u64, size: usize) -> Result<(), String> {
     let most = keys_in_one(size);
     let in_one = usize::try_from(keys / TRANSACTIONS).unwrap_or(most).clamp(1, most);
