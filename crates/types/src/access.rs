@@ -16,12 +16,13 @@ const PROPOSE: u8 = 6;
 /// The first byte of a rotation's payload.
 const ROTATE: u8 = 7;
 
-/// The longest list of changes that programs read. The rules have a lower limit:
+/// The most changes that a program decodes in one list. The rules have a lower limit:
 /// [`crate::rules::AccessRules::max_changes`].
 ///
-/// Replicas record a longer list, or an unknown kind of change, as malformed. All replicas must
-/// record the same. So a later program that can read longer lists or further kinds must still
-/// record them as malformed while the ledger follows rules that older programs know.
+/// If a list is longer or has an unknown kind of change, replicas record the transaction as
+/// malformed. All replicas must record the same result. A later program may be able to decode such
+/// a list. But as long as the ledger follows rules that older programs know, the later program must
+/// still record the transaction as malformed.
 const MAX_CHANGES: usize = 10_000;
 
 /// A request of an operator or a client to change who may do what.
@@ -29,18 +30,18 @@ const MAX_CHANGES: usize = 10_000;
 pub enum AccessRequest {
     /// An operator proposes changes and approves them. The ledger makes all of them or none. The
     /// transaction's id becomes the proposal's id, with which other operators approve or withdraw
-    /// it: [`crate::Governance::Approve`].
+    /// the proposal: see [`crate::Governance::Approve`].
     Propose {
         /// The changes, in order.
         changes: Vec<AccessChange>,
     },
-    /// A client replaces its own key, with which it signs the transaction.
+    /// A client replaces its own key. The client signs this transaction with the old key.
     Rotate {
         /// The client's next key.
         new: PublicKey,
         /// The next key's signature on [`rotation_bytes`].
         proof: Signature,
-        /// Whether the old key ends with this block. Otherwise it ends an hour later.
+        /// If true, the old key expires with this block. If false, it expires an hour later.
         at_once: bool,
     },
 }
@@ -61,8 +62,8 @@ pub enum AccessChange {
     AddOperator {
         /// The operator's name and key.
         operator: NamedKey,
-        /// A key that the same person already has as an operator, if any. The approvals of one
-        /// person count once.
+        /// If the new key is a spare: another operator key of the same person. Approvals with
+        /// several keys of one person count as one approval.
         spare_of: Option<PublicKey>,
     },
     /// An operator leaves.
@@ -71,7 +72,7 @@ pub enum AccessChange {
     SetApprovals(u16),
     /// Who may send transactions and read the ledger.
     SetRegistry(RegistryMode),
-    /// A member has another address. `None` keeps the present address.
+    /// Changes the addresses of a member. A field that is `None` leaves that address unchanged.
     SetMemberAddress {
         /// The member's name.
         member: String,
@@ -87,7 +88,7 @@ pub enum AccessChange {
         /// The longest view timeout, in milliseconds.
         longest_ms: u64,
     },
-    /// The ledger ends the lease with this name. Any client can have it.
+    /// Ends the lease with this name. Any client can then acquire the lease.
     EndLease(Vec<u8>),
 }
 
@@ -110,25 +111,25 @@ pub struct KeyRecord {
     pub newest: PublicKey,
     /// The key that this key has replaced.
     pub previous: Option<PublicKey>,
-    /// The block with the last change of this key.
+    /// The height of the last block that changed the status of this key.
     pub changed: Seq,
     /// The ledger time at which this key replaced another one.
     pub since: LedgerTime,
-    /// The ledger time from which on another key has replaced this one.
+    /// If another key has replaced this key: the ledger time at which this key expires.
     pub ends: Option<LedgerTime>,
     /// Whether an operator has frozen the client, which then cannot send transactions.
     pub frozen: bool,
     /// Whether the client was removed.
     pub removed: bool,
-    /// The client's name; empty if the client was never registered. The state has it here too, since
-    /// a key that has ended has no other leaf.
+    /// The client's name; empty if the client was never registered. This record repeats the name,
+    /// since an expired key has no other leaf in the state.
     pub name: String,
 }
 
 /// What the ledger knows about an operator's key, beyond the operator's name: a leaf of the state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OperatorRecord {
-    /// The first key of the same person.
+    /// The first key of the person who owns this key. It identifies the person.
     pub person: PublicKey,
     /// The block in which the operator left.
     pub left: Option<Seq>,
@@ -322,8 +323,8 @@ impl AccessRequest {
 }
 
 impl KeyRecord {
-    /// The record of a client's first key to which nothing has happened yet. The caller adds the
-    /// client's name.
+    /// The record of `key`, a client's first key that has never been replaced, frozen or removed.
+    /// The caller adds the client's name.
     pub fn of_first(key: PublicKey) -> Self {
         Self {
             first: key,
@@ -338,7 +339,7 @@ impl KeyRecord {
         }
     }
 
-    /// Whether the key, if it is registered, may send transactions in a block of this time.
+    /// Whether the key, if it is registered, may send transactions in a block whose time is `time`.
     pub fn may_send_at(&self, time: LedgerTime) -> bool {
         !self.frozen && !self.removed && self.ends.is_none_or(|ends| time < ends)
     }

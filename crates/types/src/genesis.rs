@@ -129,7 +129,7 @@ pub struct Parameters {
     /// L: how many slots above the stable checkpoint members vote on. This is a multiple of K, and
     /// at least 2K.
     pub window: u64,
-    /// How many slots a primary may have proposed that are not committed yet (N1).
+    /// How many uncommitted proposals a primary may have at the same time (N1).
     pub depth: u64,
     /// The first view timeout. Later ones can be longer (V6).
     pub view_timeout_ms: u64,
@@ -137,8 +137,8 @@ pub struct Parameters {
     pub view_timeout_max_ms: u64,
     /// How far ahead of a backup's clock the time of a batch may be (N2).
     pub max_clock_skew_ms: u64,
-    /// The time between two empty batches. A primary proposes these if no requests wait, but the
-    /// state needs blocks, for example because a key expires (K6).
+    /// The time between two empty batches. A primary proposes empty batches if no requests wait,
+    /// but the state needs blocks, for example because a key expires (K6).
     pub tick_ms: u64,
     /// How far the `valid_until` of a transaction may be ahead of the time of its block (C1).
     pub max_validity_ms: u64,
@@ -219,7 +219,8 @@ impl std::fmt::Display for GenesisError {
 impl std::error::Error for GenesisError {}
 
 /// Checks a name that somebody chooses for a new ledger or member. [`Genesis::check`] is less
-/// strict: it allows control characters, since existing ledgers may have names with them.
+/// strict: it allows control characters, since existing ledgers may have such characters in their
+/// names.
 ///
 /// # Errors
 /// If the name is empty or too long, or has characters that a terminal acts on.
@@ -246,18 +247,19 @@ impl Parameters {
         u64::from(limits::LINK_WINDOWS) * self.window
     }
 
-    /// Whether the state at ledger time `time` still shows whether a transaction with this
-    /// `valid_until` was executed. The ledger can execute the transaction only from `valid_until −
-    /// max_validity_ms` on, and the state then keeps the transaction's session for at least
-    /// `evict_after_ms` (C3, F5).
+    /// Whether the state at ledger time `time` still shows if the ledger has executed a transaction
+    /// that expires at `valid_until`. The earliest possible execution is at
+    /// `valid_until − max_validity_ms`. After the execution, the state keeps the transaction's
+    /// session for at least `evict_after_ms` (C3, F5).
     pub fn remembers(&self, valid_until: LedgerTime, time: LedgerTime) -> bool {
         let forgotten =
             valid_until.0.saturating_sub(self.max_validity_ms).saturating_add(self.evict_after_ms);
         time.0 < forgotten || mutant(Mutant::ProveExpiryTooLate)
     }
 
-    /// Whether it is certain that a transaction with this `valid_until` was never executed and
-    /// never will be, if another transaction used its number at ledger time `used_at` (C3).
+    /// Suppose that a transaction expires at `valid_until`, and that another transaction used the
+    /// same number at ledger time `used_at`. Returns whether that proves that the first transaction
+    /// was never executed and never will be (C3).
     pub fn excludes(&self, valid_until: LedgerTime, used_at: LedgerTime) -> bool {
         self.remembers(valid_until, used_at) && valid_until < used_at.plus_millis(self.evict_after_ms)
     }

@@ -24,8 +24,8 @@ pub enum Governance {
     Propose {
         /// The proposed change.
         change: Change,
-        /// The READY of the joining member. The request must have it if a member joins and a change
-        /// needs only one approval.
+        /// The READY of the joining member. It is required if a member joins and the proposer's
+        /// approval alone is enough for the change.
         ready: Option<Ready>,
     },
     /// An operator approves a proposed change. When enough operators have approved, the ledger
@@ -33,8 +33,8 @@ pub enum Governance {
     Approve {
         /// The id of the proposal.
         proposal: TransactionId,
-        /// The READY of the joining member. The request must have it if a member joins and this is
-        /// the last approval.
+        /// The READY of the joining member. It is required if a member joins and this is the last
+        /// approval.
         ready: Option<Ready>,
     },
     /// An operator withdraws its own proposal.
@@ -51,7 +51,7 @@ pub enum Governance {
 }
 
 /// A change of the members (G0). The operator always states the number of tolerated faults, so that
-/// nobody lowers it by accident.
+/// nobody lowers that number by accident.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Change {
     /// The name of the member that leaves, if any.
@@ -83,8 +83,8 @@ pub struct Joiner {
     pub transport_proof: Signature,
 }
 
-/// READY: the owner of a vote key states that it has followed the ledger up to a height with this
-/// data directory (G3).
+/// READY: the owner of the key `vote` states that its data directory `store` has the ledger up to
+/// block `height` (G3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Ready {
     /// The vote key.
@@ -101,7 +101,7 @@ pub struct Ready {
 /// byte: the code of this reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Refusal {
-    /// The sender is no operator.
+    /// The sender is not an operator.
     NotAnOperator,
     /// The proposal does not exist, or it expired.
     NoSuchProposal,
@@ -120,8 +120,8 @@ pub enum Refusal {
     NoSuchMember,
     /// The name is taken, empty or too long, or has control characters.
     BadName,
-    /// A member, client or operator uses or has used the key (A3), or a member uses or has used the
-    /// data directory (G5).
+    /// The key belongs or once belonged to a member, client or operator (A3). Or the data directory
+    /// belongs or once belonged to a member (G5).
     KeyInUse,
     /// The number of members does not allow this number of faults, or there are too many members.
     BadQuorum,
@@ -139,7 +139,7 @@ pub enum Refusal {
     NoSuchClient,
     /// The key also belongs to an operator, who must leave first.
     StillOperator,
-    /// Fewer operators would be left than must approve a change.
+    /// Too few operators would be left to approve a change.
     TooFewOperators,
     /// The ledger would have too many operators.
     TooManyOperators,
@@ -156,7 +156,7 @@ pub enum Refusal {
     BadTimeouts,
     /// Nobody has a lease with this name.
     NoSuchLease,
-    /// Signatures under a new key would prove nothing.
+    /// A new key is weak: signatures under it would prove nothing.
     WeakKey,
 }
 
@@ -449,7 +449,7 @@ impl Pending {
 }
 
 /// A member with its addresses. A member of the genesis has empty addresses here, since the genesis
-/// file has them.
+/// file lists its addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct Seat {
     /// The member.
@@ -486,7 +486,7 @@ pub struct MemberSet {
 
 impl MemberSet {
     /// The members of a genesis, without their addresses. The hash of the genesis does not cover
-    /// the addresses, so the genesis files of two replicas can have different ones.
+    /// the addresses, so the genesis files of two replicas can have different addresses.
     pub fn of_genesis(genesis: &Genesis) -> Self {
         let seat = |member: &GenesisMember| Seat {
             member: Member {

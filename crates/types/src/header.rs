@@ -84,8 +84,8 @@ pub struct PendingWork {
     /// The earliest ledger time at which the state needs another block, for example to let a key
     /// expire (K6).
     pub obligation: Option<LedgerTime>,
-    /// The last block of this block's epoch. `None` as long as no change of the members has ended
-    /// the epoch (G1).
+    /// The last block of this block's epoch. `None` until a change of the members determines where
+    /// the epoch ends (G1).
     pub closes: Option<Seq>,
 }
 

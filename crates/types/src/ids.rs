@@ -26,8 +26,8 @@ macro_rules! number {
                 self.0
             }
 
-            /// The next number. The result for the largest number is the same number, so that a
-            /// huge number from a peer causes no overflow.
+            /// The next number. It saturates at the largest value, so that a huge number from a
+            /// peer causes no overflow.
             #[must_use]
             pub const fn next(self) -> Self {
                 Self(self.0.saturating_add(1))

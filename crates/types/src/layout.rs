@@ -1,6 +1,6 @@
-//! Fixed layouts for bytes that are signed, or whose hashes replicas compare (M1). Numbers are
-//! big-endian. This crate writes these layouts without a serialisation library, since another
-//! version of such a library could write other bytes.
+//! Fixed byte layouts for everything that is signed, and for everything that replicas compare by
+//! its hash (M1). Numbers are big-endian. This crate writes these layouts without a serialisation
+//! library, since another version of such a library could write other bytes.
 
 /// The bytes that a writer reserves at first. Most layouts need no more.
 const INITIAL_BYTES: usize = 160;

@@ -1,6 +1,6 @@
 //! Leases. A lease reserves a name for one holder until a ledger time. Each new grant has a higher
-//! fencing token than the previous one. So a resource that remembers the highest token it has seen
-//! can refuse former holders, without a clock.
+//! fencing token than the previous one. So a resource needs no clock to refuse former holders: it
+//! only has to remember the highest token that it has seen.
 
 use crate::bytes::PublicKey;
 use crate::layout::{LayoutError, Reader, Writer};
@@ -12,16 +12,16 @@ use std::time::Duration;
 const MARGIN_SKEWS: u32 = 4;
 
 /// How long before the end of its lease a holder must stop its work (N11). The holder measures the
-/// duration of the lease with its own clock, from the moment at which it asked for the lease. A
-/// holder that stops this early has stopped before another holder can get the name. This guarantee
+/// duration of the lease with its own clock, from the moment at which it asked for the lease. If
+/// the holder keeps this margin, it stops before another holder can get the lease. This guarantee
 /// needs clocks that differ by at most `max_clock_skew` and run at about the same rate.
 pub fn margin(lasts: Duration, max_clock_skew: Duration) -> Duration {
     (max_clock_skew * MARGIN_SKEWS).max(lasts / 5)
 }
 
 /// How long a holder may use its lease, measured with its own clock from the moment of its request
-/// (N11). Usually this is the duration of the lease minus the [`margin`]. A lying primary can give
-/// a block too early a time, so that the lease ends earlier. The result is then shorter.
+/// (N11). Usually the result is `lasts` minus the [`margin`]. But a lying primary can backdate the
+/// block that grants the lease, so that `expires` comes earlier. The result is then shorter.
 pub fn holds_for(
     lasts: Duration,
     asked: LedgerTime,
@@ -63,7 +63,7 @@ impl Lease {
         height << 20 | u64::from(index)
     }
 
-    /// Whether the lease has not ended at this time.
+    /// Whether the lease is still valid at `time`.
     pub fn holds_at(&self, time: LedgerTime) -> bool {
         time < self.expires
     }

@@ -8,7 +8,7 @@
 //!
 //! # Glossary
 //!
-//! Members and their order:
+//! Members and their roles:
 //! - **replica**: one running copy of the ledger. A **member** is a replica with a vote.
 //! - **learner**: a replica that follows the ledger without voting, for example after it lost its
 //!   disk.
@@ -37,12 +37,12 @@
 //! The ledger:
 //! - **block**: an executed batch with its header. The header has hashes of the results, of the
 //!   state and of the next members.
-//! - **attestation**: a member's signed statement (ATTEST) that its execution of a block led to
-//!   this header.
+//! - **attestation**: a member's signed statement (ATTEST) that its execution of a block produced a
+//!   certain header.
 //! - **certificate**: the signatures of a quorum on the same batch or the same header.
 //! - **checkpoint**: a block whose height is a multiple of K, the genesis parameter
-//!   `checkpoint-every`. Members sign its header when they can restore the state after it from
-//!   their disks.
+//!   `checkpoint-every`. A member signs the block's header once the member can restore that block's
+//!   state from disk.
 //! - **stable checkpoint**, or **base**: the highest checkpoint with a certificate.
 //! - **local checkpoint**: the highest certified block whose state this replica can restore from
 //!   its disk.

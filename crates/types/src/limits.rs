@@ -1,11 +1,15 @@
 //! Limits on members, messages, memory and input.
 //!
-//! Replicas refuse messages of peers that exceed the limits on members, windows, links,
-//! transactions, batches, state parts and STATUS slots. So these limits must be the same on all
-//! replicas. A genesis chooses its [`Parameters`](crate::Parameters) within some of these limits.
+//! A replica refuses a peer's message if the message exceeds a limit on members, windows, header
+//! links, transactions, batches, state parts or STATUS slots. So all replicas must have the same
+//! values for these protocol limits. Some protocol limits are also upper bounds for the
+//! [`Parameters`](crate::Parameters) of a genesis.
+//!
 //! The limits on the request pool, answers, streams and recent blocks bound the memory of one
-//! process. Execution uses the limits in [`crate::rules`]. Some of these limits are also constants
-//! in this file, so that clients can check their input before they sign it.
+//! process.
+//!
+//! The limits on the execution of transactions are in [`crate::rules`]. This file repeats some
+//! execution limits as constants, so that clients can check their input before they sign it.
 
 use crate::rules;
 use std::ops::RangeInclusive;
@@ -22,12 +26,13 @@ pub const MAX_STATE_PARTS: usize = 4_096;
 /// The average size of a part of a transferred state, in bytes of keys and values. If a state is so
 /// large that it would have more than [`MAX_STATE_PARTS`] parts, its parts are larger (T2).
 pub const STATE_PART_BYTES: usize = 64 * 1024;
-/// If a block has no certificate of its own, the certificate of a later block proves it. This later
-/// block may be at most this many windows above it (M8). The distance is more than one window only
-/// if a replica has fetched several windows of blocks from peers that all lacked the same
-/// certificates.
+/// If a block has no certificate of its own, the certificate of a later block proves it. This
+/// constant is the largest distance between the two blocks, in windows (M8). The distance is more
+/// than one window only if a replica has fetched several windows of blocks from peers that all
+/// lacked the same certificates.
 pub const LINK_WINDOWS: u32 = 4;
-/// The most headers between a block and the certificate that proves it, with the largest window.
+/// The most headers between a block and the certificate that proves it, in a ledger that has the
+/// largest window.
 pub const MAX_LINKS: u64 = LINK_WINDOWS as u64 * MAX_WINDOW;
 /// The most bytes of one transaction with its signature. A batch of the largest size has room for
 /// four such transactions.
@@ -48,9 +53,9 @@ pub const MAX_OPERATIONS: usize = 1_024;
 /// The most entries in one answer to `list` or to a read of a range.
 pub const MAX_LIST_ENTRIES: usize = 1_000;
 /// The most bytes of entries in one answer to `list` or to a read of a range. If there are more
-/// entries, the client asks again for those after the last one. The last entry of an answer may
-/// exceed this limit, but the answer stays below 4 MiB, the largest message that most gRPC
-/// libraries accept.
+/// entries, the client asks again for those after the last one. The last entry may take an answer
+/// over this limit, but the answer stays below 4 MiB, the largest message that most gRPC libraries
+/// accept.
 pub const MAX_PAGE_BYTES: usize = 3 * 1024 * 1024;
 /// The most clients of one genesis. Operators can add any number of further clients to the state.
 pub const MAX_GENESIS_CLIENTS: usize = 100_000;
@@ -69,19 +74,19 @@ pub const POOL_REQUESTS_PER_SENDER: usize = 1_024;
 pub const POOL_BYTES_PER_SENDER: usize = 4 * 1024 * 1024;
 /// The most bytes of all requests in the request pool (C2).
 pub const POOL_BYTES: usize = 64 * 1024 * 1024;
-/// The most requests in the request pool that one peer has forwarded, so that a lying peer leaves
-/// room for the replica's own clients (C2).
+/// The most requests that the request pool holds from one forwarding peer. With this limit, even a
+/// lying peer leaves room for the replica's own clients (C2).
 pub const POOL_REQUESTS_PER_PEER: usize = 16_384;
 /// The most slots in one STATUS (R1). After the replica has executed some of these slots, a later
 /// STATUS has the next ones.
 pub const STATUS_SLOTS: usize = 16;
-/// The most messages from one peer that a replica keeps for views and slots that it has not reached
-/// (R2).
+/// A replica buffers messages for views and slots that it has not reached yet. It keeps at most
+/// this many of them from each peer (R2).
 pub const FUTURE_MESSAGES_PER_PEER: usize = 64;
 /// The most blocks in one answer to a FETCH (T).
 pub const FETCH_BLOCKS: usize = 32;
 /// The most bytes of blocks in one answer to a FETCH. The answer has at least one block, even if
-/// this block is larger.
+/// that block exceeds the limit.
 pub const FETCH_BYTES: usize = 2 * 1024 * 1024;
 /// The most clients that subscribe to a node's blocks at the same time. Each subscriber needs
 /// memory for a few blocks.
@@ -91,8 +96,8 @@ pub const SUBMITS_IN_FLIGHT: usize = 1_024;
 /// The number of recent blocks that a replica keeps in memory with their certificates, for receipts
 /// and repair.
 pub const RECENT_BLOCKS: usize = 512;
-/// The version of the genesis format. This version never changes, since the ids of existing ledgers
-/// are hashes that cover it.
+/// The version of the genesis format. This version never changes, since it is hashed into the id of
+/// every existing ledger.
 pub const GENESIS_FORMAT: u32 = 1;
 /// The version of the format of messages between replicas. Replicas send this version at the start
 /// of each connection.

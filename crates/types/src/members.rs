@@ -98,7 +98,8 @@ impl Members {
         self.after
     }
 
-    /// The proof of the last block before the epoch. This block is the first base of the epoch.
+    /// The proof of the last block before the epoch. This block is the epoch's first stable
+    /// checkpoint.
     pub fn opening(&self) -> BaseProof {
         if self.epoch == Epoch::ZERO { BaseProof::Genesis } else { BaseProof::Opening(self.after) }
     }

@@ -65,7 +65,8 @@ pub enum BaseProof {
     /// The base is a checkpoint, for which q members have signed a CHECKPOINT (K2).
     Checkpoint(BlockCertificate),
     /// The base is the last block of the previous epoch, at this height. This proof needs no
-    /// certificate, since each member of this epoch already has one in the handover (G2).
+    /// certificate, since each member of this epoch already has the block's certificate from the
+    /// handover (G2).
     Opening(Seq),
 }
 
@@ -76,9 +77,9 @@ pub struct ViewChange {
     pub statement: SignedStatement,
     /// C: the proof of the base.
     pub base_proof: BaseProof,
-    /// P: one prepared certificate for each slot above the base that is prepared at the sender,
-    /// sorted by slot. If a slot was prepared in several views, the list has the certificate of the
-    /// highest view.
+    /// P: the sender's prepared certificates for slots above the base, one per slot and sorted by
+    /// slot. If a slot was prepared in several views, the list has the certificate of the highest
+    /// view.
     pub prepared: Vec<PreparedCertificate>,
 }
 
@@ -103,8 +104,8 @@ pub struct StateParts {
     pub header: Header,
     /// The certificate of exactly this block.
     pub certificate: BlockCertificate,
-    /// All subtrees of the state tree at one depth, in order. Their number is a power of two. Their
-    /// hashes lead to the state root in the header.
+    /// All subtrees of the state tree at one depth, in order. The number of subtrees is a power of
+    /// two. Their hashes lead to the state root in the header.
     pub parts: Vec<StatePart>,
 }
 
@@ -244,7 +245,7 @@ impl BaseProof {
     /// The domain tag of the hash of this proof. A VIEW-CHANGE has this hash as H(C) (V2).
     pub const TAG: &'static str = "quorate/base-proof/v1";
 
-    /// The bytes of this proof whose hash is in a VIEW-CHANGE, as H(C).
+    /// The encoding of this proof. A VIEW-CHANGE contains the hash of these bytes as H(C).
     pub fn hashed_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::tagged(Self::TAG);
         match self {
@@ -283,7 +284,7 @@ impl ViewChange {
     /// The domain tag of the digest by which a NEW-VIEW names a VIEW-CHANGE.
     pub const DIGEST_TAG: &'static str = "quorate/view-change-digest/v1";
 
-    /// The bytes of the prepared certificates whose hash is in a VIEW-CHANGE, as H(P).
+    /// The encoding of `prepared`. A VIEW-CHANGE contains the hash of these bytes as H(P).
     pub fn prepared_bytes(prepared: &[PreparedCertificate]) -> Vec<u8> {
         let mut writer = Writer::tagged(Self::PREPARED_TAG);
         writer.count(prepared.len());

@@ -117,7 +117,7 @@ thread_local! {
     static ACTIVE: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
 }
 
-/// Whether the replicas of this thread make this mistake.
+/// Whether the replicas of this thread make the mistake `mutant`.
 #[cfg(feature = "mutants")]
 pub fn mutant(mutant: Mutant) -> bool {
     ACTIVE.get() == Some(mutant)
@@ -130,7 +130,7 @@ pub const fn mutant(_mutant: Mutant) -> bool {
     false
 }
 
-/// Switches one mutant on for the replicas of this thread, or none.
+/// Switches `mutant` on for the replicas of this thread. `None` switches all mutants off.
 #[cfg(feature = "mutants")]
 pub fn activate(mutant: Option<Mutant>) {
     ACTIVE.set(mutant);

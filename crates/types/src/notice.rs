@@ -6,12 +6,12 @@ use crate::ids::{Epoch, ReplicaId, Seq, View};
 use crate::statement::SignedStatement;
 use bincode::{Decode, Encode};
 
-/// A notice from one replica to another. FORWARD is not among them but a
-/// [`Message`](crate::Message) of its own, since the receiver must verify the signatures of its
+/// A notice from one replica to another. FORWARD is not a notice but a separate
+/// [`Message`](crate::Message), since the receiver must verify the signatures of the forwarded
 /// transactions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Notice {
-    /// How far the sender is, and which messages it has.
+    /// The sender's progress, and which messages it has.
     Status(Status),
     /// Asks for a PONG with the same number, to measure the round trip.
     Ping {
@@ -38,8 +38,8 @@ pub enum Notice {
     },
 }
 
-/// How far a replica is, and which messages it has (R1). Its peers then send messages that it
-/// lacks.
+/// A replica's progress, and which messages it has (R1). Its peers respond with messages that the
+/// replica lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Status {
     /// The sender's epoch.
@@ -62,9 +62,10 @@ pub struct Status {
     /// The members from which the sender has a VIEW-CHANGE for `view` or a higher view. Like all
     /// sets of members in this file, this is a bitmap by member index.
     pub view_changes: u128,
-    /// The next slots above `executed`. The list also has executed slots whose batches the NEW-VIEW
-    /// of `view` proposes again, as long as the sender has not sent its COMMIT for them in this
-    /// view (R1). It is sorted by slot and has at most [`crate::limits::STATUS_SLOTS`] slots.
+    /// The next slots above `executed`. If the NEW-VIEW of `view` proposes the batch of an executed
+    /// slot again, the list also has that slot, until the sender has sent its COMMIT for the slot
+    /// in `view` (R1). The list is sorted by slot and has at most [`crate::limits::STATUS_SLOTS`]
+    /// slots.
     pub slots: Vec<SlotStatus>,
     /// The members from which the sender has a CHECKPOINT for the lowest checkpoint that has no
     /// certificate yet.
@@ -86,11 +87,11 @@ pub enum Suspicion {
     /// than the view timeout plus twice `max-clock-skew` (N2). Or less than half a `tick` passes
     /// between two empty batches (K6).
     BadTime,
-    /// The replica has restarted in this view, and its log may lack PREPAREs that it sent before.
-    /// So it sends no PREPARE for the slots in question (D7).
+    /// The replica has restarted in this view, and its log may lack PREPAREs that it sent before
+    /// the restart. So it sends no PREPARE for slots in which it may already have voted (D7).
     Abstention,
-    /// The primary has not proposed a request within several times the usual commit time of a batch
-    /// (V12).
+    /// A request has waited several times as long as a batch usually takes to commit, and the
+    /// primary has still not proposed it (V12).
     Slow,
     /// A member already waits in the next view, so that member's vote is missing in this view
     /// (V13).
@@ -161,11 +162,11 @@ pub enum Fetch {
 }
 
 /// After each start, a replica asks its peers for the statements that they have received from it
-/// (D6). This shows whether its disk has lost votes.
+/// (D6). The answers show whether the replica's disk has lost votes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Hello {
     /// A random number that the replica draws at each start. The replica ignores answers with a
-    /// different nonce, since these answer a HELLO from before the restart.
+    /// different nonce, since they belong to a HELLO from before the restart.
     pub nonce: [u8; 32],
 }
 
@@ -180,6 +181,6 @@ pub struct HelloReply {
     pub vote: Option<SignedStatement>,
     /// All COMMITs of the asking replica that the answering replica still has, sorted by slot. The
     /// highest one would not be enough: a replica can send its COMMITs in any order of slots, and
-    /// each COMMIT that its log lacks proves that votes are lost.
+    /// any COMMIT that is missing from its log proves that it has lost votes.
     pub commits: Vec<SignedStatement>,
 }

@@ -82,8 +82,9 @@ pub enum Operation {
         /// The holder.
         holder: Holder,
     },
-    /// Checks that the lease with this fencing token is still valid. Otherwise the transaction
-    /// fails. So the other operations of the transaction take effect only while the lease is valid.
+    /// Fails the transaction unless the lease `name` is still valid and has the fencing token
+    /// `fence`. So the other operations of the transaction take effect only while the lease is
+    /// valid.
     Guard {
         /// The name of the lease.
         name: Vec<u8>,
@@ -106,7 +107,7 @@ pub enum Operation {
 }
 
 /// The operations of one transaction. The list may be empty: such a transaction only uses up its
-/// number. `quorate tx cancel` sends one (C3).
+/// number. `quorate tx cancel` sends an empty list (C3).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Operations(pub Vec<Operation>);
 
@@ -114,20 +115,20 @@ pub struct Operations(pub Vec<Operation>);
 /// output: the value or lease that the failed operation found instead of the expected one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum OperationOutput {
-    /// The output of put, delete, cas, put-if-absent, expire, release and guard.
+    /// The output of `Put`, `Delete`, `Cas`, `PutIfAbsent`, `Expire`, `Release` and `Guard`.
     Done {
-        /// Whether the key was present before the operation. For release: whether this holder had
-        /// the lease. For guard: always true.
+        /// Whether the key was present before the operation. For `Release`: whether the given
+        /// holder had the lease. For `Guard`: always true.
         existed: bool,
     },
-    /// The value that a get found; `None` if the key is absent.
+    /// The value that a `Get` found; `None` if the key is absent.
     Value(Option<StoredValue>),
-    /// The output of append.
+    /// The output of `Append`.
     Appended {
         /// The index of the new entry, from zero on.
         index: u64,
     },
-    /// The output of acquire and holds: the current lease, or `None` if the name has no holder.
+    /// The output of `Acquire` and `Holds`: the current lease, or `None` if the name has no holder.
     Lease(Option<Lease>),
 }
 
@@ -189,8 +190,9 @@ impl Operations {
         Self::from_payload_with_kind(bytes).map(|(operations, _)| operations)
     }
 
-    /// Like [`Operations::from_payload`], but also returns the highest kind among the operations. A
-    /// version of the rules allows kinds up to [`crate::RuleSet::last_operation_kind`].
+    /// Like [`Operations::from_payload`], but also returns the highest kind byte among the
+    /// operations. A version of the rules allows kinds up to
+    /// [`crate::RuleSet::last_operation_kind`].
     ///
     /// # Errors
     /// As [`Operations::from_payload`].
@@ -241,7 +243,7 @@ impl Operations {
 }
 
 impl StoredValue {
-    /// Whether the key is present at this time.
+    /// Whether the key is present at `time`.
     pub fn holds_at(&self, time: LedgerTime) -> bool {
         self.expires.is_none_or(|expires| time < expires)
     }

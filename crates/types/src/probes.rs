@@ -1,5 +1,5 @@
-//! Probes: rare events that simulations must reach. Otherwise the code for these events would stay
-//! untested. Only builds with the feature `probes` count these events. No release has this feature.
+//! Probes: rare events that simulations must reach, so that the code for these events is tested.
+//! Only builds with the feature `probes` count these events. No release has this feature.
 
 /// The names of all probes. Exactly one place in the code hits each probe.
 pub const ALL: &[&str] = &[

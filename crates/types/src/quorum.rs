@@ -106,8 +106,8 @@ impl Quorums {
         usize::from(self.f) + 1
     }
 
-    /// u = n − q + 1: the size of a blocking set. Without these members, the others are too few for
-    /// a quorum (Q3).
+    /// u = n − q + 1: the size of a blocking set. If this many members are missing, the others are
+    /// too few for a quorum (Q3).
     pub fn blocking(&self) -> usize {
         usize::from(self.n - self.strong) + 1
     }

@@ -12,7 +12,7 @@ use crate::layout::{LayoutError, Reader, Writer};
 use crate::limits;
 use crate::time::LedgerTime;
 
-/// This empty name stands for the ledger's own rules, in fields that otherwise name an application.
+/// A field that names an application uses this empty name to mean the ledger's own rules.
 pub const LEDGER: &str = "";
 
 /// The longest time from the current ledger time to the deadline of a raise
@@ -108,13 +108,14 @@ impl RaiseTarget {
         })
     }
 
-    /// Names the owner of the rules that this raise changes: see [`subject`].
+    /// Says whose rules this raise changes: see [`subject`].
     pub fn subject(&self) -> String {
         subject(&self.application)
     }
 }
 
-/// Names the owner of rules in a text for people: "the ledger" or "application NAME".
+/// Says whose rules `application` stands for, in a message for people: "the ledger" or "application
+/// NAME".
 pub fn subject(application: &str) -> String {
     if application == LEDGER { "the ledger".to_owned() } else { format!("application {application}") }
 }

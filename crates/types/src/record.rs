@@ -24,12 +24,12 @@ pub struct Reservation {
 }
 
 impl Reservation {
-    /// Whether the reservation includes this slot of this view.
+    /// Whether the reservation includes slot `seq` of `view`.
     pub fn reaches(&self, view: View, seq: Seq) -> bool {
         view == self.view && seq <= self.up_to
     }
 
-    /// Whether this reservation allows the replica to send a statement before the statement is
+    /// Whether this reservation allows the replica to send `signed` before that statement is
     /// durable. The reservation itself must already be durable.
     pub fn covers(&self, signed: &SignedStatement) -> bool {
         match signed.statement {
@@ -41,9 +41,9 @@ impl Reservation {
     }
 }
 
-/// One record of the log. The first record of a log is a [`Record::Anchor`]. All records in order
-/// show what the replica has signed and accepted, so that it does not contradict itself after a
-/// restart.
+/// One record of the log. The first record of a log is a [`Record::Anchor`]. Read in order, the
+/// records show what the replica has signed and accepted, so that the replica does not contradict
+/// itself after a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Record {
     /// The replica's epoch, view and checkpoints when the log was created or compacted.
@@ -77,7 +77,7 @@ pub enum Record {
     /// does not vote before the next NEW-VIEW (table D).
     ViewChange(Arc<ViewChange>),
     /// An accepted NEW-VIEW with the VIEW-CHANGEs that it names. From here on, the replica votes in
-    /// its view (table D).
+    /// the new view (table D).
     NewView(Arc<NewView>),
     /// The certificate of a checkpoint. This checkpoint becomes the stable checkpoint (K2).
     StableCheckpoint(BlockCertificate),

@@ -10,7 +10,7 @@ use bincode::{Decode, Encode};
 pub enum FailReason {
     /// The payload is not a list of operations, or the ledger does not have the application.
     Malformed,
-    /// A compare-and-set found another value than expected.
+    /// A compare-and-set found a value other than the expected one.
     CasMismatch,
     /// A put-if-absent found that the key already has a value.
     KeyExists,
@@ -24,8 +24,8 @@ pub enum FailReason {
     LeaseLost,
 }
 
-/// Why an inclusion is void (C1): it changes nothing, and a later block may include the transaction
-/// again.
+/// Why a transaction is void in the block that includes it (C1). A void transaction changes
+/// nothing, and a later block may include it again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum VoidReason {
     /// The sender is not registered.
@@ -34,7 +34,7 @@ pub enum VoidReason {
     Expired,
     /// `valid_until` is more than V (`max-validity`) after the block's time.
     ValidTooLong,
-    /// The number is below the session's window. All these numbers are used.
+    /// The number is below the session's window. All numbers below the window are used.
     NumberBelowWindow,
     /// The number is above the session's window.
     NumberAboveWindow,

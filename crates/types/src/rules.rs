@@ -5,10 +5,10 @@
 //! block by the version that the ledger followed at that block. The genesis limits sessions and
 //! validity times. All other limits of execution are in the [`RuleSet`] of the version.
 //!
-//! A published rule set never changes, mistakes included, since replicas execute old blocks again.
-//! To add an operation, change a limit or correct a mistake, add a version here, and a line in
-//! `docs/upgrading.md`. The checks of a transaction before it is ordered must not depend on the
-//! version: otherwise, replicas would refuse each other's proposals.
+//! A published rule set never changes, not even to correct a mistake, since replicas execute old
+//! blocks again. To add an operation, change a limit or correct a mistake, add a version here, and
+//! a line in `docs/upgrading.md`. Replicas also check a transaction before they order it. Those
+//! checks must not depend on the version, or replicas would refuse each other's proposals.
 
 use std::ops::RangeInclusive;
 
@@ -25,7 +25,7 @@ pub struct RuleSet {
     pub version: u32,
     /// What is new in the version, for operators.
     pub summary: &'static str,
-    /// The highest kind of `kv` operations. Kinds are numbered from 1.
+    /// The highest kind byte that a `kv` operation may have. Kinds are numbered from 1.
     pub last_operation_kind: u8,
     /// The most operations of one transaction. This bounds its execution time.
     pub max_operations: usize,
@@ -46,8 +46,8 @@ pub struct RuleSet {
     /// one transaction can set.
     pub max_output_bytes: usize,
     /// The most bytes of output of all transactions of one block. Replicas store this output with
-    /// the block. The limit on the size of batches does not bound it, since a short `get` can
-    /// return a long value.
+    /// the block. The limit on the size of batches does not bound the output, since a short `get`
+    /// can return a long value.
     pub max_block_output_bytes: usize,
     /// The bytes of output that each transaction may have, even if earlier transactions in the
     /// block have used up `max_block_output_bytes`. This is enough for `max_operations` outputs
@@ -62,7 +62,8 @@ pub struct RuleSet {
     /// How long operators can approve a proposed change, in milliseconds of ledger time.
     pub proposal_lasts_ms: u64,
     /// How often in a row a member may change its data directory (L2). Such a change needs no
-    /// approval, but it ends an epoch. Clients that verify the ledger must follow each epoch.
+    /// approval, but it ends an epoch. Each epoch adds work for every client that verifies the
+    /// ledger, so the changes need a limit.
     pub recoveries_in_a_row: u64,
     /// After `recoveries_in_a_row` changes, the time until the member may change its data directory
     /// once more, in milliseconds of ledger time.
@@ -95,9 +96,9 @@ pub struct AccessRules {
     pub replaced_key_lasts_ms: u64,
     /// The most replaced keys that one block removes.
     pub max_key_ends: usize,
-    /// The least value of the longest view timeout, in milliseconds. With a shorter one, slow
-    /// members could change views for ever, so no transaction that corrects the timeout could
-    /// commit.
+    /// The lowest value to which operators may set the longest view timeout, in milliseconds. With
+    /// a lower value, slow members could change views for ever. Then not even a transaction that
+    /// corrects the timeout could commit.
     pub shortest_cap_ms: u64,
 }
 
@@ -156,8 +157,8 @@ const VERSION_3: RuleSet = RuleSet {
         max_changes: 1_024,
         max_proposals_each: 4,
         max_operators: 1_000,
-        // The old key ends before the new one can be replaced, so a client has at most two keys at
-        // any time.
+        // The old key expires before the new one can be replaced, so a client has at most two keys
+        // at any time.
         rotation_interval_ms: 3_600_000,
         replaced_key_lasts_ms: 3_600_000,
         // This is more than the number of keys that clients can replace in one block.
@@ -177,7 +178,7 @@ const VERSION_4: RuleSet = RuleSet {
     ..VERSION_3
 };
 
-/// All versions, the first one first.
+/// All versions, oldest first.
 const TABLE: &[RuleSet] = &[
     VERSION_1,
     VERSION_2,
@@ -187,7 +188,7 @@ const TABLE: &[RuleSet] = &[
 ];
 
 impl RuleSet {
-    /// Whether `kv` accepts the same operations under this version and the other one.
+    /// Whether `kv` accepts the same operations under this version and under `other`.
     pub fn accepts_same_operations(&self, other: &Self) -> bool {
         let of = |rules: &Self| {
             let names = [rules.max_key_bytes, rules.max_topic_bytes, rules.max_lease_name_bytes];

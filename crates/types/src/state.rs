@@ -11,7 +11,7 @@ use crate::operation;
 use crate::time::LedgerTime;
 use bincode::{Decode, Encode};
 
-/// The kind byte of a key with its value, within the namespace of the built-in application.
+/// The kind byte of a key-value entry within the namespace of the built-in application.
 pub const KV_ENTRY: u8 = 1;
 /// The kind byte of a topic within the namespace of the built-in application.
 pub const KV_TOPIC: u8 = 2;
@@ -20,9 +20,9 @@ pub const KV_LEASE: u8 = 3;
 /// The kind byte of a key's expiry within the namespace of the built-in application. The time
 /// follows this byte, so expiries are sorted by time.
 pub const KV_EXPIRY: u8 = 4;
-/// The kind byte, within the namespace of the built-in application, of the leaf that records which
-/// lease was examined last. Each write examines the next few leases, to remove those that have
-/// ended.
+/// The kind byte of the lease cursor within the namespace of the built-in application. The cursor
+/// is a leaf that records which lease was examined last. Each write examines the next few leases,
+/// to remove those that have ended.
 pub const KV_LEASE_REVIEW: u8 = 5;
 
 /// A key of the certified state. The bytes of a key begin with a namespace: the length of an
@@ -39,16 +39,16 @@ pub enum StateKey<'a> {
     /// The number of a sender's sessions; the leaf is a `u32`. There is no leaf if the number is
     /// zero.
     SessionCount(PublicKey),
-    /// The ledger time of the next check whether a session has been idle for too long; the leaf is
-    /// empty.
+    /// A review: at this ledger time, the ledger checks whether the session has been idle for too
+    /// long. The leaf is empty.
     Review(LedgerTime, PublicKey, SessionId),
     /// The members of an epoch (G); the leaf is a [`crate::governance::MemberSet`].
     MemberSet(Epoch),
     /// A proposed change of the members (G0); the leaf is a [`crate::governance::Pending`].
     Proposal(TransactionId),
     /// Limits how often a member, given by its vote key, may change its data directory (L2). The
-    /// leaf is a ledger time, a `u64`. From this time on, the member may again do this
-    /// [`crate::RuleSet::recoveries_in_a_row`] times in a row.
+    /// leaf is a ledger time, a `u64`. From this time on, the member may again change its data
+    /// directory [`crate::RuleSet::recoveries_in_a_row`] times in a row.
     Recovery(PublicKey),
     /// The version of the rules of the application with this name; the empty name stands for the
     /// ledger's own rules. The leaf is a `u32`. There is no leaf for version 1.
@@ -62,7 +62,7 @@ pub enum StateKey<'a> {
     KeyRecord(PublicKey),
     /// A proposed change of clients and operators (A); the leaf is a [`crate::PendingAccess`].
     AccessProposal(TransactionId),
-    /// The time at which a replaced key ends; the leaf is empty.
+    /// The time at which a replaced key expires; the leaf is empty.
     KeyEnd(LedgerTime, PublicKey),
     /// What happened to an operator's key after the genesis (A); the leaf is a
     /// [`crate::OperatorRecord`].
@@ -76,9 +76,9 @@ pub enum StateKey<'a> {
     /// How long replicas wait for a primary (V6); the leaf is a [`crate::ViewTimeouts`], and absent
     /// while the timeouts in the genesis apply.
     ViewTimeouts,
-    /// The proposals about clients and operators that an operator has made, by the first key of its
-    /// person. The leaf has the ids of all proposals that still wait for approvals, and perhaps of
-    /// some that have ended.
+    /// One operator's proposals to change clients and operators. An operator with several keys is
+    /// identified by the first key. The leaf has the ids of all proposals that still wait for
+    /// approvals, and perhaps of some that have ended.
     OwnProposals(PublicKey),
     /// A key of the built-in application; the leaf is a [`operation::StoredValue`].
     Kv(&'a [u8]),
@@ -92,8 +92,8 @@ pub enum StateKey<'a> {
 
 /// A part of a transferred state: one of the 2^depth subtrees of the state tree at some depth (T2).
 /// The hash of a subtree with one leaf does not depend on the depth, so it does not show where the
-/// leaf belongs. Therefore [`StatePart::One`] has the hash of the leaf's key, which determines its
-/// place in the tree, and the hash of its value.
+/// leaf belongs. Therefore [`StatePart::One`] has separate hashes of the leaf's key and value. The
+/// hash of the key determines the leaf's place in the tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum StatePart {
     /// A subtree without leaves.
@@ -145,13 +145,13 @@ impl StateKey<'_> {
     pub const KEY_RECORDS: [u8; 2] = [0, 11];
     /// The beginning of the key of every proposal about clients and operators.
     pub const ACCESS_PROPOSALS: [u8; 2] = [0, 12];
-    /// The beginning of every state key that says when a replaced key ends.
+    /// The beginning of every state key that says when a replaced key expires.
     pub const KEY_ENDS: [u8; 2] = [0, 13];
     /// The beginning of every operator record's key.
     pub const OPERATOR_RECORDS: [u8; 2] = [0, 14];
     /// The beginning of the keys of all settings that operators can change.
     pub const SETTINGS: [u8; 2] = [0, 15];
-    /// The beginning of every key with the proposals of one person.
+    /// The beginning of every state key whose leaf lists the proposals of one operator.
     pub const OWN_PROPOSALS: [u8; 2] = [0, 16];
 
     /// Whether a key is in the ledger's own namespace. The keys of this namespace sort before all
@@ -196,7 +196,7 @@ impl StateKey<'_> {
         writer.finish()
     }
 
-    /// Reads a state key that says when a replaced key ends. Returns this time and the replaced
+    /// Reads a state key that says when a replaced key expires. Returns this time and the replaced
     /// key.
     ///
     /// # Errors
@@ -229,7 +229,7 @@ impl StateKey<'_> {
 /// Whether a session has used a number (C1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NumberState {
-    /// The number is below `low`. All these numbers are used.
+    /// The number is below `low`. All numbers below `low` are used.
     BelowLow,
     /// The number is in the window, and a transaction has used it.
     Used,

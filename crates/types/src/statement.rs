@@ -143,7 +143,7 @@ impl Statement {
         }
     }
 
-    /// The view of the statement. ATTEST and CHECKPOINT have no view, so this is `None`.
+    /// The view of the statement. `None` for ATTEST and CHECKPOINT, which have no view.
     pub fn view(&self) -> Option<View> {
         match self {
             Self::PrePrepare { view, .. }
@@ -155,7 +155,7 @@ impl Statement {
         }
     }
 
-    /// The slot of the statement. VIEW-CHANGE and NEW-VIEW concern many slots, so this is `None`.
+    /// The slot of the statement. `None` for VIEW-CHANGE and NEW-VIEW, which concern many slots.
     pub fn seq(&self) -> Option<Seq> {
         match self {
             Self::PrePrepare { seq, .. }

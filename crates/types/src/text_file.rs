@@ -13,7 +13,7 @@ use std::path::Path;
 /// valid genesis, with the most clients and the longest names, is slightly smaller.
 pub const MAX_BYTES: u64 = 16 * 1024 * 1024;
 
-/// Why a file is no text. The messages do not name the file.
+/// Why a file cannot be read as text. The messages do not name the file.
 #[derive(Debug)]
 pub enum TextFileError {
     /// The operating system refused to read the file.
@@ -25,7 +25,7 @@ pub enum TextFileError {
     },
     /// The file is not text, but for example a picture.
     Binary,
-    /// The text has another encoding than UTF-8 and UTF-16.
+    /// The text is neither UTF-8 nor UTF-16.
     Encoding {
         /// The number of the line with the first byte that is not UTF-8. The first line has number
         /// 1.
@@ -66,7 +66,7 @@ impl From<io::Error> for TextFileError {
     }
 }
 
-/// Reads a text file of at most `most` bytes. Does not begin to read a larger one.
+/// Reads a text file of at most `most` bytes. Refuses a larger file without reading it.
 ///
 /// # Errors
 /// If the file cannot be read, has more than `most` bytes, or is not text.
@@ -97,7 +97,8 @@ fn read_into(mut bytes: Vec<u8>, reader: impl Read, most: u64) -> Result<String,
     from_bytes(bytes)
 }
 
-/// Turns the bytes of a text file into text without a byte-order mark, whose lines end with `\n`.
+/// Decodes the bytes of a text file. The result has no byte-order mark, and its lines end with
+/// `\n`.
 ///
 /// # Errors
 /// If the bytes are neither UTF-8 nor UTF-16.
@@ -157,8 +158,8 @@ pub fn is_control(character: char) -> bool {
         )
 }
 
-/// Escapes the characters of a JSON text that [`is_control`] finds, except line ends between values.
-/// The text keeps its meaning, because such characters can only be inside strings.
+/// Escapes each character of `json` for which [`is_control`] is true, except line ends between
+/// values. The text keeps its meaning, because such characters can only be inside strings.
 pub fn escaped_json(json: &str) -> String {
     let mut text = String::with_capacity(json.len());
     for character in json.chars() {

@@ -1,5 +1,5 @@
 //! Types for times. The protocol and the ledger read no clock: their callers pass the time in.
-//! Timers use the monotonic clock and batches the wall clock, so each clock has its own type.
+//! Timers use the monotonic clock and batches use the wall clock, so each clock has its own type.
 
 use bincode::{Decode, Encode};
 use std::time::Duration;

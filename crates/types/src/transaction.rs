@@ -132,7 +132,7 @@ impl SignedTransaction {
 }
 
 /// An ordered list of transactions with a proposed time (M5). The list may be empty. The *null
-/// batch* is no value of this type: it exists only as a digest.
+/// batch* is not a value of this type: it exists only as a digest.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct Batch {
     /// The primary's wall clock when it proposed the batch.

@@ -34,8 +34,7 @@ fn all_changes() -> Vec<AccessChange> {
     ]
 }
 
-/// Checks that `read` refuses the bytes if some of them are missing at the end, or if more bytes
-/// follow.
+/// Checks that `read` refuses `bytes` if they are truncated, or if more bytes follow them.
 fn only_whole<T>(bytes: &[u8], read: impl Fn(&[u8]) -> Result<T, LayoutError>) {
     for end in 0..bytes.len() {
         assert!(read(&bytes[..end]).is_err(), "{end} bytes of {bytes:?}");

@@ -1,8 +1,8 @@
 //! Finds mistakes in the addresses of members, before other members and clients use these
 //! addresses.
 
-/// Says what is wrong with an address at which other members connect to a member. It must have the
-/// form `HOST:PORT`. `None` if the form is right; this function does not try to connect.
+/// Says what is wrong with `address`, at which a member's peers connect to it. Returns `None` if
+/// `address` has the form `HOST:PORT`. This function does not try to connect.
 pub fn peer_fault(address: &str) -> Option<String> {
     if let Some((scheme, _)) = address.split_once("://") {
         return Some(format!("it begins with {scheme}://; write HOST:PORT"));
@@ -25,7 +25,7 @@ pub fn api_fault(url: &str) -> Option<String> {
 }
 
 fn host_and_port_fault(address: &str) -> Option<String> {
-    // An IPv6 address in brackets also has colons, but no port begins after them.
+    // The colons inside a bracketed IPv6 address do not introduce a port.
     let (host, port) = match address.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => (host, port),
         _ => return Some("it has no port; write HOST:PORT".to_owned()),

@@ -26,8 +26,9 @@ fn a_raise_round_trips_and_other_bytes_are_errors() {
 }
 
 /// Replicas verify the signatures in a [`Governance`] payload before they order the transaction.
-/// Older programs cannot do this for a raise. If newer programs did it, they would refuse batches
-/// with invalid raises that a primary with an older program proposes.
+/// Older programs cannot verify the signatures in a raise, so a primary with an older program may
+/// propose an invalid raise. If newer programs verified raises before ordering, they would refuse
+/// that primary's batch.
 #[test]
 fn a_raise_is_no_governance_payload() {
     assert!(Governance::from_payload(&raise().to_payload()).is_err());
