@@ -23,8 +23,8 @@ use std::sync::Arc;
 /// this function adds only the sender's signature, and the transaction later fails in execution.
 ///
 /// Returns the transaction's id, which is the hash of the bytes that the sender signed (M6). If the
-/// caller has already computed this id, it passes the id, and this function does not compute it
-/// again.
+/// caller has already computed this id, it passes the id as `id`, and this function does not
+/// compute it again.
 pub fn add_claims_of(
     signed: &SignedTransaction,
     id: Option<TransactionId>,
@@ -38,7 +38,8 @@ pub fn add_claims_of(
     if transaction.app == governance::APP {
         let asked = Governance::from_payload(&transaction.payload);
         let proofs = asked.iter().flat_map(|asked| asked.proofs(&transaction.ledger));
-        // The strict rule refuses keys of small order. With such a key, a signature proves nothing.
+        // The strict rule refuses keys of small order, because a signature under such a key proves
+        // nothing.
         let strict = |(key, message, signature)| Claim::new(key, message, signature, Rule::Strict);
         claims.extend(proofs.map(strict));
     }
@@ -258,14 +259,13 @@ impl Claims<'_> {
         if certificate.header != header_hash(header) || certificate.height != header.height {
             return Err(Malformed::DigestMismatch);
         }
-        // This check computes up to thousands of hashes before it is known whether the signatures
-        // in the certificate are valid: the signatures are verified later, in one batch with those
-        // of other items.
+        // This check may compute thousands of hashes even if the certificate is forged, because the
+        // certificate's signatures are verified later, in one batch with those of other items.
         if root_of(parts) != Some(header.state_root) {
             return Err(Malformed::DigestMismatch);
         }
-        // If this is the last block of the previous epoch, its signatures need no check, since the
-        // handover has already proven the block (G2).
+        // If `header` belongs to the last block of the previous epoch, the signatures need no
+        // check, since the handover has already proven the block (G2).
         if self.members.after_header() == Some(certificate.header) && header.height == self.members.after() {
             return Ok(());
         }

@@ -42,8 +42,8 @@ pub enum CheckedMessage {
     /// The list of the parts of a state. The certificate in this message proves the header, and the
     /// hashes of the parts lead to the state root in the header.
     StateParts(Box<StateParts>),
-    /// The keys and values of one part of a state. They are not checked yet: this needs the list of
-    /// the state's parts.
+    /// The keys and values of one part of a state. They are not checked yet: the check needs the
+    /// list of the state's parts.
     StateLeaves(Box<StateLeaves>),
 }
 
@@ -73,8 +73,8 @@ impl CheckedMessage {
 }
 
 impl Verified<CheckedMessage> {
-    /// Removes the transactions for which `keep` returns `false` from a
-    /// [`CheckedMessage::Forward`]. All other messages stay unchanged.
+    /// If the message is a [`CheckedMessage::Forward`], removes the transactions for which `keep`
+    /// returns `false`. All other messages stay unchanged.
     #[must_use]
     pub fn retain_transactions(self, keep: impl FnMut(&HashedTransaction) -> bool) -> Self {
         match self.into_inner() {

@@ -42,8 +42,8 @@ pub trait Verifier {
     /// Returns for each claim, in order, whether its signature is valid.
     fn verify(&self, claims: &[Claim]) -> Vec<bool>;
 
-    /// Whether signatures under this key prove something. Every program must give the same answer,
-    /// since the ledger refuses a key if the answer is no.
+    /// Whether `key` is safe to use: a signature under a weak key proves nothing. The ledger
+    /// refuses a key if the answer is `false`, so every program must give the same answer.
     fn accepts_key(&self, key: &PublicKey) -> bool {
         check_public_key(key).is_ok()
     }

@@ -24,8 +24,8 @@ pub fn sha256_of(parts: &[&[u8]]) -> Digest {
 const INITIAL: [u32; 8] =
     [0x6a09_e667, 0xbb67_ae85, 0x3c6e_f372, 0xa54f_f53a, 0x510e_527f, 0x9b05_688c, 0x1f83_d9ab, 0x5be0_cd19];
 
-/// The SHA-256 of parts that together have at most 119 bytes. With the padding of SHA-256, 119
-/// bytes fit into two of its 64-byte blocks.
+/// The SHA-256 of the concatenation of `parts`, which together may have at most 119 bytes. That is
+/// the longest input that fits, with its padding, into two 64-byte blocks of SHA-256.
 ///
 /// Most hashes are hashes of tree nodes, which are short enough. For so few bytes, a general hasher
 /// would spend as much time on its buffer as on the hash itself.

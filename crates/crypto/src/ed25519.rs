@@ -80,7 +80,7 @@ fn verify(claims: &[Claim], known: &BTreeMap<PublicKey, Decoded>) -> Vec<bool> {
     claims.iter().map(valid).collect()
 }
 
-/// Whether all claims are valid. One equation checks them together.
+/// Whether all `claims` are valid. Batch verification checks them with a single equation.
 fn verify_batch(claims: &[&Claim]) -> bool {
     let mut verifier = batch::Verifier::new();
     for claim in claims {

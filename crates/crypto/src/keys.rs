@@ -42,13 +42,14 @@ pub enum KeyError {
     /// The file to write exists.
     #[error("{0} exists already")]
     Exists(String),
-    /// The file is too large or is no text in UTF-8 or UTF-16.
+    /// The file is too large or is not UTF-8 or UTF-16 text.
     #[error("{0}: {1}")]
     NotText(String, TextFileError),
     /// The file has no private key in PEM form.
     #[error("{0} is not a PKCS#8 PEM file with an Ed25519 private key")]
     NotAKeyFile(String),
-    /// The file has a private key in another format than PKCS#8. The second text is its PEM label.
+    /// The file has a private key in a format other than PKCS#8. The second field is the key's PEM
+    /// label.
     #[error("{0} has the format {1:?}, not PKCS#8")]
     OtherFormat(String, String),
     /// The file has a private key for another algorithm.
@@ -142,7 +143,7 @@ impl Ed25519Signer {
     }
 
     /// Reads a private key in PKCS#8 PEM, whether encrypted or not. Accepts changes of white space
-    /// that editors and mail programs make. Error messages name the file with `name`.
+    /// that editors and mail programs make. Error messages call the file `name`.
     ///
     /// # Errors
     /// If the text has another format, or the passphrase is missing or wrong.
@@ -170,8 +171,8 @@ impl Ed25519Signer {
     /// Reads a key file that only its owner may read, or that an orchestrator has mounted.
     ///
     /// # Errors
-    /// If the file cannot be read, other users have access to it, it has no key, or the passphrase
-    /// is missing or wrong.
+    /// If the file cannot be read, is accessible to other users or contains no key, or if the
+    /// passphrase is missing or wrong.
     pub fn read_file(path: &Path, passphrase: Option<&str>) -> Result<Self, KeyError> {
         let name = path.display().to_string();
         let text = read_private(path).map_err(|error| match error {
@@ -194,9 +195,10 @@ fn has_private_key(path: &Path) -> bool {
     }
 }
 
-/// Whether a file with this mode and owner is private enough for a secret. Kubernetes and systemd
-/// mount secrets as files of root. Nobody may write such a file, and only the group of the process
-/// may read it.
+/// Whether a file with `mode` and `owner` is private enough for a secret. Normally only the owner
+/// may have access. But Kubernetes and systemd mount secrets as files that root owns and that the
+/// process reads through its group. So the group may also read a file of root, if nobody may write
+/// or execute the file.
 fn is_private(mode: u32, owner: u32) -> bool {
     const ROOT: u32 = 0;
     mode & 0o077 == 0 || (owner == ROOT && mode & 0o337 == 0)
@@ -257,8 +259,8 @@ pub fn public_key_from_text(text: &str) -> Result<PublicKey, KeyError> {
     if public_key_to_text(&key) == text.to_ascii_lowercase() { Ok(key) } else { Err(refused()) }
 }
 
-/// Checks that signatures under this key prove something, and that all libraries decode the key to
-/// the same point (G5).
+/// Checks that `key` is not weak, since a signature under a weak key proves nothing. Also checks
+/// that all libraries decode `key` to the same point (G5).
 ///
 /// # Errors
 /// If the key is malformed, not canonical, or of small order.

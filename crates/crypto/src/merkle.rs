@@ -59,8 +59,8 @@ impl MerkleTree {
         u32::try_from(self.levels[0].len()).expect("a tree must have fewer than 2^32 leaves")
     }
 
-    /// The root, which also covers the number of leaves. For an empty tree, it covers the hash of
-    /// the empty string, as in RFC 6962.
+    /// The root: a hash of the number of leaves and the top node. The top node of an empty tree is
+    /// the hash of the empty string, as in RFC 6962.
     pub fn root(&self) -> Digest {
         let top = self.levels.last().and_then(|level| level.first().copied()).unwrap_or_else(|| sha256(&[]));
         bind(self.count(), &top)
@@ -89,8 +89,8 @@ pub fn merkle_root<L: AsRef<[u8]>>(leaves: impl IntoIterator<Item = L>) -> Diges
 }
 
 impl MerklePath {
-    /// Whether this path proves that the tree with this root has `count` leaves, and that `leaf` is
-    /// the one at `index`.
+    /// Whether this path proves that the tree with the root `root` has `count` leaves, and that
+    /// `leaf` is the one at `index`.
     pub fn verify(&self, leaf: &[u8], root: &Digest) -> bool {
         if self.index >= self.count {
             return false;

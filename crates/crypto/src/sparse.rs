@@ -48,7 +48,7 @@ pub fn bit(key_hash: &Digest, depth: usize) -> bool {
 pub enum Terminal {
     /// An empty subtree, so the key is absent.
     Empty,
-    /// A subtree with one leaf. If this is not the leaf of the path's key, the key is absent.
+    /// A subtree with one leaf. If the leaf belongs to another key, the requested key is absent.
     Leaf {
         /// The hash of the leaf's key.
         key_hash: Digest,
@@ -67,8 +67,8 @@ pub struct SparsePath {
 }
 
 impl SparsePath {
-    /// Whether this path proves that `key` has this value in the state with this root. `None` as
-    /// the value means that the key is absent. This function never panics, even if the path comes
+    /// Whether this path proves that `key` has `value` in the state whose root is `root`. A `value`
+    /// of `None` means that the key is absent. This function never panics, even if the path comes
     /// from a lying peer.
     pub fn verify(&self, root: &Digest, key: &[u8], value: Option<&[u8]>) -> bool {
         let wanted = key_hash(key);

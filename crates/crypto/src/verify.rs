@@ -11,7 +11,7 @@ use std::ops::{Deref, Range};
 pub enum Malformed {
     /// A signer is not a member of the epoch.
     NotAMember,
-    /// The item's epoch is not that of the members against which it is checked.
+    /// The item and the members against which it is checked belong to different epochs.
     OtherEpoch,
     /// The item belongs to another ledger.
     OtherLedger,
@@ -46,14 +46,14 @@ impl std::error::Error for Malformed {}
 
 /// An item with signatures of members or clients.
 pub trait Attested: Sized {
-    /// The type of the item after its digests were recomputed and match (M3).
+    /// The type that the item has once its digests have been recomputed and found to match (M3).
     type Checked;
 
     /// Recomputes the digests, checks everything but the signatures, and adds the signatures to
     /// `claims`, so that the caller can verify them.
     ///
     /// # Errors
-    /// If the item is invalid even if all its signatures are valid.
+    /// If the item is invalid for a reason other than a bad signature.
     fn check(self, members: &Members, claims: &mut Vec<Claim>) -> Result<Self::Checked, Malformed>;
 }
 

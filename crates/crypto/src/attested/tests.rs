@@ -117,7 +117,7 @@ fn commit(view: u64, seq: u64, digest: Digest) -> Statement {
     Statement::Commit { view: View::new(view), seq: Seq::new(seq), digest }
 }
 
-/// A member's signature on a statement, with its id.
+/// The id of member `by`, and that member's signature on `statement`.
 fn signature_of(by: u16, statement: Statement) -> (ReplicaId, Signature) {
     (ReplicaId::new(by), signed_by(by, statement).signature)
 }

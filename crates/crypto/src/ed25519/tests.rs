@@ -48,7 +48,7 @@ fn valid_alone(claim: &Claim) -> bool {
     verify_zip215(claim, zip215_key(&claim.key).as_ref())
 }
 
-/// A cluster of one member with this key.
+/// A cluster of one member, whose vote key is `vote`.
 fn members(vote: PublicKey) -> Members {
     let transport = Ed25519Signer::from_seed(&[9; 32]).public_key();
     let member = Member { name: "node0".to_owned(), vote, transport, store: None };
@@ -87,7 +87,7 @@ fn one_bad_signature_in_a_batch_is_found_and_the_others_are_valid() {
     }
 }
 
-/// Verification of one signature and of a batch must agree on every signature, even on one that was
+/// Single verification and batch verification must agree on every signature, even on one that was
 /// made with points of small order.
 #[test]
 fn single_and_batch_agree_on_crafted_signatures() {

@@ -1,5 +1,5 @@
 //! Reads private keys in PKCS#8 PEM. If a file has no such key, the error says what is wrong with
-//! it.
+//! the file.
 
 use super::{ENCRYPTED_LABEL, KeyError};
 use ed25519_dalek::pkcs8::KeypairBytes;
@@ -35,8 +35,8 @@ pub(super) fn read(text: &str, name: &str, passphrase: Option<&str>) -> Result<K
             _ => damaged(),
         })?;
     match decrypt(&encrypted, passphrase, name) {
-        // OpenSSL takes the byte-order mark at the beginning of a passphrase file for a part of the
-        // passphrase. So a key that OpenSSL has encrypted may need this mark.
+        // If a passphrase file begins with a byte-order mark, OpenSSL treats the mark as part of
+        // the passphrase. So a key that OpenSSL has encrypted may decrypt only with the mark.
         Err(KeyError::WrongPassphrase(_)) if !passphrase.is_empty() => {
             decrypt(&encrypted, &Zeroizing::new(format!("\u{feff}{passphrase}")), name)
         }
@@ -67,8 +67,8 @@ fn decrypt(
     KeypairBytes::from_pkcs8_der(plain.as_bytes()).map_err(|_| KeyError::OtherAlgorithm(name.to_owned()))
 }
 
-/// The label of the first private key in a PEM text, and the text between its first and its last
-/// line. This text is `None` if the last line is missing.
+/// Finds the first private key in `text`. Returns the key's PEM label, and the body between the
+/// BEGIN and END lines. The body is `None` if the END line is missing.
 fn find(text: &str) -> Option<(&str, Option<&str>)> {
     text.split("-----BEGIN ").skip(1).find_map(|block| {
         let (label, rest) = block.split_once("-----")?;

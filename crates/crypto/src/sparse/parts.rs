@@ -27,12 +27,12 @@ fn joined(left: Part, right: Part) -> Part {
     }
 }
 
-/// The root of the tree with these parts. `None` if their number is not 2^depth with a depth of at
-/// most [`MAX_DEPTH`], or if a part with one leaf is not at the index to which the key of this leaf
-/// belongs.
+/// The root of the tree that consists of `parts`. The number of parts must be 2^depth, for a depth
+/// of at most [`MAX_DEPTH`]. A part with one leaf must be at the index to which the leaf's key
+/// belongs. Returns `None` if either condition fails.
 ///
-/// If the result is the root of a known tree, then each of these parts has the same hash as the
-/// part of the known tree with the same index.
+/// If the result is the root of a known tree, then each of `parts` has the hash that the known tree
+/// has at the same index.
 pub fn root_of(parts: &[Part]) -> Option<Digest> {
     if !parts.len().is_power_of_two() || parts.len() > 1 << MAX_DEPTH {
         return None;
@@ -76,8 +76,8 @@ pub fn part_with_hashes(depth: usize, index: usize, mut hashes: Vec<(Digest, Dig
     (distinct && here).then(|| built(depth, &hashes))
 }
 
-/// The subtree at `depth` with these leaves, given as pairs of key hash and value hash. The pairs
-/// are sorted and distinct.
+/// The subtree at `depth` whose leaves are `hashes`. Each leaf is a pair of key hash and value
+/// hash. The pairs are sorted and distinct.
 fn built(depth: usize, hashes: &[(Digest, Digest)]) -> Part {
     match hashes {
         [] => Part::Empty,
