@@ -134,8 +134,8 @@ fn a_damaged_or_empty_backup_is_refused() {
     net.up();
 }
 
-/// A ledger with few transactions may have no checkpoint for weeks. Its backup still has everything
-/// that was confirmed, and so does the backup of a node that was killed.
+/// A ledger with few transactions may have no checkpoint for weeks. A backup still contains every
+/// confirmed transaction that its node has, even if the node was killed.
 #[test]
 fn a_young_ledger_is_backed_up_and_restored() {
     let place = Place::beside_others(180);

@@ -1,4 +1,4 @@
-//! Sets up a ledger as four operators do with docs/set-up.md, with encrypted keys.
+//! Sets up a ledger with encrypted keys, as four operators do when they follow docs/set-up.md.
 
 use crate::harness::{Place, until};
 use serde_json::Value;
@@ -20,7 +20,7 @@ impl Drop for Nodes {
     }
 }
 
-/// A port of this address that is free for TCP and UDP.
+/// A port of `address` that is free for TCP and UDP.
 pub(crate) fn free_port(address: &str) -> u16 {
     loop {
         let port = TcpListener::bind((address, 0)).unwrap().local_addr().unwrap().port();
@@ -97,8 +97,8 @@ fn four_operators_set_up_a_ledger() {
     let locked = place.fail(&[&["kv", "put", "deal", "broken"][..], &signing].concat(), 8);
     assert!(locked["what"].as_str().unwrap().contains("encrypted"), "{locked}");
     place.succeed(&["node", "status", "--dir", "alice"]);
-    // Dave's disk is lost. His node takes no transactions, so the command also asks the members in
-    // the genesis.
+    // Dave's disk is lost. His node takes no transactions, so `node recover` also asks the members
+    // that the genesis lists.
     let dave = &mut nodes.0[3];
     dave.kill().unwrap();
     dave.wait().unwrap();

@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Compiles the library that sets the clock of a process which preloads it.
+/// Compiles the clock shim. A process that preloads this library sees the time that the test sets.
 pub(crate) fn compile_shim(place: &Place) -> PathBuf {
     let library = place.path("clock.so");
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/cluster/shim/clock.c");
@@ -37,7 +37,8 @@ impl SharedClock {
     }
 }
 
-/// The clocks of all machines were ahead when the ledger was created, and are right again.
+/// The clocks of all machines were ahead when the ledger was created, and have since been
+/// corrected.
 #[test]
 fn a_ledger_whose_time_is_ahead_takes_transactions() {
     let place = Place::beside_others(119);

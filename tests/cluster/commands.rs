@@ -226,8 +226,8 @@ fn documents_match_their_schemas() {
         vec!["explain", "list"],
         vec!["schema"],
         vec!["version"],
-        // `testnet chaos` comes last, because the other commands would report its link faults for a
-        // while.
+        // `testnet chaos` comes last, because commands that ran soon after it would still report
+        // the link faults that it causes.
         vec!["testnet", "chaos", "--for", "1s", "--load", "20"],
     ] {
         check(&place, &net.json(&arguments));

@@ -21,7 +21,8 @@ fn new_key(net: &Net<'_>, file: &str) -> String {
     String::from_utf8(net.run(&["key", "new", "--out", file]).stdout).unwrap().trim().to_owned()
 }
 
-/// Lets one operator propose a change, and another one approve it. Returns the approval.
+/// Lets one operator propose a change, and another one approve it. Returns the output of
+/// `operator approve`.
 fn agree(net: &Net<'_>, arguments: &[&str]) -> Value {
     let proposed = net.json(&[arguments, &["--key", "keys/operator.pem"]].concat());
     assert_eq!(proposed["approvals"], 1, "{proposed}");
@@ -29,19 +30,19 @@ fn agree(net: &Net<'_>, arguments: &[&str]) -> Value {
     net.json(&["operator", "approve", id, "--key", "keys/operator3.pem"])
 }
 
-/// Writes with a key.
+/// Writes to the ledger, and signs with the key file `key`.
 fn write(net: &Net<'_>, key: &str) {
     net.json(&["topic", "append", "log", "entry", "--key", key]);
 }
 
-/// Checks that the ledger refuses a transaction with this key, because the key belongs to no
+/// Checks that the ledger refuses a transaction signed with `key`, because the key belongs to no
 /// client.
 fn refuses(net: &Net<'_>, key: &str) {
     let refused = net.fail(&["topic", "append", "log", "entry", "--key", key], 8);
     assert_eq!(refused["code"], "Q0402", "{refused}");
 }
 
-/// The names in a list of a document.
+/// The field `name` of each entry in `list`.
 fn names(list: &Value) -> Vec<&str> {
     list.as_array().unwrap().iter().filter_map(|entry| entry["name"].as_str()).collect()
 }
@@ -79,7 +80,7 @@ async fn a_consortium_changes_for_a_year() {
 /// An organisation brings two clients, an operator and a member. Returns the member's address.
 fn an_organisation_joins(net: &Net<'_>, nodes: &mut Nodes) -> String {
     let [shop, till, operator] = ["shop", "till", "acme"].map(|name| new_key(net, &format!("{name}.pem")));
-    // A file as Excel writes it, with a byte-order mark, semicolons and line ends of Windows.
+    // A file as Excel writes it, with a byte-order mark, semicolons and Windows line ends.
     let clients = format!("\u{feff}shop;{shop}\r\n\"till\";{till}\r\n");
     std::fs::write(net.dir().join("clients.csv"), clients).unwrap();
     refuses(net, "shop.pem");
@@ -115,7 +116,7 @@ fn a_member_moves(net: &Net<'_>, nodes: &mut Nodes, old: &str) {
     write(net, "shop.pem");
 }
 
-/// A client replaces its key, as it does every year. The old key ends an hour later, even if no
+/// A client replaces its key, as it does every year. The old key expires an hour later, even if no
 /// client writes in that hour.
 fn a_client_replaces_its_key(net: &Net<'_>, after_an_hour: impl Fn()) {
     new_key(net, "till2.pem");
@@ -190,7 +191,7 @@ async fn a_leaked_key_is_replaced(net: &Net<'_>) -> (Vec<Receipt>, Arc<TrustRoot
     assert!(thief.await.unwrap() <= last, "the thief wrote after block {last}");
     refuses(net, "stolen.pem");
     write(net, "shop2.pem");
-    // A proof for auditors: the removed client has not been able to write since that block.
+    // A proof for auditors: the removed client has not been able to write since block `last`.
     for key in ["shop", "shop.pem"] {
         let shown = net.json(&["client", "show", key, "--receipt", "removal.json"]);
         assert_eq!((&shown["may_write"], &shown["changed"]), (&json!(false), &json!(last)), "{shown}");
@@ -232,7 +233,8 @@ async fn take_orders(
         let order = format!("{program}/{}", receipts.len());
         let mut outcome = ledger.topic("orders").append(order).await.unwrap();
         if let Outcome::Refused { id, code: ErrorCode::Unregistered, .. } = outcome {
-            // A refusal is no proof, so ask whether the order is in the ledger.
+            // A gateway's refusal does not prove that the order was not executed, so ask whether
+            // the order is in the ledger.
             ledger = next.clone();
             outcome = ledger.outcome(id, Duration::ZERO).await.unwrap();
         }

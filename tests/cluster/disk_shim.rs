@@ -80,8 +80,8 @@ impl DiskShim {
     }
 
     /// Applies a power cut to the files of killed processes. `keeps` decides for each unsynced
-    /// write whether it survives, and for each directory whether its unsynced creations, renamings
-    /// and removals of files survive.
+    /// write whether the write survives. It also decides once for each directory whether the
+    /// unsynced changes of file names survive: creations, renamings and removals.
     pub(crate) fn cut_power(&self, mut keeps: impl FnMut() -> bool) -> Lost {
         let mut lost = Lost::default();
         for entry in std::fs::read_dir(&self.journals).unwrap() {
@@ -108,8 +108,9 @@ impl DiskShim {
             }
             std::fs::remove_file(journal).unwrap();
         }
-        // The folder `names` contains the name list of each directory, and links to files that lost
-        // their names. In sorted order, each list comes before its links.
+        // For each directory, the folder `names` contains a list of the unsynced changes of file
+        // names. The folder also contains links to the files that those changes removed or
+        // replaced. In sorted order, each list comes before its links.
         let mut entries: Vec<PathBuf> =
             std::fs::read_dir(&self.names).unwrap().map(|entry| entry.unwrap().path()).collect();
         entries.sort();
@@ -126,7 +127,8 @@ impl DiskShim {
     }
 }
 
-/// Undoes the changes of file names in a directory, latest first, and returns their number.
+/// Undoes the changes of file names in `folder`, latest first. The file `lines` lists the changes.
+/// Returns the number of changes.
 fn take_names_back(lines: &Path, folder: &Path) -> usize {
     let text = std::fs::read_to_string(lines).unwrap();
     let kept = |id: &str| PathBuf::from(format!("{}.{id}", lines.display()));

@@ -25,7 +25,7 @@ enum Fate {
     Refused(i32, String),
 }
 
-/// Damages a file, of which only this many bytes at its beginning are in use.
+/// Damages a file. The second argument says how many bytes at the start of the file are in use.
 type Damage = fn(&Path, usize);
 
 /// The number of bytes of complete frames in a numbered file (docs/formats.md). Log files are
@@ -160,8 +160,8 @@ fn every_damaged_file_is_repaired_or_named() {
     net.succeed(&["testnet", "kill", "2"]);
     let (data, image) = (net.dir().join("node2/data"), net.place.path("image"));
     copy(&data, &image);
-    // Files whose damage the replica cannot repair come first. Once the replica has voted again,
-    // the test must not go back to the older image, in which the new votes are missing.
+    // Files whose damage the replica cannot repair come first. After a repair the replica votes
+    // again. From then on the test must not restore the older image, which lacks the new votes.
     let files: [(&str, &dyn Fn() -> PathBuf); 6] = [
         ("META.toml", &|| data.join("META.toml")),
         ("a handover", &|| newest(&data.join("handovers"))),

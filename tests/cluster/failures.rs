@@ -145,8 +145,8 @@ fn a_replica_whose_log_does_not_sync_stops_with_74() {
 }
 
 /// With node3 down, every quorum needs node2, a backup. Each vote of node2 waits for a sync of its
-/// log, which takes 200 ms, so no write commits faster. It may commit after a single sync, because
-/// one sync can cover both the PREPARE and the COMMIT.
+/// log, which takes 200 ms, so no write commits faster. A write may commit after a single sync,
+/// because one sync can cover both the PREPARE and the COMMIT.
 #[test]
 fn commits_wait_for_log_syncs() {
     const SLOW: Duration = Duration::from_millis(200);
@@ -242,7 +242,8 @@ fn a_deleted_data_directory_is_refused() {
     assert!(!net.dir().join("node1/data").exists(), "`node run` must not create a data directory");
 }
 
-/// Log lines and notes go to a full disk. Neither the replica nor the command under the lock ends.
+/// A replica and `quorate lock` write their stderr to a full disk. The write errors stop neither
+/// the replica nor the command that runs under the lock.
 #[test]
 fn a_replica_and_a_lock_outlive_a_full_disk_of_logs() {
     let place = Place::beside_others(171);

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 /// The time limit of every wait.
 pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(60);
 
-/// A temporary directory in which a test runs its commands. It also contains their home directory.
+/// A temporary directory in which a test runs its commands. The home directory of the commands is
+/// inside it.
 pub(crate) struct Place {
     _turn: Turn,
     pub(crate) dir: tempfile::TempDir,
@@ -31,7 +32,8 @@ impl Place {
         Self::with(Kind::Busy, number)
     }
 
-    /// Like [`Place::beside_others`], but only other tests that mostly wait run at the same time.
+    /// Like [`Place::beside_others`], but for a test that mostly waits. Such a test runs only
+    /// beside tests of the same kind.
     pub(crate) fn waiting(number: u8) -> Self {
         Self::with(Kind::Waiting, number)
     }
@@ -113,7 +115,7 @@ impl Place {
     }
 }
 
-/// A testnet in the directory `net` of its place. Its processes stop when this value is dropped.
+/// A testnet in the directory `net` of `place`. Its processes stop when this value is dropped.
 pub(crate) struct Net<'p> {
     pub(crate) place: &'p Place,
 }
@@ -175,9 +177,9 @@ impl Net<'_> {
         serde_json::from_slice(&output.stdout).unwrap()
     }
 
-    /// Verifies the stored ledger of a node, and executes its blocks again if it has all of them.
-    /// Returns whether it has. A node that lags at a change of members fetches a state instead of
-    /// the blocks that it lacks (T1).
+    /// Verifies the stored ledger of `node`. If the node has all blocks, also replays them. Returns
+    /// whether the node has all blocks. A node that lags at a change of members fetches a state
+    /// instead of the blocks that it lacks (T1).
     pub(crate) fn verify(&self, node: &str) -> bool {
         let has_all = !self.dir().join(node).join("data/blocks/base").exists();
         let replay: &[&str] = if has_all { &["--replay"] } else { &[] };
@@ -186,8 +188,8 @@ impl Net<'_> {
         has_all
     }
 
-    /// Runs `status`. Returns whether it succeeded, and its JSON document. It succeeds only if
-    /// every replica votes.
+    /// Runs `status`, which succeeds only if every replica votes. Returns whether the command
+    /// succeeded, and its JSON document.
     pub(crate) fn status(&self) -> (bool, Value) {
         let output = self.run(&["-o", "json", "status"]);
         (output.status.success(), serde_json::from_slice(&output.stdout).unwrap_or_default())

@@ -113,8 +113,8 @@ fn lists_say_how_to_go_on(net: &Net<'_>, address: &str) {
     assert_eq!(ask(address, "GET /v1/topics/none", "").status, 404);
 }
 
-/// The outcome and the block of a failed transaction say why it failed. Returns the id of such a
-/// transaction.
+/// Checks that the API says why a transaction failed, both in the transaction's outcome and in its
+/// block. Returns the id of the failed transaction.
 fn failed_transaction(net: &Net<'_>, address: &str) -> String {
     let operations = r#"{"operations":[{"put-if-absent":{"key":"page/1","value":"9"}}]}"#;
     std::fs::write(net.dir().join("failing.json"), operations).unwrap();
@@ -133,8 +133,8 @@ fn failed_transaction(net: &Net<'_>, address: &str) -> String {
     dry["txid"].as_str().unwrap().to_owned()
 }
 
-/// Asks each route in `/v1/openapi.json`. The description must name the status of the answer, and the
-/// answer must have the described form.
+/// Calls each route in `/v1/openapi.json`. That OpenAPI description must list the status code of
+/// the response, and the response must have the described form.
 fn every_route_answers_as_described(address: &str, txid: &str) {
     let description = ask(address, "GET /v1/openapi.json", "").json();
     let mut asked = 0;
@@ -143,7 +143,8 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
         let filled = values
             .iter()
             .fold(path.replace("{code}", "Q0506"), |path, (name, value)| path.replace(name, value))
-            // A client's key has as many digits as the id of a transaction.
+            // A client's key has as many digits as the id of a transaction, so `txid` can stand in
+            // for a key.
             .replace("/v1/clients/page%2F1", &format!("/v1/clients/{txid}"));
         for (method, operation) in methods.as_object().unwrap() {
             // The stream of events has no end. Another test reads it.
@@ -169,8 +170,8 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
     assert!(asked >= 15, "{asked}");
 }
 
-/// What an HTTP client learns from a replica that lacks the first block and the first entry of the
-/// topic `log`, but has the second entry.
+/// Checks the HTTP responses of the replica at `address`. That replica lacks block 1. Of the topic
+/// `log`, it lacks the first entry but has the second.
 pub(crate) fn old_blocks_are_missing(address: &str) {
     for path in ["/v1/topics/log", "/v1/blocks/1", "/v1/events?from=1"] {
         let answer = ask(address, &format!("GET {path}"), "");
@@ -248,7 +249,8 @@ fn errors_are_problem_documents() {
         assert!(answer.head.contains("application/problem+json"), "{request}: {}", answer.head);
         let problem = answer.json();
         assert_eq!(problem["status"], status, "{request}");
-        // RFC 9457: without a type of its own, a problem has the title that HTTP gives to its status.
+        // RFC 9457: if a problem has no specific type, its title is the reason phrase of its HTTP
+        // status.
         match problem["type"].as_str().unwrap() {
             "about:blank" => assert!(answer.head.starts_with(&format!(
                 "http/1.1 {status} {}",
@@ -280,8 +282,8 @@ fn errors_are_problem_documents() {
     assert_eq!(ask_as(&address, "localhost", "GET /v1/kv", "").status, 200);
 }
 
-/// A private ledger answers HTTP clients without a valid token only on routes that reveal none of
-/// its data, such as /readyz.
+/// If an HTTP client has no valid token, a private ledger answers only on routes that reveal no
+/// ledger data, such as /readyz.
 #[test]
 fn a_private_ledger_asks_for_a_token() {
     let place = Place::beside_others(104);
@@ -320,7 +322,8 @@ fn a_private_ledger_asks_for_a_token() {
     assert!(members.contains("node3"), "{members}");
 }
 
-/// A client that reconnects with the id of the last event that it received gets all later events.
+/// A client reconnects with the id of the last event that it received. It then gets all later
+/// events.
 #[test]
 fn events_continue_after_a_reconnect() {
     let place = Place::beside_others(72);

@@ -21,8 +21,8 @@ impl Load {
         Self::start_at(net, count, Vec::new())
     }
 
-    /// Like [`Load::start`], but the clients use these gateways. If the list is empty, they use
-    /// those in the genesis.
+    /// Like [`Load::start`], but the clients use `gateways`. If `gateways` is empty, the clients
+    /// use the gateways in the genesis.
     pub(crate) fn start_at(net: &Net<'_>, count: usize, gateways: Vec<String>) -> Self {
         let (stopped, acknowledged) = (Arc::default(), Arc::default());
         let dir = net.dir();

@@ -1,4 +1,4 @@
-//! Takes clients' rights away while they use them, through all gateways at the same time.
+//! Revokes the rights of clients that are using all gateways at the same time.
 
 use crate::harness::{Net, Place, all_equal, until};
 use crate::http::send;
@@ -18,14 +18,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::task::JoinHandle;
 
-/// Options that make an operator sign.
+/// The options that make a command sign with the operator's key.
 const OPERATOR: [&str; 2] = ["--key", "keys/operator.pem"];
-/// How many transactions a client has under way at each gateway.
+/// How many transactions a client has in flight at each gateway.
 const AT_ONCE: usize = 4;
-/// After this many refusals, a client gives up a gateway.
+/// After this many refusals, a client stops using a gateway.
 const REFUSALS: usize = 10;
 
-/// A client that has several transactions under way at every gateway, until all gateways refuse
+/// A client that has several transactions in flight at every gateway, until all gateways refuse
 /// them.
 struct Insistent {
     committed: Arc<AtomicU64>,
@@ -95,9 +95,9 @@ fn admit(net: &Net<'_>, name: &str) -> (Ed25519Signer, u64) {
 /// The blocks in which each key can write, according to the commands that changed its rights.
 type Rights = BTreeMap<PublicKey, Vec<RangeInclusive<u64>>>;
 
-/// Checks that the ledger executed a transaction of these keys if and only if its sender had the
-/// right to write in that block. Returns how many transactions of each key the ledger did not
-/// execute.
+/// For each transaction in `blocks` whose sender is in `rights`, checks that the ledger executed it
+/// if and only if the sender had the right to write in that block. Returns the number of void
+/// transactions for each sender.
 fn judge(blocks: &[StoredBlock], rights: &Rights) -> BTreeMap<PublicKey, usize> {
     let mut void = BTreeMap::new();
     for block in blocks {
@@ -118,8 +118,8 @@ fn judge(blocks: &[StoredBlock], rights: &Rights) -> BTreeMap<PublicKey, usize> 
     void
 }
 
-/// Operators remove a client and freeze another one, while each has transactions under way at all
-/// gateways. Other clients write all the time through one of the gateways, and none of their
+/// Operators remove a client and freeze another one, while both clients have transactions in flight
+/// at all gateways. Other clients write all the time through one of the gateways, and none of their
 /// transactions fails.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_lose_their_rights_while_they_use_them() {
@@ -151,8 +151,8 @@ async fn clients_lose_their_rights_while_they_use_them() {
     let blocks = read(&net.dir(), 0, &trust(&net.dir())).unwrap();
     can_read(&blocks);
     let void = judge(&blocks, &rights);
-    // Gateways refuse what comes after the change. So only transactions that were under way at that
-    // moment can be in later blocks.
+    // Gateways refuse transactions that arrive after the change. So later blocks can contain only
+    // those that were in flight at the time of the change.
     assert!(void.values().all(|count| *count <= 4 * AT_ONCE), "{void:?}");
 }
 

@@ -1,5 +1,5 @@
-//! Machines of a test. Each has its own address, host name, processes and files, in namespaces of
-//! the kernel that need no privileges.
+//! Simulated machines for tests. Each has its own address, host name, processes and files. The
+//! machines are kernel namespaces, which a test can create without privileges.
 
 use crate::harness::{Place, TIME_LIMIT};
 use std::cell::Cell;
@@ -18,9 +18,10 @@ read -r pid rest < /proc/self/stat
 echo \"$pid\"
 exec cat > /dev/null";
 
-/// Starts the machine $1, whose root directory is mounted at $2. It has the programs of this
-/// machine and, in /usr/local/bin, the program $4. Its home directory is $3. The script prints its
-/// process id. When its standard input is closed, the machine ends as in a power failure.
+/// Starts the machine $1, whose root directory is mounted at $2 and whose home directory is $3. The
+/// machine has the programs of the host, and the program $4 in /usr/local/bin. The script prints
+/// its process id. When the script's standard input is closed, the machine stops as in a power
+/// failure.
 const MACHINE: &str = r#"
 name=$1 root=$2 home=$3 program=$4
 hostname "$name"
@@ -53,8 +54,8 @@ const SESSION: (&str, &str) = (
     "\nexport -p | grep -E 'QUORATE|CLOCK_AHEAD|LD_PRELOAD' > /session || true",
 );
 
-/// A command that runs in the user namespace of the process `pid`, and in those other namespaces of
-/// this process that `namespaces` names with options of `nsenter`. The caller adds the program to
+/// Prepares a command that runs in the user namespace of the process `pid`. `namespaces` has the
+/// `nsenter` options that select further namespaces of that process. The caller adds the program to
 /// run.
 fn enter(pid: &str, namespaces: &[&str]) -> Command {
     let mut command = Command::new("nsenter");
@@ -62,7 +63,8 @@ fn enter(pid: &str, namespaces: &[&str]) -> Command {
     command
 }
 
-/// Starts the first process of new namespaces. Returns it with the id that it prints.
+/// Starts the first process of new namespaces. Returns the process and the process id that it
+/// prints.
 fn first_process(mut command: Command) -> (Child, String) {
     let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = piped.spawn().unwrap_or_else(|error| panic!("cannot run unshare or nsenter: {error}"));
@@ -98,7 +100,8 @@ impl<'p> Network<'p> {
         Self { place, switch, pid, started: Cell::new(0) }
     }
 
-    /// Starts a machine. Its home directory is the directory `name` of the test, which may exist.
+    /// Starts a machine. Its home directory is the directory `name` inside the test's directory,
+    /// and may already exist.
     pub(crate) fn machine(&self, name: &str, address: &str) -> Machine {
         let number = self.started.get();
         self.started.set(number + 1);
@@ -131,7 +134,8 @@ fn succeed(command: &mut Command) {
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// Ends the first process of namespaces. The kernel kills all others.
+/// Ends `process`, the first process in its namespaces. The kernel then kills all other processes
+/// in those namespaces.
 fn end(process: &mut Child) {
     drop(process.stdin.take());
     let _ = process.wait();

@@ -118,7 +118,7 @@ fn all_keys_rotate_under_load_and_receipts_verify_with_the_genesis() {
     for receipt in &receipts {
         receipt.verify(&trust).expect("the receipt proves its member set from the genesis on");
     }
-    // Verify the receipts of the first and the last epoch offline, with the command.
+    // Verify the receipts of the first and the last epoch offline, on the command line.
     let last = net.place.path("last.json");
     net.succeed(&["kv", "put", "after", "1", "--receipt", last.to_str().unwrap()]);
     for file in [&first, &last] {
@@ -134,8 +134,8 @@ fn all_keys_rotate_under_load_and_receipts_verify_with_the_genesis() {
     net.succeed(&["kv", "get", "after"]);
 }
 
-/// A proof verifies with the genesis alone. It needs neither the blocks that it is about nor the
-/// members that signed it.
+/// A proof verifies with the genesis alone. The verifier needs neither the proven blocks nor the
+/// members that signed them.
 #[test]
 fn c3_proofs_outlast_pruning_a_restart_and_three_changes_of_members() {
     let place = Place::beside_others(118);
@@ -251,7 +251,8 @@ fn a_member_leaves_once_most_operators_agree() {
     let members = net.json(&["member", "list"])["members"].as_array().cloned().unwrap();
     let names: Vec<&str> = members.iter().filter_map(|member| member["name"].as_str()).collect();
     assert_eq!(names, ["node0", "node2", "node3", "node4"]);
-    // The removed replica logs that it is no member. Any one of the remaining members may now fail.
+    // The removed replica logs that it is not a member. Any one of the remaining members may now
+    // fail.
     until("the removed replica stops", || {
         let log = std::fs::read_to_string(net.dir().join("node1/node.log")).unwrap_or_default();
         log.contains("belongs to no member")

@@ -1,5 +1,6 @@
-//! Checks that an installation of commit 244d9de works with this program. `installed` has that
-//! commit's unit file, alerts and pages for operators, with their configuration and scripts.
+//! Checks that an installation of commit 244d9de works with this program. The folder `installed`
+//! has that commit's systemd unit file, alerts and operator documentation. The documentation
+//! contains the configuration and the scripts.
 
 use crate::harness::{Place, TIME_LIMIT};
 use crate::machines::{Machine, Network};
@@ -35,7 +36,7 @@ fn files_and_scripts_of_an_old_installation_work_unchanged() {
             std::fs::copy(machine.home.join(&member), alice.home.join(&member)).unwrap();
         }
     }
-    // In the page, `qpk1...` stands for the printed keys.
+    // In the documentation, `qpk1...` is a placeholder for a public key that a command has printed.
     let genesis = genesis.replace("--client qpk1...", "--client $(quorate key show client.pem)");
     alice.run(&genesis.replace("--operator qpk1...", "--operator $(quorate key show operator.pem)"));
     for (machine, name) in machines.iter().zip(NAMES) {

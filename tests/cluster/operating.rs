@@ -1,4 +1,4 @@
-//! Runs the commands of the pages for operators as printed, on machines of their own.
+//! Runs the commands in the operator documentation exactly as written, on simulated machines.
 
 use crate::harness::{Place, copy};
 use crate::machines::{Machine, Network};
@@ -18,7 +18,7 @@ const OTHER_PAGES: [&str; 6] = [
     include_str!("../../docs/troubleshooting.md"),
 ];
 
-/// The shell blocks of the pages for operators that no test has run yet.
+/// The operator documentation's shell blocks that no test has run yet.
 pub(crate) struct Blocks(Mutex<Vec<&'static str>>);
 
 impl Blocks {
@@ -27,7 +27,7 @@ impl Blocks {
         Self(Mutex::new(pages.flat_map(pages::blocks).collect()))
     }
 
-    /// Removes and returns the block that begins with these words.
+    /// Removes and returns the block that begins with `begin`.
     fn take(&self, begin: &str) -> &'static str {
         let mut left = self.0.lock().unwrap();
         let at = left.iter().position(|block| block.starts_with(begin));
@@ -35,8 +35,8 @@ impl Blocks {
     }
 }
 
-/// The configuration of a node that docs/set-up.md and docs/secure.md describe together. If `words`
-/// is true, the configuration also names the file with the passphrase of the keys.
+/// A node's configuration, merged from the TOML blocks of docs/set-up.md and docs/secure.md. If
+/// `words` is true, the configuration also names the file with the passphrase of the keys.
 fn configuration(words: bool) -> String {
     let mut whole = toml::Table::new();
     for part in [pages::blocks_in(SET_UP, "toml"), pages::blocks_in(SECURE, "toml")].concat() {
@@ -65,8 +65,8 @@ fn copied(from: &Path, to: &Path, names: &[&str]) {
     }
 }
 
-/// This command succeeds only if one more replica may fail. With four members, that is so only
-/// while all of them vote.
+/// This command succeeds only if the ledger can tolerate the failure of one more replica. With four
+/// members, all four must therefore vote.
 pub(crate) const ALL_VOTE: &str = "quorate -q status";
 
 /// Sets up four members as one organisation does, with TLS, each on its own machine. Calls `prepare`
@@ -170,8 +170,8 @@ fn one_organisation(blocks: &Blocks) {
     drop(dave);
 }
 
-/// Four organisations set up a private ledger, each with its own authority for TLS and with
-/// encrypted keys. Two of three operators raise the rules and change a member.
+/// Four organisations set up a private ledger, each with its own certificate authority for TLS and
+/// with encrypted keys. Two of three operators raise the rules and change a member.
 fn four_organisations(blocks: &Blocks) {
     let place = Place::beside_others(132);
     let network = Network::new(&place);

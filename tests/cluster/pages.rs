@@ -8,7 +8,7 @@ pub(crate) fn blocks(page: &str) -> Vec<&str> {
     blocks_in(page, "sh")
 }
 
-/// The blocks of a page in a language, in order.
+/// The code blocks of `page` that are marked as `language`, in order.
 pub(crate) fn blocks_in<'t>(page: &'t str, language: &str) -> Vec<&'t str> {
     let begin = format!("```{language}\n");
     page.split(&begin).skip(1).filter_map(|rest| Some(rest.split_once("```")?.0)).collect()

@@ -83,8 +83,8 @@ fn d4_a_power_cut_soon_after_a_restart_loses_no_acknowledged_transaction() {
     assert!(lost > 20, "only {lost} writes were lost, too few for this test");
     load.progress(CLIENTS as u64);
     stop_and_verify(&net, load);
-    // Check that no replica has set its old block files aside, which would give them another file
-    // extension.
+    // Check that no replica has set its old block files aside. A file that was set aside would have
+    // another extension.
     for node in 0..4 {
         let blocks = std::fs::read_dir(net.dir().join(format!("node{node}/data/blocks"))).unwrap();
         let names: Vec<String> =

@@ -6,15 +6,16 @@ use std::collections::BTreeMap;
 type Labels = BTreeMap<String, String>;
 type Vector = Vec<(Labels, f64)>;
 
-/// All metrics at one moment, in seconds. Each sample has the name of its metric and its labels.
+/// All metrics at the time `at`, which is in seconds. Each sample has the name of its metric and
+/// its labels.
 pub(crate) struct Scrape {
     pub(crate) at: f64,
     pub(crate) samples: Vec<(String, Labels, f64)>,
 }
 
 impl Scrape {
-    /// Adds the metrics of one target with the labels that Prometheus adds, and `up`. `text` is what
-    /// the target sent, if it answered.
+    /// Adds the metrics of one target. Like Prometheus, also adds the target's labels and the
+    /// metric `up`. `text` is what the target sent, if it answered.
     pub(crate) fn add(&mut self, instance: &str, text: Option<&str>) {
         let target = [("job", "quorate"), ("instance", instance)];
         let target = target.map(|(name, value)| (name.to_owned(), value.to_owned()));
@@ -60,7 +61,8 @@ impl Value {
     }
 }
 
-/// The series for which an expression is true at the last scrape. An alert fires if there is one.
+/// The series for which `expression` is true at the last scrape. An alert fires if there is at
+/// least one such series.
 pub(crate) fn evaluate(expression: &str, scrapes: &[Scrape]) -> Vector {
     let mut parser = Parser { rest: expression, scrapes };
     let value = parser.both();
@@ -252,8 +254,8 @@ fn grouped(function: &str, quantile: f64, by: &[String], vector: Vector) -> Valu
             "min" => values[0],
             "sum" => values.iter().sum(),
             "count" => f64::from(u32::try_from(values.len()).unwrap()),
-            // The alerts use no other quantile than the median. For an even number of values, this
-            // is the lower of the two in the middle, which suffices here.
+            // The only quantile that the alerts use is the median. For an even number of values,
+            // the lower of the two middle values is close enough.
             _ => values[(values.len() - 1) / 2],
         }
     };
@@ -268,7 +270,7 @@ fn quantile_of_buckets(quantile: f64, buckets: &[(Labels, f64)]) -> f64 {
     reached.map(|(labels, _)| bound(labels)).min_by(f64::total_cmp).unwrap_or(f64::NAN)
 }
 
-/// Applies an operator. A comparison keeps the samples of the left side for which it is true.
+/// Applies `operator`. A comparison keeps those samples of `left` that satisfy it.
 fn combine(left: Value, operator: &str, right: Value) -> Value {
     let of = |a: f64, b: f64| match operator {
         "+" => Some(a + b),

@@ -25,8 +25,8 @@ fn a_proven_read_needs_no_transaction() {
     let forged = std::fs::read_to_string(net.dir().join("state.json")).unwrap();
     std::fs::write(net.dir().join("state.json"), forged.replacen("\"key\": \"", "\"key\": \"00", 1)).unwrap();
     assert_eq!(net.run(&["receipt", "verify", "state.json"]).status.code(), Some(6));
-    // The output quotes names. So the proof of a key with this name does not look like the proof of
-    // a lease.
+    // The output puts names in quotes. So even for the key `posing`, the proof does not look like
+    // the proof of a lease.
     let posing = r#"job" fence 99"#;
     net.succeed(&["kv", "put", posing, "x"]);
     net.succeed(&["kv", "get", posing, "--consistency", "current", "--receipt", "posing.json"]);

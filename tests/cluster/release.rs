@@ -7,7 +7,7 @@ use std::process::Command;
 #[test]
 fn a_release_has_everything_that_a_machine_needs() {
     let place = Place::beside_others(130);
-    // This `cargo` builds nothing, and the program of this test run takes the place of a release.
+    // This fake `cargo` builds nothing. The program under test stands in for the release build.
     let (tools, built) = (place.path("tools"), place.path("target/release"));
     std::fs::create_dir_all(&tools).unwrap();
     std::fs::create_dir_all(&built).unwrap();

@@ -1,5 +1,6 @@
-//! Checks that clients of commit 244d9de go on working while clients and operators change. The head
-//! of `upgrades.rs` says how to get these clients. To run the test with them:
+//! Checks that the client programs of commit 244d9de go on working while the ledger's registered
+//! clients and operators change. The top of `upgrades.rs` says how to get these programs. To run
+//! the test with them:
 //!
 //! ```sh
 //! cargo test -p quorate --test cluster released_clients -- --ignored
@@ -12,8 +13,8 @@ use quorate_storage::StoredBlock;
 use std::fs::File;
 use std::process::{Child, Command, Output, Stdio};
 
-/// Checks that the released clients can read the results of all transactions. A result whose kind
-/// or reason these clients do not know would end their streams of blocks.
+/// Checks that the released clients can read the results of all transactions. Such a client would
+/// end its stream of blocks at a result with an unknown kind or reason.
 pub(crate) fn can_read(blocks: &[StoredBlock]) {
     for block in blocks {
         let transactions = block.block.batch.iter().flat_map(|batch| &batch.transactions);
@@ -62,7 +63,8 @@ impl Drop for Watchers {
     }
 }
 
-/// Makes every change of clients and operators that there is, and some that the ledger refuses.
+/// Makes every kind of change to clients and operators, and tries some changes that the ledger
+/// refuses.
 fn make_all_changes(net: &Net<'_>) {
     let key = |name: &str| {
         let printed = net.run(&["key", "new", "--out", &format!("{name}.pem")]).stdout;

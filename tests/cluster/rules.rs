@@ -27,8 +27,9 @@ fn a_testnet_follows_the_newest_rules_once_it_is_ready() {
     assert!((0..4).all(|node| meta(&net, node).contains("format = 2")));
 }
 
-/// A raise fails while one member is down, and succeeds once it is up. Then a replica that restarts
-/// before the next checkpoint, and one that has lost its disk, follow the new rules as well.
+/// A raise fails while one member is down, and succeeds once that member is up. Then one replica
+/// restarts before the next checkpoint, and one loses its disk. Both must still follow the new
+/// rules.
 #[test]
 fn a_raise_needs_every_member_and_outlives_restarts_and_lost_disks() {
     let place = Place::beside_others(81);

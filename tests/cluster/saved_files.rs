@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 
 const NAMES: [&str; 4] = ["alice", "bob", "carol", "dave"];
 
-/// Saves a file again as Notepad does: UTF-16 with a byte-order mark and line ends of Windows.
+/// Saves a file again as Notepad does: UTF-16 with a byte-order mark and Windows line ends.
 fn save_as_notepad(place: &Place, name: &str) {
     let text = std::fs::read_to_string(place.path(name)).unwrap().replace('\n', "\r\n");
     let bytes: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();

@@ -43,8 +43,8 @@ quorate tx submit --file - < order.json | grep -x 'get a = "x\\ny"'
 "#;
 
 /// The file `big` has 200,000 random bytes, too many for an environment variable. With `--stdin`,
-/// the command of `kv watch` gets them on its standard input. Without this option, the command does
-/// not run.
+/// the command that `kv watch` runs gets the bytes on its standard input. Without this option, the
+/// command does not run.
 const WATCH: &str = r#"
 quorate kv put large --file big
 quorate kv watch large --from 1 --once --stdin -- sh -c 'cat > got'
@@ -54,7 +54,7 @@ test ! -e ran
 grep 'does not run for large: its value' note
 "#;
 
-/// A full disk is an error. A reader that closes the pipe early, as `head` does, is no error.
+/// A full disk is an error. A reader that closes the pipe early, as `head` does, is not an error.
 const LOST_OUTPUT: &str = r#"
 quorate kv put a 1 --receipt receipt.json
 for command in 'kv get a' 'kv list' '-o json status' 'receipt show receipt.json' 'completions bash' man \

@@ -36,8 +36,8 @@ fn commits_new_transactions(net: &Net<'_>) {
     net.succeed(&["kv", "put", "after", "1"]);
     net.succeed(&["rules", "raise"]);
     runs_with_rules(net, 2);
-    // A backup contains only the blocks up to the last checkpoint. So commit until there is a
-    // checkpoint with the new rules: one follows every 8 blocks.
+    // The state in a backup is that of the last checkpoint. So commit until there is a checkpoint
+    // with the new rules. Every 8th block is a checkpoint.
     let raised = executed(net);
     for number in 0..9 {
         net.succeed(&["kv", "put", "later", &number.to_string()]);

@@ -1,4 +1,4 @@
-//! Tests client APIs with TLS. Clients verify answers without TLS too. TLS keeps others from
+//! Tests client APIs with TLS. Clients need no TLS to verify answers, but TLS keeps others from
 //! reading the answers.
 
 use crate::by_hand::{SECRET, set_up};
@@ -56,8 +56,8 @@ fn a_ledger_behind_tls() {
     for name in ["tls.pem", "tls-key.pem"] {
         std::fs::copy(place.path("renewed").join(name), place.path(name)).unwrap();
     }
-    // Another organisation has its own authority. Clients trust a file with the certificates of
-    // both authorities.
+    // Another organisation has its own certificate authority. Clients trust a file with the
+    // certificates of both authorities.
     place.succeed(&["tls", "new", "--host", "other.example", "--ca", "other", "--out", "other"]);
     let authorities =
         ["other/ca.pem", "ca.pem"].map(|name| std::fs::read_to_string(place.path(name)).unwrap());

@@ -22,8 +22,8 @@ pub(crate) fn first_file(net: &Net<'_>, node: usize) -> String {
     names.filter(|name| name.ends_with(".blk")).min().unwrap()
 }
 
-/// All replicas have removed the blocks with the early writes. The history of a later write says
-/// that older ones are missing.
+/// All replicas have removed the blocks with the early writes. For a key that was written later,
+/// `history` says that older writes are missing.
 fn histories_say_what_is_missing(net: &Net<'_>) {
     assert_eq!(net.json(&["history", "early"])["writes"], json!([]));
     let late = net.json(&["history", "late"]);

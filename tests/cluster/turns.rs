@@ -19,7 +19,8 @@ struct Tests {
 }
 
 impl Tests {
-    /// A test joins running tests of its kind. On a free machine, the lowest queued kind starts.
+    /// Whether a test of `kind` may start. It may join running tests of the same kind, unless the
+    /// kind is `Alone`. If no test runs, the queued kind that comes first in `Kind` starts.
     fn allow(&self, kind: Kind) -> bool {
         match self.running.first() {
             Some(running) => *running == kind && kind != Kind::Alone,

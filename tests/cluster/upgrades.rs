@@ -34,7 +34,8 @@ const THIS: &str = "this";
 pub(crate) const OLD: &str = "QUORATE_OLD";
 const NEXT: &str = "QUORATE_NEXT";
 
-/// A testnet without a supervisor, in which each replica can run another program.
+/// A testnet without a supervisor, in which each replica can run a different version of the
+/// program.
 struct Mixed<'p> {
     net: Net<'p>,
     replicas: Vec<Option<Child>>,
@@ -182,8 +183,8 @@ async fn an_early_raise_does_not_fork_the_ledger() {
     }
 }
 
-/// A client sends an operation and a key that only the next rules allow, before, during and after
-/// the upgrade. Replicas that do not know the operation still put these transactions into blocks,
+/// Before, during and after the upgrade, a client sends an operation and a key that only the next
+/// rules allow. Replicas that do not know the operation still put these transactions into blocks,
 /// as a Byzantine primary could. All versions must compute the same results for them.
 #[test]
 #[ignore = "needs the program of a newer version: see the top of this file"]
@@ -222,8 +223,8 @@ fn operations_of_the_next_rules_fail_until_the_raise() {
     assert_eq!(mixed.net.fail(&["verify", "node0", "--replay"], 9)["code"], "Q0808");
 }
 
-/// The old program can open a store until its member has declared itself ready, and again once the
-/// raise has expired.
+/// The old program can open a member's store until the member declares itself ready for a raise.
+/// Once the raise has expired, the old program can open the store again.
 #[test]
 #[ignore = "needs the program of an older version: see the top of this file"]
 fn a_member_can_downgrade_until_it_has_declared_itself_ready() {
@@ -253,7 +254,7 @@ fn a_member_can_downgrade_until_it_has_declared_itself_ready() {
     mixed.verify_ledger();
 }
 
-/// Programs of the old version verify the answers of a raised ledger.
+/// Programs of the old version verify the answers of a ledger whose rules were raised.
 #[test]
 #[ignore = "needs the program of an older version: see the top of this file"]
 fn old_clients_verify_answers_of_a_raised_ledger() {

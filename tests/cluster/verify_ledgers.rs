@@ -74,7 +74,8 @@ pub(crate) fn nothing_twice(blocks: &[StoredBlock]) -> Verdict {
     Ok(())
 }
 
-/// Checks that every receipt verifies, and that the ledger holds its block, transaction and result.
+/// Checks that every receipt verifies, and that the ledger holds the receipt's block, transaction
+/// and result.
 pub(crate) fn nothing_lost(trust: &TrustRoot, blocks: &[StoredBlock], receipts: &[Receipt]) -> Verdict {
     for receipt in receipts {
         let height = receipt.verify(trust).map_err(|why| format!("a receipt: {why}"))?.height;
@@ -89,9 +90,9 @@ pub(crate) fn nothing_lost(trust: &TrustRoot, blocks: &[StoredBlock], receipts: 
     Ok(())
 }
 
-/// Checks that these members of a stopped testnet have equal ledgers, which replay to the same
-/// headers, execute nothing twice, and hold every transaction that has a receipt. Returns the
-/// number of blocks.
+/// Checks that `members` of a stopped testnet have equal ledgers, which replay to the same headers,
+/// execute nothing twice, and hold every transaction that has a receipt. Returns the number of
+/// blocks.
 pub(crate) fn verify_members(net: &Path, members: &[usize], receipts: &[Receipt]) -> Verdict<usize> {
     let trust = trust(net);
     let one = members[0];

@@ -27,20 +27,21 @@ fn place_of(received: &Value, from: usize, what: &str) -> Option<usize> {
     inputs.iter().position(is_it)
 }
 
-/// The times at which statements of `signer` arrived from `signer` itself. Those that other members
-/// resend do not count, because they may be older.
+/// The times at which statements of `signer` arrived from `signer` itself. Statements that other
+/// members resend do not count, because they may be older.
 fn arrivals_from(received: &Value, signer: usize) -> Vec<u64> {
     let inputs = received["inputs"].as_array().unwrap();
     let by_signer = |input: &&Value| input["from"] == signer && input["statement"]["signer"] == signer;
     inputs.iter().filter(by_signer).map(|input| input["at_ms"].as_u64().unwrap()).collect()
 }
 
-/// Three of four replicas run: the primary, a slow replica, and one that has left the view. Only
-/// the slow replica has received the VIEW-CHANGE of the one that left. Then the disk of the replica
-/// that left is replaced by an older image. The primary, still in the old view, sends the restored
-/// replica a proposal, and the slow replica answers late. The restored replica must sign nothing
-/// before both have answered its HELLO. It must sign nothing afterwards either, because the slow
-/// replica's answer shows that the restored replica has forgotten its own VIEW-CHANGE.
+/// Three of four replicas run: the primary, a slow replica, and a third replica that has left the
+/// view. Only the slow replica has received the third replica's VIEW-CHANGE. The test then restores
+/// the third replica from an older disk image. The primary, still in the old view, sends the
+/// restored replica a proposal. The slow replica answers the restored replica's HELLO late. The
+/// restored replica must sign nothing before both peers have answered the HELLO. It must sign
+/// nothing afterwards either, because the slow replica's answer shows that the restored replica has
+/// forgotten its own VIEW-CHANGE.
 #[test]
 fn d6_a_replica_with_an_old_disk_image_signs_nothing() {
     let mut place = Place::new(88);
@@ -82,8 +83,8 @@ fn d6_a_replica_with_an_old_disk_image_signs_nothing() {
 
     net.succeed(&["testnet", "kill", &one]);
     copy(&image, &data);
-    // The slow replica stays cut off from the primary, because otherwise it would tell the primary
-    // that the view is over.
+    // The slow replica stays cut off from the primary, so that the primary does not learn that the
+    // view is over.
     net.succeed(&["testnet", "partition", &format!("{knows}>{one}")]);
     net.succeed(&["testnet", "net", &primary.to_string(), "--to", &one]);
     net.succeed(&["testnet", "net", &one, "--to", &primary.to_string()]);

@@ -11,7 +11,8 @@ fn total(net: &Net<'_>, name: &str) -> f64 {
     scrape::total(&net.dir(), name, "")
 }
 
-/// The mean of the samples that a histogram has got since its sum and count were `before`.
+/// The mean of the new samples in the histogram `name`. `before` is the histogram's sum and count
+/// without the new samples.
 fn mean_since(net: &Net<'_>, name: &str, before: (f64, f64)) -> f64 {
     let (sum, count) = sums(net, name);
     (sum - before.0) / (count - before.1)
@@ -82,7 +83,7 @@ fn deployed(name: &str) -> String {
     std::fs::read_to_string(path).unwrap()
 }
 
-/// Adds the texts of all fields with this name, at any depth, to `texts`.
+/// Finds all fields called `name` in `document`, at any depth, and adds their texts to `texts`.
 fn fields(document: &Value, name: &str, texts: &mut Vec<String>) {
     match document {
         Value::Array(values) => values.iter().for_each(|value| fields(value, name, texts)),
@@ -94,8 +95,8 @@ fn fields(document: &Value, name: &str, texts: &mut Vec<String>) {
     }
 }
 
-/// Waits until `/metrics` has every metric and every label of these PromQL expressions. Returns how
-/// many metrics they name.
+/// Waits until `/metrics` has every metric and every label that the PromQL `expressions` use.
+/// Returns how many metrics the expressions name.
 fn check_metrics(net: &Net<'_>, expressions: &[String]) -> usize {
     let any_line = |what: String, matches: &dyn Fn(&str) -> bool| {
         until(&format!("{what} is in /metrics"), || {

@@ -1,5 +1,5 @@
-//! Tests replicas that compute different results of one block: no quorum certifies it, and clients
-//! get no outcome.
+//! Tests replicas that compute different results for one block: no quorum certifies the block, and
+//! clients get no outcome.
 
 use crate::harness::{Net, Place, all_equal, until};
 use crate::scrape;
@@ -7,8 +7,8 @@ use serde_json::Value;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-/// These replicas have a flipped bit in memory. So they compute other results than the rest, like
-/// replicas with another version of an application.
+/// These replicas have a flipped bit in memory. So their results differ from those of the other
+/// replicas, as if they ran another version of an application.
 const WRONG: [usize; 2] = [1, 3];
 
 /// Restarts the replicas in [`WRONG`]. Adds `line` to their configuration if `present`, and removes
@@ -89,7 +89,8 @@ fn two_results_of_one_block_are_reported_within_five_seconds() {
     assert_eq!(more.status.code(), Some(75), "{}", String::from_utf8_lossy(&more.stderr));
     assert_eq!(logs_of(&net, "two_results"), [1; 4]);
 
-    // Follow the advice of `why`: compare the ledgers, and repair the wrong side.
+    // Follow the advice of `why`: compare the ledgers, and repair the replicas with the wrong
+    // result.
     let compared = net.run(&["-o", "json", "-q", "verify", "compare", "node0", "node1"]);
     let compared = String::from_utf8_lossy(&compared.stderr).into_owned();
     assert!(compared.contains(&format!("block {}", last + 1)), "{compared}");

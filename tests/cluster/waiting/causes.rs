@@ -10,8 +10,8 @@ fn why(net: &Net<'_>) -> (i32, Value) {
     (output.status.code().unwrap(), serde_json::from_slice(&output.stdout).unwrap_or_default())
 }
 
-/// Waits until `why` finds exactly these replicas in these phases. Returns the exit code and the
-/// document.
+/// Waits until `why` reports exactly the `expected` pairs of replica and phase. Returns the exit
+/// code and the JSON document of `why`.
 fn until_found(net: &Net<'_>, expected: &[(&str, &str)]) -> (i32, Value) {
     until(&format!("{expected:?} is found"), || found(&why(net).1) == expected);
     why(net)
@@ -305,7 +305,8 @@ const FAULTS: [Fault; 12] = [
     },
 ];
 
-/// `why` names each fault with its cause and an action, and no longer names it once it is undone.
+/// `why` names each fault with its cause and an action, and stops naming the fault once the test
+/// has undone it.
 #[test]
 fn twelve_faults_are_named() {
     let place = Place::waiting(58);

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Alerts that also depend on how busy the machine of the test is, and how full its disk.
+/// Alerts that also depend on the load of the host and on the free space of its disk.
 const OF_THIS_MACHINE: [&str; 4] = ["DiskFillsUp", "DiskFull", "SyncSlow", "ViewChangesFrequent"];
 
 /// How long the tools may take to agree on a fault. Connections to a silent machine end after 10 s.
@@ -105,7 +105,8 @@ impl Operator<'_> {
         let all = |document: &Value, field: &str| document[field].as_array().cloned().unwrap_or_default();
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let exits = ["why", "status", "health"].map(|tool| read(&format!("{tool}.exit")).unwrap());
-        // The scrapes count as 5 s apart, as with prometheus.yml, so that the test takes less time.
+        // The scrapes get timestamps 5 s apart, the interval in prometheus.yml. To save time, the
+        // test does not really wait that long.
         let mut scrape =
             Scrape { at: 5.0 * f64::from(u32::try_from(scrapes.len()).unwrap()), samples: Vec::new() };
         let mut ready = BTreeSet::new();
@@ -133,14 +134,14 @@ impl Operator<'_> {
         }
     }
 
-    /// Waits until every tool says what the page says about these faults of these members, and
-    /// nothing that contradicts it. For a fault of the whole ledger, the name of the member is
-    /// empty.
+    /// Waits until every tool reports what docs/troubleshooting.md says about `faults`, and nothing
+    /// that contradicts that page. Each entry of `faults` names a fault and the affected member.
+    /// For a fault of the whole ledger, the name of the member is empty.
     fn expect(&mut self, faults: &[(&'static str, &str)]) {
         self.expect_while(faults, || ());
     }
 
-    /// Like [`Operator::expect`], but calls `work` before each round of questions.
+    /// Like [`Operator::expect`], but calls `work` each time before it runs the tools.
     fn expect_while(&mut self, faults: &[(&'static str, &str)], work: impl Fn()) {
         let started = Instant::now();
         let rows: Vec<(Row, &str)> = faults
@@ -233,7 +234,8 @@ fn all_tools_say_the_same_about_each_fault() {
     let [alice, bob, carol, dave] = set_up(&network, &Blocks::all(), prepare);
     let mut operator = Operator { machine: &alice, table: table(), wrong: Vec::new() };
     alice.run("quorate kv put flag up; for value in 1 2 3 4 5 6 7 8; do quorate kv put a $value; done");
-    // The alert on a slow disk counts the syncs between two scrapes, and an idle replica makes none.
+    // The alert on a slow disk counts the syncs between two scrapes, and an idle replica does not
+    // sync. So the test keeps writing.
     operator.expect_while(
         &[("a disk is nearly full", "bob"), ("a disk is slow", "bob"), ("a clock is wrong", "carol")],
         || drop(alice.run("quorate kv put a 9")),

@@ -17,7 +17,8 @@ fn health_checks_one_replica_and_the_whole_ledger() {
 
     // Ask one replica, as an orchestrator does.
     assert_eq!(net.json(&["-e", &endpoint, "--genesis", "genesis.toml", "health"])["healthy"], true);
-    // The client APIs of the other members may be closed to this machine. These members still vote.
+    // The client APIs of the other members may be unreachable from this machine. These members
+    // still vote.
     let closed = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let mut endpoints = vec![endpoint.clone()];
     endpoints.extend(closed.iter().map(|api| api.local_addr().unwrap().to_string()));
@@ -30,7 +31,8 @@ fn health_checks_one_replica_and_the_whole_ledger() {
     let document = net.json(&["health", "--deep"]);
     assert_eq!(document["agreement"]["of"], 3, "{document}");
 
-    // Node3 is killed while node2 is still paused. The other two are no quorum, so nothing commits.
+    // Node3 is killed while node2 is still paused. The other two are not a quorum, so nothing
+    // commits.
     net.succeed(&["testnet", "kill", "3"]);
     let deep = net.run(&["-q", "--timeout", "3s", "health", "--deep"]);
     assert!(!deep.status.success());

@@ -6,14 +6,14 @@ use crate::waiting::held_commands::{hold, written_numbers};
 use std::process::Child;
 use std::time::{Duration, Instant};
 
-/// Almost the shortest TTL that the clock bounds of these replicas allow, for holders that should
-/// lose the lease.
+/// A TTL for holders that should lose the lease. It is almost the shortest TTL that the testnet's
+/// `max-clock-skew` allows.
 const SHORT: &str = "5s";
 /// A TTL for holders that should keep the lease, even on a slow machine.
 const LONG: &str = "20s";
 
-/// Starts a lock holder that writes its fencing token, and the pid of a child process, into a file.
-/// It runs until it is stopped.
+/// Starts a lock holder, which runs until it is stopped. The holder writes two numbers into `file`:
+/// its fencing token and the pid of a child process.
 fn holder(net: &Net<'_>, ttl: &str, file: &str) -> Child {
     let script = format!(
         "sleep 1000 & echo $QUORATE_FENCE $! > {file}.new; mv {file}.new {file}; while :; do sleep 0.1; done"
@@ -52,8 +52,8 @@ fn a_lock_runs_one_command_at_a_time_and_returns_its_exit_code() {
     assert!(start.elapsed() < Duration::from_secs(10), "{:?}", start.elapsed());
 }
 
-/// A killed holder cannot release the lock. The kernel ends its command, and the waiting client
-/// gets the lock when the lease expires.
+/// A killed holder cannot release the lock. The kernel ends the holder's command, and the waiting
+/// client gets the lock when the lease expires.
 #[test]
 fn a_standby_takes_over_from_one_that_is_killed() {
     let place = Place::waiting(84);
@@ -69,7 +69,7 @@ fn a_standby_takes_over_from_one_that_is_killed() {
     end(second);
 }
 
-/// A holder that is paused for longer than its lease lasts does not know that it has lost the lock.
+/// If a holder is paused until after its lease expires, it does not know that it has lost the lock.
 /// The ledger protects the data: it refuses writes with the old fencing token.
 #[test]
 fn a_paused_holder_is_refused_by_its_fencing_token() {
