@@ -129,7 +129,7 @@ impl<S: Signer> Replica<S> {
 
     /// N2: how many milliseconds the time of a new proposal may be behind this replica's clock. The
     /// clocks of the primary and of this replica may both be wrong. Under load, a correct primary's
-    /// proposal may also wait up to the view timeout (V6) before this replica checks it.
+    /// proposal may also wait up to the view timeout (V6) before this replica checks the proposal.
     fn allowed_lag_ms(&self) -> u64 {
         let timeout = u64::try_from(self.view.timeout().as_millis()).unwrap_or(u64::MAX);
         (2 * self.config.parameters.max_clock_skew_ms).saturating_add(timeout)
@@ -205,8 +205,8 @@ impl<S: Signer> Replica<S> {
         out.record_in_time(Record::Proposal(Proposal { pre_prepare, batch: batch.batch().clone() }));
     }
 
-    /// Signs a PREPARE or COMMIT and counts it. A COMMIT leaves once it is durable, a PREPARE as
-    /// soon as a durable reservation covers it (D7).
+    /// Signs a PREPARE or COMMIT and counts it. A COMMIT leaves once it is durable. A PREPARE
+    /// leaves as soon as a durable reservation covers it (D7).
     pub(crate) fn send_vote(&mut self, statement: Statement, out: &mut Outbox) {
         let signed = self.safety.sign(statement, out);
         self.count_vote(&signed);
@@ -307,7 +307,7 @@ impl<S: Signer> Replica<S> {
         if !known {
             let Some(certificate) = slot.build_prepared_certificate(key, primary, strong) else { return };
             if self.committed_another(seq, &certificate.digest) {
-                // N9: the certificate names another batch than the committed one. If the slot was
+                // N9: the certificate names a batch other than the committed one. If the slot was
                 // committed in this view or an earlier one, more than f members are faulty.
                 if self.view_of_commit(seq).is_some_and(|committed| committed <= view) {
                     self.halt(crate::Report::Contradiction { seq }, out);
@@ -399,9 +399,9 @@ impl<S: Signer> Replica<S> {
 
     /// D7: reserves the next slots, so that PRE-PREPAREs and PREPAREs for them may leave before
     /// they are durable. Makes each new reservation long before the last one is used up. After a
-    /// restart, a replica abstains in the slots that it had reserved. So it reserves only a few
-    /// slots at a time, and not the whole window. The only member of a cluster reserves nothing,
-    /// because nobody waits for its votes.
+    /// restart, a replica abstains in the slots that it had reserved. To keep that abstention
+    /// short, it reserves only a few slots at a time, and not the whole window. In a one-member
+    /// cluster, the replica reserves nothing, because nobody waits for its votes.
     pub(crate) fn reserve(&mut self, out: &mut Outbox) {
         const RESERVED_SLOTS: u64 = 32;
         if !self.view.is_active() || !self.can_vote() {
@@ -413,9 +413,9 @@ impl<S: Signer> Replica<S> {
             self.safety.reserve(end.min(next.plus(RESERVED_SLOTS)), out);
         }
         match self.view.suspicion() {
-            // This replica abstains. If another member abstains too, the view can lack a PREPARE
-            // that it needs. So this replica suspects the view at once, and does not wait for a
-            // timer.
+            // This replica abstains. If another member abstains too, too few members may be left to
+            // send PREPARE in this view. So this replica suspects the view at once, and does not
+            // wait for a timer.
             None if self.is_abstaining() => self.suspect(Suspicion::Abstention, out),
             Some(Suspicion::Abstention) if !self.is_abstaining() => self.withdraw_suspicion(out),
             _ => {}

@@ -27,8 +27,8 @@ pub(crate) struct Attestations {
     /// Every block up to this one counts as certified. This replica has the block's own
     /// certificate, or that of a later block, which also proves the earlier ones.
     certified: Seq,
-    /// The lowest block for which this replica has reported that members computed different
-    /// results. The block may be certified by now: see [`Replica::two_results_at`].
+    /// The lowest block that this replica has reported because members computed different results
+    /// for it. The block may be certified by now: see [`Replica::two_results_at`].
     pub(crate) two_results: Option<Seq>,
 }
 
@@ -66,13 +66,14 @@ impl Attestations {
         true
     }
 
-    /// M8: treats the blocks that are [`limits::RECENT_BLOCKS`] or more below a checkpoint as
-    /// certified. The certificate of the checkpoint proves them, by the headers in between. Without
-    /// this rule, a replica that lacks one certificate would keep all later ones in memory.
+    /// M8: treats a block as certified if it is [`limits::RECENT_BLOCKS`] or more below
+    /// `checkpoint`. The certificate of the checkpoint proves such a block through the chain of
+    /// headers in between. Without this rule, a replica that lacks one certificate would keep all
+    /// later ones in memory.
     pub(crate) fn prove_by_links(&mut self, checkpoint: Seq) {
         let far_below = checkpoint.minus(limits::RECENT_BLOCKS as u64);
         // Drops the certificates of these blocks even if `certified` is lower. Only a peer that is
-        // far behind can lack them, and it fetches blocks with their certificates.
+        // far behind can lack them, and such a peer fetches blocks with their certificates.
         self.certificates.retain(|height, _| *height > far_below);
         if far_below <= self.certified {
             return;
@@ -111,14 +112,15 @@ impl<S: Signer> Replica<S> {
         self.compare_results(seq, out);
     }
 
-    /// K4: whether an earlier run of this replica may have attested a different result of this
-    /// block.
+    /// K4: whether an earlier run of this replica may have attested a different result for block
+    /// `seq`.
     pub(crate) fn is_disputed(&self, seq: Seq) -> bool {
         seq <= self.disputed && !mutant(Mutant::AttestChangedResult)
     }
 
-    /// K4: compares this replica's header of a block with the certificate of the block, if the
-    /// certificate came before the execution. Returns true if the block still needs a certificate.
+    /// K4: if the certificate of block `seq` arrived before this replica executed the block,
+    /// compares the certified header hash with this replica's hash, `own`. Returns true if the
+    /// block still needs a certificate.
     fn check_certified(&mut self, seq: Seq, own: Digest, out: &mut Outbox) -> bool {
         let block = self.slots.get(&seq).and_then(|slot| slot.block.clone());
         if let Some(block) = block.as_ref().filter(|block| block.header_hash != own) {
@@ -140,7 +142,7 @@ impl<S: Signer> Replica<S> {
     pub(crate) fn attest_recovered(&mut self, out: &mut Outbox) {
         if let BaseProof::Checkpoint(certificate) = self.progress.local_proof() {
             // An earlier run may have recorded this certificate in the log, and stopped before it
-            // added the certificate to the block store. So the host stores it again.
+            // added the certificate to the block store. So the host stores the certificate again.
             out.push(Effect::StoreCertificate(certificate.clone()));
         }
         let uncertified: Vec<(Seq, Digest)> = self
@@ -156,7 +158,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Counts the ATTEST of a member. It may come before this replica has executed the block.
+    /// Counts the ATTEST of a member. The ATTEST may come before this replica has executed the
+    /// block.
     pub(crate) fn on_attest(&mut self, signed: &SignedStatement, out: &mut Outbox) -> Verdict {
         let Statement::Attest { seq, header } = signed.statement else {
             return Verdict::Ignored(Ignored::Invalid);
@@ -205,8 +208,8 @@ impl<S: Signer> Replica<S> {
         self.keep_certificate(certificate, out);
     }
 
-    /// Keeps the certificate of an executed block. If it is new, the host stores it and answers the
-    /// clients that wait for the block.
+    /// Keeps the certificate of an executed block. If the certificate is new, the host stores it
+    /// and answers the clients that wait for the block.
     pub(crate) fn keep_certificate(&mut self, certificate: BlockCertificate, out: &mut Outbox) {
         if self.attestations.insert(certificate.clone()) {
             out.push(Effect::StoreCertificate(certificate));

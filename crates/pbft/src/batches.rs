@@ -61,8 +61,8 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// V9: if this replica lacks the batch that this slot needs, asks all members for it, but only
-    /// once between two STATUS messages of its own.
+    /// V9: if this replica lacks the batch that slot `seq` needs, asks all members for the batch.
+    /// Does not ask again before this replica has sent its next STATUS.
     pub(crate) fn fetch_missing_batch(&mut self, seq: Seq, out: &mut Outbox) {
         let (view, strong) = (self.view.number(), self.quorums().strong());
         let Some(digest) = self.slots.get(&seq).and_then(|slot| slot.missing_batch(view, strong)) else {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A batch is small if it has at most `gather_requests / SMALL_BLOCK_DIVISOR` requests. After a
-/// small batch, a primary without uncommitted proposals makes the next one at once (N1).
+/// small batch, a primary without uncommitted proposals proposes the next batch at once (N1).
 const SMALL_BLOCK_DIVISOR: usize = 32;
 
 /// How long a primary waits for more requests before it proposes (N1).
@@ -38,8 +38,8 @@ impl BatchTimer {
         self.timed = self.timed.or(Some((seq, now)));
     }
 
-    /// Takes a sample of the commit time once the measured proposal is committed. All slots up to
-    /// `seq` are committed.
+    /// Takes a sample of the commit time once the measured proposal is committed. `seq` is the slot
+    /// up to which all slots are committed.
     fn note_committed(&mut self, seq: Seq, now: Monotonic) {
         if let Some((_, at)) = self.timed.take_if(|(timed, _)| *timed <= seq) {
             self.commit_time = (self.commit_time * 3 + now.since(at)) / 4;
@@ -48,10 +48,9 @@ impl BatchTimer {
 }
 
 impl<S: Signer> Replica<S> {
-    /// N1: proposes while enough requests wait and fewer proposals are uncommitted than the
-    /// ledger's parameter `depth` allows. A large block costs as many votes and syncs as a small
-    /// one. So a primary under load collects requests, while an idle one proposes a single request
-    /// at once.
+    /// N1: proposes while enough requests wait and the number of uncommitted proposals is below the
+    /// ledger's parameter `depth`. A large block costs as many votes and syncs as a small one. So a
+    /// primary under load collects requests, while an idle one proposes a single request at once.
     pub(crate) fn propose(&mut self, now: Now, out: &mut Outbox) {
         self.batch_timer.note_committed(self.progress.committed(), now.monotonic);
         // Certified blocks from a later view may arrive before the NEW-VIEW of that view. Their
@@ -83,14 +82,14 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Whether the primary may propose some of the waiting requests now. Requests beyond their
-    /// sender's share go into blocks of their own, one block at a time. Otherwise they would delay
-    /// the requests of other senders (C5).
+    /// sender's share go into blocks of their own, one block at a time. This rule keeps them from
+    /// delaying the requests of other senders (C5).
     fn has_more_to_propose(&self) -> bool {
         self.pool.count_within_share() > 0 || (self.pool.has_ready() && self.uncommitted_proposals() == 0)
     }
 
     /// Whether enough requests wait for a block. Each uncommitted block after the first multiplies
-    /// the necessary number by four.
+    /// the required number of requests by four.
     fn has_enough_for_a_block(&self) -> bool {
         let enough = self.config.tuning.gather_requests;
         let under_way = self.uncommitted_proposals();
@@ -103,7 +102,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Goes on collecting requests as long as more of them come, but for at most twice the time
-    /// from a proposal to its commit. [`Tuning`](crate::Tuning) limits this time.
+    /// from a proposal to its commit. [`Tuning`](crate::Tuning) sets a lower and an upper bound for
+    /// that limit.
     pub(crate) fn on_gather_timer(&mut self, now: Now) {
         let longest = self.batch_timer.commit_time * 2;
         let longest = longest.clamp(self.config.tuning.gather_least, self.config.tuning.gather_most);

@@ -1,5 +1,5 @@
-//! How a replica that is behind fetches certified blocks. If peers have removed these blocks, it
-//! must fetch the state of a checkpoint instead (K5, T1).
+//! How a replica that is behind fetches certified blocks. If peers have removed these blocks, the
+//! replica must fetch the state of a checkpoint instead (K5, T1).
 
 use crate::outbox::{Outbox, Report};
 use crate::replica::Replica;
@@ -69,8 +69,8 @@ impl<S: Signer> Replica<S> {
         // may have removed these blocks. If this replica always followed the hint, it would never
         // ask another peer.
         let hint = self.peers.fetch.hint.take().filter(|peer| !self.peers.lacks(*peer, from));
-        // For the same reason, this replica ignores a hint that names the peer that it asked last,
-        // if that peer has sent no block.
+        // For the same reason, this replica ignores a hint for the peer that it asked last, unless
+        // a block has arrived since then.
         let fruitless = self.peers.fetch.asked.filter(|_| !self.peers.fetch.brought);
         let hint = hint.filter(|peer| Some(*peer) != fruitless);
         if let Some(peer) = hint.or_else(|| self.next_source(from)) {
@@ -84,7 +84,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// T1: a peer has removed the blocks that this replica asked for, so the next FETCH goes to
-    /// another peer. Once f + 1 members have removed them, this replica needs a state.
+    /// another peer. Once f + 1 members have removed the blocks, this replica must fetch a state
+    /// instead.
     pub(crate) fn on_pruned(&mut self, from: ReplicaId, first: Seq) -> Verdict {
         if !self.catching_up && self.peers.fetch.hint.is_none() && !self.lacks_certificates() {
             return Verdict::Ignored(Ignored::Unasked);

@@ -1,6 +1,6 @@
 //! Checkpoints: how members sign them, and what a replica forgets after them (K1 – K5). A
-//! checkpoint is stable once q members have signed it. It is also local once this replica can
-//! restore the state of the checkpoint from disk.
+//! checkpoint is stable once q members have signed it. It becomes this replica's local checkpoint
+//! once this replica can restore the state of the checkpoint from disk.
 
 use crate::attestation::Tally;
 use crate::outbox::{Effect, Outbox, Report};
@@ -24,8 +24,8 @@ pub(crate) struct Checkpoints {
     pub(crate) beyond: BTreeMap<ReplicaId, Seq>,
 }
 
-/// The header hash that at least `strong` members have signed, if there is one, with `strong` of
-/// their signatures in the order of member ids.
+/// The header hash that at least `strong` members have signed, if there is one. Also returns
+/// `strong` of their signatures, sorted by member id.
 pub(crate) fn agreeing(tally: &Tally, strong: usize) -> Option<(Digest, Vec<(ReplicaId, Signature)>)> {
     let mut candidates: Vec<Digest> = tally.values().map(|(digest, _)| *digest).collect();
     candidates.sort_unstable();
@@ -113,7 +113,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// K5: starts to catch up once f + 1 members have signed checkpoints beyond this replica's
-    /// window, because at least one of them is correct.
+    /// window, because at least one of these members is correct.
     fn notice_being_behind(&mut self, out: &mut Outbox) {
         let end = self.window_end();
         let beyond = self.checkpoints.beyond.values().filter(|seq| **seq > end).count();
@@ -195,8 +195,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// The last settled slot. No member votes any more in the slots up to this one, or needs the
-    /// votes in them. This is the local checkpoint, or the slot one window below the stable
+    /// The last settled slot. A slot is settled when no member votes in it or needs its votes any
+    /// more. The last such slot is the local checkpoint, or the slot one window below the stable
     /// checkpoint, whichever is higher.
     pub(crate) fn settled(&self) -> Seq {
         self.progress
@@ -204,7 +204,7 @@ impl<S: Signer> Replica<S> {
             .max(self.progress.stable_checkpoint().minus(self.config.parameters.window))
     }
 
-    /// K2, K3: moves the local checkpoint once all blocks up to the new one are executed and
+    /// K2, K3: moves the local checkpoint once all blocks up to the new checkpoint are executed and
     /// durable. Records the certificate before the replica forgets anything.
     pub(crate) fn update_local_checkpoint(&mut self, out: &mut Outbox) {
         let Some(proof) = self.next_local_checkpoint() else { return };
@@ -267,8 +267,8 @@ impl<S: Signer> Replica<S> {
         .then_some(proof)
     }
 
-    /// The header hash of the block that a proof is for, if this replica knows it. The genesis has
-    /// none, since no block comes before it.
+    /// The header hash of the block that `proof` proves, if this replica knows the hash. The
+    /// genesis has none, since no block comes before it.
     pub(crate) fn header_of(&self, proof: &BaseProof) -> Option<Digest> {
         match proof {
             BaseProof::Checkpoint(certificate) => Some(certificate.header),

@@ -1,5 +1,6 @@
 //! How q COMMITs, or a certificate of them, commit a slot (N7, N8), and how committed slots go to
-//! execution in order (N9).
+//! execution in order (N9). `send_commit`, which sends this replica's own COMMIT, is in
+//! `agreement.rs`.
 
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
@@ -44,15 +45,16 @@ impl<S: Signer> Replica<S> {
         slot.committed = Some(digest);
     }
 
-    /// N9: whether this replica has committed or executed a batch with another digest in this slot.
+    /// N9: whether this replica has committed or executed a batch in slot `seq` whose digest is not
+    /// `digest`.
     pub(crate) fn committed_another(&self, seq: Seq, digest: &Digest) -> bool {
         let committed = self.slots.get(&seq).and_then(|slot| slot.committed);
         self.safety.executed_digest(seq).or(committed).is_some_and(|known| known != *digest)
     }
 
     /// The view in which a slot was committed, if this replica has a commit certificate. A block
-    /// certificate names no view. Callers need the view, because another batch that was prepared in
-    /// an earlier view is no contradiction (N9).
+    /// certificate names no view. Callers need the view to detect contradictions: a different batch
+    /// that was prepared in an earlier view does not contradict the commit (N9).
     pub(crate) fn view_of_commit(&self, seq: Seq) -> Option<View> {
         let certificate = self.slots.get(&seq).and_then(|slot| slot.commit_certificate.as_ref());
         certificate.map(|certificate| certificate.view)
@@ -60,9 +62,9 @@ impl<S: Signer> Replica<S> {
 
     /// N9: whether a NEW-VIEW proposes another batch for a slot that this replica has executed. If
     /// so, this replica does not enter the view. If the slot was committed in an earlier view, more
-    /// than f members are faulty, and this replica halts. Otherwise it does not halt: the slot may
-    /// have been committed in this same view, because a faulty primary sent two NEW-VIEWs, or in a
-    /// later view.
+    /// than f members are faulty, and this replica halts. If this replica knows of no commit in an
+    /// earlier view, it does not halt. The slot may have been committed in a later view, or in
+    /// `view` itself if a faulty primary sent two NEW-VIEWs.
     pub(crate) fn reproposes_another(
         &mut self,
         view: View,
@@ -80,7 +82,7 @@ impl<S: Signer> Replica<S> {
         !slots.is_empty()
     }
 
-    /// N9: whether a certificate names another batch than the committed one. If so, more than f
+    /// N9: whether a certificate names a batch other than the committed one. If so, more than f
     /// members are faulty, and this replica halts.
     pub(crate) fn contradicts_committed(&mut self, seq: Seq, digest: Digest, out: &mut Outbox) -> bool {
         let contradicts = self.committed_another(seq, &digest);

@@ -32,7 +32,7 @@ pub struct Tuning {
     /// How often a replica repeats HELLO until enough peers have answered (D6).
     pub hello: Duration,
     /// How long a request waits before a replica forwards it to all members, and how often the
-    /// replica repeats this (C2).
+    /// replica forwards it again (C2).
     pub forward: Duration,
     /// If a peer does not answer a FETCH of blocks for this long, a replica asks the next peer
     /// (T1).
@@ -46,10 +46,10 @@ pub struct Tuning {
     /// its commit. But it collects for at least `gather_least` and at most `gather_most` (N1).
     pub gather_least: Duration,
     pub gather_most: Duration,
-    /// The shortest wait after which a backup calls the primary slow (V12). It must exceed the time
-    /// for which a primary collects requests.
+    /// The shortest wait after which a backup suspects the primary of being slow (V12). This wait
+    /// must exceed the time for which a primary collects requests.
     pub order_least: Duration,
-    /// How many bytes one STATUS may cause a peer to send (R1).
+    /// How many bytes a replica may send in answer to one STATUS (R1).
     pub repair_bytes: usize,
 }
 

@@ -1,5 +1,6 @@
 //! How a replica enters a view: the new primary sends NEW-VIEW, the backups check it, and all vote
-//! again in the slots that the NEW-VIEW proposes again. These proposals are called O (V7 – V9).
+//! again in the slots that the NEW-VIEW proposes again. As in the PBFT paper, the set of these
+//! proposals is called O (V7 – V9).
 
 use crate::outbox::{Outbox, Report};
 use crate::replica::Replica;
@@ -36,8 +37,8 @@ impl<S: Signer> Replica<S> {
         if candidates.len() < strong {
             return;
         }
-        // Batches up to the stable checkpoint are not needed: no member votes there, and peers that
-        // lack them fetch certified blocks.
+        // Batches up to the stable checkpoint are not needed: no member votes in those slots, and
+        // peers that lack the batches fetch certified blocks.
         let proven = self.progress.stable_checkpoint();
         let holds = |seq: Seq, digest: &Digest| {
             *digest == null_batch_digest()
@@ -90,7 +91,7 @@ impl<S: Signer> Replica<S> {
         out.broadcast(Message::NewView(Arc::new(brief)));
     }
 
-    /// V8: accepts a NEW-VIEW if the primary of its view sent it and it follows from the
+    /// V8: accepts a NEW-VIEW if the primary of its view sent it and its proposals follow from the
     /// VIEW-CHANGEs that it names.
     pub(crate) fn on_new_view(&mut self, now: Now, new_view: Arc<NewView>, out: &mut Outbox) -> Verdict {
         let signed = &new_view.statement;
@@ -148,8 +149,8 @@ impl<S: Signer> Replica<S> {
             .cloned()
     }
 
-    /// V8: keeps a NEW-VIEW that names VIEW-CHANGEs that this replica lacks, and asks the primary
-    /// for all of them.
+    /// V8: keeps `new_view` for later, because this replica lacks some of the VIEW-CHANGEs that it
+    /// names. Asks the primary for all the VIEW-CHANGEs.
     fn await_view_changes(&mut self, new_view: Arc<NewView>, out: &mut Outbox) -> Verdict {
         let Statement::NewView { chosen, .. } = &new_view.statement.statement else {
             return Verdict::Ignored(Ignored::Invalid);
@@ -256,7 +257,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V8: whether the NEW-VIEW of this view has proposed the slot again. If so, this replica does
-    /// not compare the time of the batch with its clock.
+    /// not compare the time of the batch with its own clock.
     pub(crate) fn is_reproposed(&self, seq: Seq) -> bool {
         let Some(new_view) = self.view.new_view() else { return false };
         let Statement::NewView { view, min, proposals, .. } = &new_view.statement.statement else {

@@ -1,11 +1,11 @@
-//! The end of an epoch (G2). A [`Replica`] exists for one epoch only. The host starts another one
+//! The end of an epoch (G2). A [`Replica`] exists for one epoch only. The host starts a new replica
 //! for the next epoch, from the stored state.
 //!
 //! A replica learns the last slot of its epoch when it executes the block that changes the members.
-//! The last slot is the first checkpoint at or above that block. Before the execution, members may
-//! have voted on slots above the last one and even committed them. These votes count for nothing
-//! (F1). A replica executes a slot only after all slots up to the checkpoint below it. By then the
-//! replica knows whether the epoch ended at that checkpoint.
+//! The last slot is the first checkpoint at or above that block. Before they execute that block,
+//! members may have voted on slots above the last one and even committed them. These votes count
+//! for nothing (F1). A replica executes a slot only after it has executed all slots up to the
+//! preceding checkpoint. By then the replica knows whether the epoch ended at that checkpoint.
 
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
@@ -16,11 +16,12 @@ use quorate_types::probes::hit;
 use quorate_types::{Now, PendingWork, ReplicaId, Seq, Status};
 
 impl<S: Signer> Replica<S> {
-    /// Notes when the executed state needs a further block, and with which slot this epoch ends.
+    /// Notes the ledger time at which the executed state needs another block, and the last slot of
+    /// this epoch.
     pub(crate) fn apply_pending_work(&mut self, pending_work: PendingWork, out: &mut Outbox) {
         self.obligation = pending_work.obligation;
         // The state may be the one with which this epoch began. That state still names the end of
-        // the previous epoch, which is ignored here.
+        // the previous epoch, so the filter ignores that end.
         let closes = pending_work.closes.filter(|last| *last > self.config.members.after());
         if self.closes.is_some() || closes.is_none() {
             return;
@@ -32,8 +33,9 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Commits above the last slot are void. Prepared certificates of these slots stay, and
-    /// VIEW-CHANGEs name them until this replica ends the epoch. Otherwise, members that do not
-    /// know yet which slot is the last could see two batches committed in one slot (V2, V7).
+    /// VIEW-CHANGEs name the certificates until this replica ends the epoch. Without these
+    /// certificates, members that do not know yet which slot is the last could see two batches
+    /// committed in one slot (V2, V7).
     pub(crate) fn void_slots_beyond_end(&mut self) {
         let Some(last) = self.closes else { return };
         for (_, slot) in self.slots.range_mut(last.next()..) {
@@ -71,8 +73,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Stores the state with which this epoch began. An earlier run may have stopped before it
-    /// could store this state. New members need this state: they cannot verify older states or
-    /// blocks, which have certificates of earlier epochs (T1).
+    /// could store this state. New members need this state: older states and blocks have
+    /// certificates of earlier epochs, which new members cannot verify (T1).
     pub(crate) fn store_opening(&self, out: &mut Outbox) {
         let seq = self.config.members.after();
         if seq > Seq::ZERO && self.progress.local_checkpoint() == seq && self.progress.executed() >= seq {
@@ -81,7 +83,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Handles the STATUS of a peer in another epoch. A peer in an older epoch gets the proof that
-    /// its epoch has ended. From a peer in a later epoch this replica fetches blocks.
+    /// its epoch has ended. If the peer is in a later epoch, this replica fetches blocks from it.
     pub(crate) fn on_status_of_other_epoch(
         &mut self,
         now: Now,

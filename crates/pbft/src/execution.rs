@@ -54,8 +54,8 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// A9: takes over the view timeouts of the ledger. If the present timeout of this replica is
-    /// the old first one, the new first one replaces it.
+    /// A9: adopts the ledger's new range of view timeouts. If this replica's timeout is at the
+    /// initial value of the old range, the timeout becomes the initial value of the new range.
     pub(crate) fn on_view_timeouts(&mut self, timeouts: ViewTimeouts) -> Verdict {
         let parameters = &mut self.config.parameters;
         let first = parameters.view_timeout();
@@ -66,7 +66,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// T1: drops the [overtaken](Self::overtaken) slots. This replica fetches them later as
-    /// certified blocks. If it kept them, they and their ATTESTs would pile up while it catches up.
+    /// certified blocks. If it kept the slots, they and their ATTESTs would pile up while it
+    /// catches up.
     pub(crate) fn drop_overtaken_slots(&mut self) {
         let overtaken = self.overtaken();
         if overtaken.is_empty() {
@@ -84,17 +85,18 @@ impl<S: Signer> Replica<S> {
         self.attestations.tallies.retain(|seq, _| !overtaken.contains(seq));
     }
 
-    /// The slots up to the stable checkpoint that this replica will not execute soon: they were not
-    /// handed to execution, and are so far ahead that the next two answers to a FETCH will not
-    /// bring their blocks.
+    /// The slots up to the stable checkpoint that this replica will not execute soon. It has not
+    /// handed them to execution, and they are too far ahead for the next two answers to FETCH to
+    /// contain their blocks.
     pub(crate) fn overtaken(&self) -> std::ops::RangeInclusive<Seq> {
         let near =
             self.progress.executed().plus(2 * limits::FETCH_BLOCKS as u64).max(self.progress.committed());
         near.next()..=self.progress.stable_checkpoint()
     }
 
-    /// V1, V6: the oldest request was executed. This withdraws a suspicion of the primary. After
-    /// `checkpoint_every` such executions in a row without suspicion, the view timeout is halved.
+    /// V1, V6: the oldest request was executed. If this replica suspects the primary, it withdraws
+    /// the suspicion. After `checkpoint_every` such executions in a row without suspicion, the view
+    /// timeout is halved.
     fn oldest_was_executed(&mut self, out: &mut Outbox) {
         if self.doubts_primary() {
             self.view.break_streak();
@@ -138,10 +140,10 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// Whether the largest allowed number of committed slots waits for execution. Without this
-    /// limit, slots would pile up in a replica with a slow disk. If the stable checkpoint moves
-    /// past slots that were not handed to execution, this replica fetches them later as blocks
-    /// (N9).
+    /// Whether the number of committed slots that wait for execution has reached its limit. Without
+    /// this limit, slots would pile up in a replica with a slow disk. If the stable checkpoint
+    /// moves past slots that were not handed to execution, this replica fetches them later as
+    /// blocks (N9).
     pub(crate) fn execution_is_full(&self) -> bool {
         let most = self.config.parameters.window.max(2 * limits::FETCH_BLOCKS as u64);
         self.progress.committed().above(self.progress.executed()) >= most

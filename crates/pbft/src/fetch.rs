@@ -32,7 +32,8 @@ impl<S: Signer> Replica<S> {
             }
             Fetch::Blocks { from: first } => {
                 // Only the block store knows the size of the answer. Most answers are far smaller
-                // than `limits::FETCH_BYTES`, so each one counts as a quarter of that.
+                // than `limits::FETCH_BYTES`, so each answer is charged to the peer's budget as a
+                // quarter of that limit.
                 if !self.may_give(now, from, limits::FETCH_BYTES / 4) {
                     return Verdict::Ignored(Ignored::OverBudget);
                 }

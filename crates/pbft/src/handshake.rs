@@ -1,6 +1,6 @@
-//! The handshake after a start. Before this replica votes again, its peers return the statements of
-//! this replica that they hold. So this replica notices if its own log has lost some of them (D6,
-//! L1).
+//! The handshake after a start. Before this replica votes again, its peers send back statements
+//! that they have received from it. From these statements the replica can tell whether its own log
+//! has lost any (D6, L1).
 
 use crate::outbox::{Outbox, Report, ViewChangeReason};
 use crate::replica::Replica;
@@ -21,8 +21,8 @@ pub(crate) struct StartupHandshake {
     nonce: [u8; 32],
     pub(crate) complete: bool,
     replies: BTreeSet<ReplicaId>,
-    /// Whether no earlier run has voted in this epoch. If so, a primary keeps its view after the
-    /// start (V11).
+    /// True if no earlier run has voted in this epoch. In that case a primary keeps its view after
+    /// the start (V11).
     pub(crate) first_start: bool,
 }
 
@@ -42,7 +42,7 @@ impl StartupHandshake {
 }
 
 impl<S: Signer> Replica<S> {
-    /// D6: sends the first HELLO. The only member of a cluster needs no answer.
+    /// D6: sends the first HELLO. In a one-member cluster, the replica needs no answer.
     pub(crate) fn start_handshake(&mut self, now: Now, out: &mut Outbox) {
         self.timers.set(Timer::Status, now.monotonic.plus(self.config.tuning.status_busy));
         self.last_change.1 = now.monotonic;
@@ -68,8 +68,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// D6: answers HELLO with statements that its sender has signed: those of the highest view and
-    /// slot that this replica holds, and the latest COMMITs.
+    /// D6: answers HELLO with statements that the peer `from` has signed: the statements of the
+    /// highest view and slot that this replica holds, and the latest COMMITs.
     pub(crate) fn on_hello(&mut self, from: ReplicaId, hello: &Hello, out: &mut Outbox) -> Verdict {
         let reply = HelloReply {
             nonce: hello.nonce,
@@ -81,7 +81,7 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// D6: the latest COMMITs of a peer, at most as many as the window has slots.
+    /// D6: the latest COMMITs of a peer. Their number is limited to the size of the window.
     fn commits_of(&self, peer: ReplicaId) -> Vec<SignedStatement> {
         let window = usize::try_from(self.config.parameters.window).unwrap_or(usize::MAX);
         let epoch = self.epoch();
@@ -99,8 +99,8 @@ impl<S: Signer> Replica<S> {
         commits
     }
 
-    /// D6: a peer has returned the statements of this replica that it holds. Compares them with the
-    /// log.
+    /// D6: a peer has returned statements that this replica has signed. Compares these statements
+    /// with the log.
     pub(crate) fn on_hello_reply(
         &mut self,
         now: Now,
@@ -129,10 +129,10 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// D6: whether this replica has signed this statement and lost it with a part of its log. A
-    /// statement of a later epoch or a higher view proves that. So does a vote of this view above
-    /// [`Self::settled`], if the log lacks the vote and no reservation covers it. Older votes prove
-    /// nothing, since the replica itself drops them from the log (F11).
+    /// D6: whether this replica has signed the statement `signed` and then lost it with a part of
+    /// its log. A statement of a later epoch or a higher view proves such a loss. So does a vote of
+    /// this view above [`Self::settled`], if the log lacks the vote and no reservation covers it.
+    /// Older votes prove nothing, since the replica itself drops them from the log (F11).
     fn has_forgotten(&self, signed: &SignedStatement) -> bool {
         match signed.epoch.cmp(&self.epoch()) {
             Ordering::Greater => return true,

@@ -30,8 +30,8 @@ pub enum Input {
     /// Operators have changed the view timeouts of the ledger (A9). A replica starts with the
     /// timeouts of the genesis.
     ViewTimeouts(ViewTimeouts),
-    /// The blocks up to `seq` are durable, so that a restart can compute the state after them again
-    /// (K1).
+    /// The blocks up to `seq` are durable, so that a restart can compute the state after block
+    /// `seq` again (K1).
     CheckpointDurable { seq: Seq },
     /// The host has fetched the state after block `seq` and checked it against its certified header
     /// (T2).
@@ -49,8 +49,8 @@ pub struct Execution {
     pub time: LedgerTime,
     /// The transaction numbers that this block used up (C1).
     pub consumed: Vec<TransactionNonce>,
-    /// The ledger time at which the state needs a further block, if it needs one (K6), and the last
-    /// slot of the epoch, if a change of the members has fixed it (G1).
+    /// The ledger time at which the state needs another block, if any (K6). Also the last slot of
+    /// the epoch, if a change of members has determined that slot (G1).
     pub pending_work: PendingWork,
 }
 
@@ -69,12 +69,12 @@ pub struct Recovered {
     /// The block store has the certificate of every block up to this one.
     pub certified: Seq,
     /// The header hashes of blocks up to `executed`, in order, from the lower of `certified` and
-    /// the log's local checkpoint. With these hashes the replica attests again the blocks that have
-    /// no certificate (M8), and compares its blocks with checkpoints (K4).
+    /// the log's local checkpoint. With these hashes the replica repeats its ATTESTs for
+    /// uncertified blocks (M8), and compares its blocks with checkpoints (K4).
     pub headers: Vec<(Seq, Digest)>,
-    /// The ledger time at which the executed state needs a further block, if it needs one (K6), and
-    /// the last slot of the epoch, if it is known (G1). `closes` must not name the last slot of an
-    /// epoch before the replica's present one.
+    /// The ledger time at which the executed state needs another block, if any (K6). Also the last
+    /// slot of the epoch, if it is known (G1). `closes` must not name the last slot of an epoch
+    /// before the replica's present one.
     pub pending_work: PendingWork,
     /// This replica may have signed wrong headers up to this height. It signs no ATTEST or
     /// CHECKPOINT up to there (K4).

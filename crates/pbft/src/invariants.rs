@@ -32,7 +32,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Every collection that peers can make grow, with its size and its bound (S).
+    /// Every collection that can grow through messages from peers, with its size and its bound (S).
     pub fn sizes(&self) -> impl Iterator<Item = (&'static str, usize, usize)> + use<S> {
         let window = usize::try_from(self.config.parameters.window).unwrap_or(usize::MAX);
         let every = usize::try_from(self.config.parameters.checkpoint_every).unwrap_or(usize::MAX);
@@ -40,8 +40,9 @@ impl<S: Signer> Replica<S> {
         // The most slots that a replica keeps above its local checkpoint: six windows with votes
         // and, while this replica catches up, the blocks of four answers to FETCH. The blocks of
         // two answers may not be executed yet. The blocks of the other two may be executed, but
-        // still be above the local checkpoint: one answer has a certificate only for its last
-        // block, and the blocks of the other were not yet durable before a restart.
+        // still be above the local checkpoint. One of these two answers may have a certificate only
+        // for its last block. The blocks of the second may not have become durable before a
+        // restart.
         let held = 6 * window + 4 * limits::FETCH_BLOCKS;
         let attests =
             self.attestations.tallies.values().map(std::collections::BTreeMap::len).max().unwrap_or(0);

@@ -13,15 +13,16 @@ use quorate_types::{Monotonic, Now, ReplicaId, Status, Suspicion, View};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// For one waiting member, a replica suspects at most this many views, then one more in each
-/// interval of [`INTERVAL_TIMEOUTS`]. This limits the harm of a faulty member that only claims to
-/// wait.
+/// How many views a replica may suspect on behalf of one waiting member. After that, it may suspect
+/// only one more view in each interval of [`INTERVAL_TIMEOUTS`]. This limits the harm that a faulty
+/// member can do by pretending to wait.
 const MAX_VIEW_CHANGES: u32 = 4;
 /// The length of the interval in which a replica may suspect one more view, as a multiple of the
 /// longest view timeout.
 const INTERVAL_TIMEOUTS: u32 = 16;
 
-/// The members that wait in the next view, each with that view and since when it waits.
+/// The members that wait in the next view, each with that view and the time at which it began to
+/// wait.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LeftBehind {
     waiting: BTreeMap<ReplicaId, (View, Monotonic)>,
@@ -31,8 +32,8 @@ pub(crate) struct LeftBehind {
 }
 
 impl LeftBehind {
-    /// Whether this replica may suspect one more view for this member. If so, adds the view to the
-    /// member's count.
+    /// Whether this replica may suspect one more view on behalf of `member`. If so, adds the view
+    /// to the member's count.
     fn may_suspect_for(&mut self, member: ReplicaId, now: Monotonic, interval: Duration) -> bool {
         let (times, since) = self.suspected.get(&member).copied().unwrap_or((0, now));
         let passed = now.since(since).as_micros() / interval.as_micros().max(1);
@@ -48,8 +49,8 @@ impl LeftBehind {
 crate::measured::alike!(LeftBehind);
 
 impl<S: Signer> Replica<S> {
-    /// V13: notes from a member's STATUS whether it waits in the next view. Once it has waited for
-    /// the longest view timeout, suspects the present view.
+    /// V13: notes from a member's STATUS whether the member waits in the next view. Once the member
+    /// has waited for the longest view timeout, this replica suspects the present view.
     pub(crate) fn note_left_behind(&mut self, now: Now, from: ReplicaId, status: &Status, out: &mut Outbox) {
         if !self.view.is_active() || status.active || status.view != self.view.number().next() {
             self.left_behind.waiting.remove(&from);

@@ -12,10 +12,10 @@
 //!
 //! # The normal case
 //!
-//! 1. Upon receiving a transaction: the host checks it against the executed state and admits it.
-//!    [`on_requests`](Replica::on_requests) adds it to the
+//! 1. Upon receiving a transaction: the host checks the transaction against the executed state and
+//!    admits it. [`on_requests`](Replica::on_requests) adds it to the
 //!    [`RequestPool`](request_pool::RequestPool) and forwards it to the primary.
-//! 2. When enough requests wait, as primary: [`propose`](Replica::propose) cuts a batch and
+//! 2. When enough requests wait at the primary: [`propose`](Replica::propose) cuts a batch and
 //!    broadcasts it with a PRE-PREPARE.
 //! 3. Upon receiving a PRE-PREPARE: [`on_proposal`](Replica::on_proposal) checks the batch, records
 //!    it, and broadcasts PREPARE.
@@ -40,13 +40,13 @@
 //! 2. When `n − q + 1` members suspect the view or have left it, or when the primary leaves it:
 //!    [`start_view_change`](Replica::start_view_change) stops voting and broadcasts VIEW-CHANGE
 //!    with all prepared certificates above the stable checkpoint.
-//! 3. With VIEW-CHANGEs of `q` members for its view, as new primary:
+//! 3. When the new primary has VIEW-CHANGEs of `q` members for its view:
 //!    [`try_new_view`](Replica::try_new_view) computes which batches it must propose again
 //!    ([`compute_reproposals`](reproposals::compute_reproposals)), and broadcasts NEW-VIEW.
 //! 4. Upon receiving a NEW-VIEW: [`on_new_view`](Replica::on_new_view) computes from the same
-//!    VIEW-CHANGEs which batches must be proposed again, and compares them with those in the
-//!    NEW-VIEW. [`enter_view`](Replica::enter_view) then sends PREPARE for each of these batches,
-//!    and the normal case goes on.
+//!    VIEW-CHANGEs which batches must be proposed again, and compares the result with the proposals
+//!    in the NEW-VIEW. [`enter_view`](Replica::enter_view) then sends PREPARE for each of these
+//!    batches, and the normal case goes on.
 //! 5. When no NEW-VIEW comes in time: [`on_new_view_timeout`](Replica::on_new_view_timeout) doubles
 //!    the timeout and leaves for the next view.
 //!
@@ -59,8 +59,8 @@
 //! - **What ends a view:** either `n − q + 1` members suspect it or have left it, or its primary
 //!   leaves it. [`consider_view_change`](Replica::consider_view_change) decides after every input.
 //!   A replica also leaves a view on its own: when no NEW-VIEW came in time
-//!   ([`on_new_view_timeout`](Replica::on_new_view_timeout)), and as a primary that has restarted
-//!   ([`complete_handshake`](Replica::complete_handshake)).
+//!   ([`on_new_view_timeout`](Replica::on_new_view_timeout)), and when it is the primary and has
+//!   restarted ([`complete_handshake`](Replica::complete_handshake)).
 //! - **Who signs votes:** only [`SafetyRules::sign`](safety_rules::SafetyRules::sign). It panics
 //!   rather than sign a statement that contradicts an earlier one.
 //! - **Who admits a transaction:** the host in `quorate-engine`, which checks the transaction

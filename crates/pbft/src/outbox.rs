@@ -14,12 +14,13 @@ use quorate_types::{
 };
 use std::sync::Arc;
 
-/// What a replica wants after an input: first records to make durable, then effects for the host to
-/// perform.
+/// The work that a replica gives its host after an input: first records to make durable, then
+/// effects for the host to perform.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[must_use]
 pub struct Outbox {
-    /// Records to append to the log. If there is a compaction, it comes first.
+    /// Records to append to the log. If there is a compaction, the compaction happens before these
+    /// records are appended.
     records: Vec<Record>,
     /// Records that replace the whole log.
     compaction: Option<Vec<Record>>,
@@ -54,8 +55,8 @@ pub enum Effect {
     },
     /// K1: store the state after block `seq` in place of the state stored before. Peers accept a
     /// state only with its certificate (T1), so the host stores the certificate too. The replica
-    /// does not wait for this: after a restart the host loads the last stored state and executes
-    /// the later blocks again.
+    /// does not wait until the state is stored: after a restart the host loads the last stored
+    /// state and executes the later blocks again.
     StoreState {
         seq: Seq,
         /// The certificate of the block, if it is known.
@@ -69,13 +70,14 @@ pub enum Effect {
         to: ReplicaId,
         from: Seq,
     },
-    /// T2: send a peer the part of a checkpoint's state that it asks for.
+    /// T2: send the peer `to` the part of a checkpoint's state that `fetch` asks for.
     SupplyState {
         to: ReplicaId,
         fetch: Fetch,
     },
-    /// T3: replace the executed state by the fetched state after block `seq`, once all slots that
-    /// went to execution earlier are executed. The host answers with [`crate::Input::Installed`].
+    /// T3: wait until all slots that went to execution earlier are executed. Then replace the
+    /// executed state with the fetched state, which is the state after block `seq`. The host
+    /// answers with [`crate::Input::Installed`].
     InstallState {
         seq: Seq,
     },
@@ -135,8 +137,8 @@ pub enum Report {
         own: Digest,
         certified: Digest,
     },
-    /// K4: honest replicas computed different results for a block, so the block possibly never gets
-    /// a certificate. Each replica reports a block once.
+    /// K4: honest replicas computed different results for a block, so the block may never get a
+    /// certificate. Each replica reports a block once.
     TwoResults(TwoResults),
     /// N9: a certificate contradicts a committed slot, so more than f members are faulty. This
     /// replica has stopped voting.
@@ -146,8 +148,8 @@ pub enum Report {
     /// V5: this replica must change to a higher view, but the view number is at its maximum. So
     /// more than f members are faulty. This replica has stopped voting.
     ViewsExhausted,
-    /// D6: peers hold votes of this replica that its log lacks. From here on this replica follows
-    /// the ledger without voting.
+    /// D6: peers hold votes that this replica has signed but that are missing from its log. From
+    /// here on this replica follows the ledger without voting.
     Amnesia,
     /// D6: enough peers have answered HELLO. This replica may vote.
     HelloComplete,
@@ -223,7 +225,8 @@ pub fn release<L: Log>(log: &mut L, mut outboxes: Vec<Outbox>) -> Result<Release
             log.append(record)?;
         }
         urgent |= outbox.urgent;
-        // A reservation is urgent, so it is durable when this function returns.
+        // A reservation always sets `urgent`, which forces a sync. So the reservation is durable
+        // when this function returns.
         released.note(&outbox.records);
         released.effects.extend(outbox.effects);
     }
@@ -312,8 +315,8 @@ impl Outbox {
         })
     }
 
-    /// Adds an effect that waits for all records of this outbox and of earlier ones. Hosts use it
-    /// for work that must come after the replica's own effects.
+    /// Adds an effect that waits for all records of this outbox and of earlier ones. Hosts use this
+    /// method for work that must come after the replica's own effects.
     pub fn push(&mut self, effect: Effect) {
         self.effects.push(effect);
     }

@@ -19,7 +19,7 @@ pub(crate) struct Peers {
     /// When each peer was last sent repairs.
     pub(crate) repaired: BTreeMap<ReplicaId, Monotonic>,
     /// For each peer: when the present interval of its budget began, and how many bytes this
-    /// replica has sent it since then in answer to FETCH.
+    /// replica has sent the peer since then in answer to FETCH.
     pub(crate) fetched: BTreeMap<ReplicaId, (Monotonic, usize)>,
     /// When each peer was last sent certified blocks that it had not asked for.
     pub(crate) supplied: BTreeMap<ReplicaId, Monotonic>,
@@ -43,8 +43,8 @@ pub(crate) struct BlockFetch {
     pub(crate) next_peer: u16,
     /// Whether the present input brought a block.
     pub(crate) progressed: bool,
-    /// A peer that is so far ahead that this replica must fetch blocks, since peers cannot repair
-    /// single slots any more.
+    /// A peer that is so far ahead that this replica must fetch blocks. At that distance, peers
+    /// cannot repair single slots.
     pub(crate) hint: Option<ReplicaId>,
     /// The peer that was asked last.
     pub(crate) asked: Option<ReplicaId>,
@@ -94,7 +94,8 @@ impl<S: Signer> Replica<S> {
         self.buffer(from, message)
     }
 
-    /// N2: keeps a message for a slot just beyond the window until the window moves.
+    /// N2: buffers a message whose slot is just beyond the window. The message waits until the
+    /// window moves.
     pub(crate) fn buffer_beyond_window(
         &mut self,
         from: ReplicaId,

@@ -2,7 +2,7 @@
 
 use quorate_types::{BaseProof, BlockCertificate, LedgerTime, Seq};
 
-/// Always `local checkpoint ≤ executed ≤ committed ≤ stable checkpoint + window`. None of these
+/// Invariant: `local checkpoint ≤ executed ≤ committed ≤ stable checkpoint + window`. None of these
 /// numbers ever decreases. The stable checkpoint is above `executed` only while the replica catches
 /// up (S, F12).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

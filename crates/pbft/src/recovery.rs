@@ -15,12 +15,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl<S: Signer> Replica<S> {
-    /// Restores the protocol state from the log, then asks peers which votes of this replica they
-    /// hold.
+    /// Restores the protocol state from the log, then asks peers which votes they have received
+    /// from this replica.
     pub(crate) fn recover(&mut self, recovered: Recovered, now: Now, out: &mut Outbox) {
         let Recovered { records, executed, batches, certified, headers, pending_work, disputed } = recovered;
-        // The first record of a log is the anchor. If it is the only one, and no block of this
-        // epoch is executed, then no earlier run has signed a statement in this epoch.
+        // The first record of a log is the anchor. If the anchor is the only record, and no block
+        // of this epoch is executed, then no earlier run has signed a statement in this epoch.
         self.handshake.first_start = records.len() <= 1 && executed.0 == self.config.members.after();
         let (seq, header, time) = executed;
         self.progress = Progress::new(self.config.members.opening(), seq, time);

@@ -1,5 +1,5 @@
-//! Repair of lost messages (R1): each replica says in STATUS what it has, and peers send what it
-//! lacks.
+//! Repair of lost messages (R1): each replica says in STATUS what it has, and peers send what the
+//! replica lacks.
 
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
@@ -58,9 +58,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// N9: whether the present view proposes again a slot that this replica has executed. Other
-    /// members may need this replica's COMMIT to execute the slot. To send it, this replica needs
-    /// their PREPAREs.
+    /// N9: whether the present view has proposed an executed slot again, and this replica has not
+    /// yet prepared the slot in this view. Other members may need this replica's COMMIT to execute
+    /// the slot. To send that COMMIT, this replica needs their PREPAREs.
     fn owes_commit(&self, seq: Seq, slot: &Slot) -> bool {
         let prepared =
             slot.prepared.as_ref().is_some_and(|certificate| certificate.view == self.view.number());
@@ -169,8 +169,8 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// Whether the last repairs for this peer are at least [`REPAIR_INTERVAL`] ago. If so, the next
-    /// interval begins.
+    /// Whether at least [`REPAIR_INTERVAL`] has passed since this replica last sent repairs to
+    /// `peer`. If so, the next interval begins.
     pub(crate) fn may_repair(&mut self, peer: ReplicaId, now: Now) -> bool {
         let last = self.peers.repaired.get(&peer).copied();
         if last.is_some_and(|last| now.monotonic.since(last) < REPAIR_INTERVAL) {
@@ -191,7 +191,7 @@ impl<S: Signer> Replica<S> {
             return;
         }
         let lacks_mine = status.view_changes & bit(self.me()) == 0;
-        // L1: a replica that has lost some of its votes does not resend the others either.
+        // L1: a replica that has lost some of its votes does not resend its remaining votes either.
         if (status.view < self.view.number() || (waiting && lacks_mine))
             && self.can_vote()
             && let Some(own) = self.view.own_view_change().filter(|own| own.view() == self.view.number())
@@ -323,7 +323,7 @@ impl<S: Signer> Replica<S> {
     /// Which PRE-PREPARE to resend:
     /// - this replica's own, if it is primary;
     /// - else the one in its prepared certificate, if it has executed the slot. After a restart of
-    ///   all members, perhaps only such certificates still have the PRE-PREPARE of a dead primary;
+    ///   all members, such certificates may hold the only copies of a dead primary's PRE-PREPARE;
     /// - else the accepted one, if this replica is one of the slot's f + 1 relays. Without relays,
     ///   a faulty primary could withhold its proposal from f correct members.
     fn proposal_of(&self, to: ReplicaId, seq: Seq, slot: &Slot) -> Option<Proposal> {
@@ -400,7 +400,7 @@ fn is_relay(me: ReplicaId, to: ReplicaId, seq: Seq, n: u16, faults: u16) -> bool
     if me == to {
         return false;
     }
-    // The place of `me` among the other members, counted upwards from the peer: 0 to n - 2.
+    // The place of `me` among the other members, counted upwards from `to`: 0 to n - 2.
     let place = (me + n - to - 1) % n;
     (place + seq.get() % (n - 1)) % (n - 1) <= u64::from(faults)
 }

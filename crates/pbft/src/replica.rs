@@ -73,8 +73,8 @@ pub struct Replica<S> {
     /// previous epoch if that is higher. Before this replica answers linearizable reads, it must
     /// execute all slots up to there (N9, F2).
     pub(crate) read_index_floor: Seq,
-    /// The present [`Position`], and when it last changed. If the last change is long ago although
-    /// work is pending, this replica sends STATUS more often (R1).
+    /// The present [`Position`], and when it last changed. If the position has not changed for a
+    /// long time although work is pending, this replica sends STATUS more often (R1).
     pub(crate) last_change: (Position, Monotonic),
     /// Whether the present input has moved the window. If so, buffered messages may belong to slots
     /// that the window has reached (N2).
@@ -96,8 +96,8 @@ impl<S: Signer> Replica<S> {
     /// answered its HELLO (D6).
     ///
     /// # Panics
-    /// If `config.me` is no member, if `signer` does not have this member's vote key, or if the
-    /// recovered records contradict each other. The caller must check all three before.
+    /// If `config.me` is not a member, if `signer` does not have this member's vote key, or if the
+    /// recovered records contradict each other. The caller must rule out all three cases first.
     pub fn start(config: Config, signer: S, recovered: Recovered, now: Now, out: &mut Outbox) -> Self {
         let member = config.members.get(config.me).expect("`config.me` must be a member");
         assert_eq!(member.vote, signer.public_key(), "the signer must have the member's vote key");
@@ -153,8 +153,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Takes any input in any state. Adds records and effects to `out`, and returns whether the
-    /// input was of use.
+    /// Handles `input`. The caller may pass any input, whatever state the replica is in. Adds
+    /// records and effects to `out`, and returns whether the input was of use.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) -> Verdict {
         let verdict = match input {
             Input::Requests(requests) => self.on_requests(now, requests, out),
@@ -239,8 +239,8 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// Does what any input may have made possible: view changes, execution, checkpoints, proposals
-    /// and timers.
+    /// Runs after every input and takes the steps that have become possible: view changes,
+    /// execution, checkpoints, proposals and timers.
     fn settle(&mut self, now: Now, out: &mut Outbox) {
         self.consider_view_change(now, out);
         let moved = std::mem::take(&mut self.window_moved);
@@ -330,9 +330,9 @@ impl<S: Signer> Replica<S> {
     }
 
     /// X1: whether this replica may answer linearizable reads with READ-MARK, which names its last
-    /// executed block. It must have executed every block that this member ever attested, in earlier
-    /// epochs too. Once it has executed the last block of its epoch, it must not answer reads any
-    /// more.
+    /// executed block. The replica must have executed every block that this member ever attested,
+    /// in earlier epochs too. Once it has executed the last block of its epoch, it must not answer
+    /// reads any more.
     fn may_serve_read_index(&self) -> bool {
         let remembers =
             self.progress.executed() >= self.read_index_floor || mutant(Mutant::AttestAfterRestart);

@@ -11,7 +11,8 @@ use quorate_types::{
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// V7: the checkpoint to adopt, and O: the batch digests of the slots above it.
+/// V7: the checkpoint that a new view adopts, and the batch digests of the slots above that
+/// checkpoint. The PBFT paper calls these proposals O.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Reproposals {
     pub(crate) min: BaseProof,
@@ -58,8 +59,9 @@ pub(crate) fn is_valid(view_change: &ViewChange, members: &Members, parameters: 
     signed.epoch == epoch && proven && increasing && view_change.prepared.iter().all(entry)
 }
 
-/// V7: `min` is the highest checkpoint. O has a digest for each slot above it: that of the
-/// certificate with the highest view, or the null batch if there is no certificate.
+/// V7: `min` is the highest checkpoint. O has a digest for each slot above `min`. The digest comes
+/// from the slot's prepared certificate with the highest view. A slot without a certificate gets
+/// the null batch.
 ///
 /// # Panics
 /// If there is no VIEW-CHANGE.
@@ -92,9 +94,10 @@ pub(crate) fn compute_reproposals(view_changes: &[Arc<ViewChange>]) -> Reproposa
 }
 
 /// V7: selects q VIEW-CHANGEs, this replica's own among them. This replica must hold every batch
-/// that these VIEW-CHANGEs make it propose again. If it lacks some, returns the missing batches. A
-/// certificate whose batch nobody holds must not stop the cluster. So another member's VIEW-CHANGE
-/// replaces the one that contains this certificate (F9).
+/// that it has to propose again because of the selected VIEW-CHANGEs. A certificate whose batch
+/// nobody holds must not stop the cluster. So if a batch is missing, this function replaces the
+/// VIEW-CHANGE that contains the certificate with another member's (F9). If that fails too, it
+/// returns the missing batches.
 pub(crate) fn select_view_changes(
     me: ReplicaId,
     candidates: &[Arc<ViewChange>],
@@ -126,9 +129,9 @@ fn sorted(mut chosen: Vec<Arc<ViewChange>>) -> Vec<Arc<ViewChange>> {
     chosen
 }
 
-/// V8: checks that the primary of the view sent this NEW-VIEW, that it names exactly q different
-/// senders in order, and that its proposals follow from their VIEW-CHANGEs. `named` has these
-/// VIEW-CHANGEs in the same order.
+/// V8: checks that the primary of the view sent this NEW-VIEW, that the NEW-VIEW names exactly q
+/// different senders in order, and that its proposals follow from their VIEW-CHANGEs. `named` has
+/// these VIEW-CHANGEs in the same order.
 pub(crate) fn verify_new_view(
     statement: &Statement,
     signer: ReplicaId,

@@ -18,8 +18,8 @@ const MIN_SHARE_REQUESTS: usize = 16;
 const RECENT_SENDER_TIME: Duration = Duration::from_secs(1);
 /// While several senders are active, the quota of each sender is divided by this number.
 const SHARED_QUOTA_DIVISOR: usize = 4;
-/// How many times this replica excuses the primary for one request that waits because its sender
-/// has many other requests (V10).
+/// How many times this replica may excuse the primary for delaying one request, instead of
+/// suspecting it. The excuse is that the request's sender has many other requests waiting (V10).
 const MAX_EXCUSES: u8 = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -140,11 +140,11 @@ impl RequestPool {
         }
     }
 
-    /// Whether the primary is excused once more for letting this request wait, because the sender
-    /// delays its own requests. That is the case if the sender has more than [`MIN_SHARE_REQUESTS`]
-    /// requests waiting, and the primary proposed one of the sender's requests less than `within`
-    /// ago. The number of excuses is limited. Otherwise a faulty primary could pass over this one
-    /// request for ever.
+    /// Whether to excuse the primary once more for letting the request `id` wait, because the
+    /// sender's own backlog causes the delay. The primary is excused if the sender has more than
+    /// [`MIN_SHARE_REQUESTS`] requests waiting, and the primary proposed one of the sender's
+    /// requests less than `within` ago. The number of excuses is limited, so that a faulty primary
+    /// cannot pass over this one request for ever.
     pub(crate) fn excuse(&mut self, id: &TransactionId, now: Monotonic, within: Duration) -> bool {
         let Some(request) = self.by_id.get(id).and_then(|order| self.requests.get_mut(order)) else {
             return false;
@@ -237,9 +237,9 @@ impl RequestPool {
         }
     }
 
-    /// Serves the sender of the oldest unproposed request next. Backups suspect the primary if this
-    /// request waits too long (V10). If batches are small and views short, round-robin alone could
-    /// leave this request out in one view after the other.
+    /// Gives the next turn to the sender of the oldest unproposed request. Backups suspect the
+    /// primary if this request waits too long (V10). If batches are small and views short,
+    /// round-robin alone could leave this request out in one view after the other.
     fn oldest_goes_first(&mut self) {
         let oldest = self.all_ready.first().map(|order| &self.requests[order]);
         if let Some(sender) = oldest.map(|request| request.transaction.signed().transaction.sender)
@@ -254,8 +254,8 @@ impl RequestPool {
     /// each with its oldest request. The requests stay in the pool.
     ///
     /// If several senders are active, each gets at most its share of [`SHARED_BATCH_REQUESTS`] and
-    /// of the bytes. Otherwise one client could fill every batch to the limit, and slow down all
-    /// other clients (C5).
+    /// of the bytes. Without these shares, one client could fill every batch to the limit, and slow
+    /// down all other clients (C5).
     pub(crate) fn cut_batch(
         &mut self,
         seq: Seq,
@@ -293,8 +293,8 @@ impl RequestPool {
                 break;
             }
             if !numbers.insert(transaction.signed().transaction.nonce()) {
-                // N2: a batch has only one transaction for each number. This request waits for the
-                // next batch.
+                // N2: a batch must not contain two transactions with the same nonce. This request
+                // waits for the next batch.
                 skipped.push_back(sender);
                 continue;
             }
@@ -342,7 +342,7 @@ impl RequestPool {
         true
     }
 
-    /// Removes all requests for a number that was used up (C2, F15).
+    /// Removes all requests with the nonce `number`, which a block has used up (C2, F15).
     pub(crate) fn remove_nonce(&mut self, number: &TransactionNonce) {
         self.remove_between(*number, *number);
     }
@@ -416,20 +416,20 @@ impl RequestPool {
         !self.all_ready.is_empty()
     }
 
-    /// The number of unproposed requests, without those of senders that used up their share of the
-    /// last batch.
+    /// The number of unproposed requests, not counting the requests of senders that used up their
+    /// share of the last batch.
     pub(crate) fn count_within_share(&self) -> usize {
         let beyond_share = self.greedy.iter().filter_map(|sender| self.ready.get(sender)).map(BTreeSet::len);
         self.all_ready.len() - beyond_share.sum::<usize>()
     }
 
-    /// The oldest request in no proposal, and since when this replica holds it (V12).
+    /// The oldest unproposed request, and the time at which this replica received it (V12).
     pub(crate) fn oldest_ready(&self) -> Option<(TransactionId, Monotonic)> {
         let request = &self.requests[self.all_ready.first()?];
         Some((request.transaction.id(), request.since))
     }
 
-    /// The oldest requests in no proposal, for a new primary that may lack them.
+    /// The oldest unproposed requests, for a new primary that may lack them.
     pub(crate) fn ready_transactions(&self, max_requests: usize) -> Vec<SignedTransaction> {
         let ready = self.all_ready.iter().take(max_requests);
         ready.map(|order| self.requests[order].transaction.signed().clone()).collect()

@@ -107,9 +107,9 @@ impl<S: Signer> Replica<S> {
         self.drop_expired(now);
     }
 
-    /// F15: removes requests that have expired by ledger time, or by this replica's clock less
-    /// twice the allowed skew. Otherwise they would keep the request timer running, although no
-    /// primary can serve them.
+    /// F15: removes requests that have expired by ledger time, or by this replica's clock minus
+    /// twice the allowed skew. If they stayed in the pool, they would keep the request timer
+    /// running, although no primary can serve them.
     pub(crate) fn drop_expired(&mut self, now: Now) {
         let by_clock = LedgerTime(now.wall.0).minus_millis(2 * self.config.parameters.max_clock_skew_ms);
         self.pool.remove_expired(self.progress.ledger_time().max(by_clock));

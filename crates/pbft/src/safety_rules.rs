@@ -1,10 +1,10 @@
 //! The safety rules: the only place that signs this replica's votes.
 //!
-//! Every vote passes [`SafetyRules::sign`], which panics rather than sign a vote that contradicts
-//! an earlier one. Such a vote would be a bug of this replica and never a peer's fault, because the
-//! callers check every number that comes from a peer before it reaches this file. `sign` also
-//! records PREPARE, COMMIT and CHECKPOINT. The callers record what the other votes need, and send
-//! all votes.
+//! Every vote goes through [`SafetyRules::sign`], which panics rather than sign a vote that
+//! contradicts an earlier one. Such a vote would be a bug of this replica and never a peer's fault,
+//! because the callers check every number that comes from a peer before the number reaches this
+//! file. `sign` also records PREPARE, COMMIT and CHECKPOINT. The callers record what the other
+//! votes need, and send all votes.
 //!
 //! The node itself signs everything else: READ-MARKs and READYs (`node/src/api/members.rs`), and
 //! declarations (`node/src/api/rules.rs`).
@@ -20,12 +20,12 @@
 //!
 //! Why D7 is safe: a prepared certificate has the primary's PRE-PREPARE and PREPAREs of q−1
 //! backups. If two certificates of one view and slot named different digests, some correct member
-//! would have signed votes for both digests. No correct member does this. Within one run it
+//! would have signed votes for both digests. No correct member signs both. Within one run it
 //! remembers its votes. If its log lacks a vote of an earlier run, a reservation that covers this
 //! vote was durable before the vote left, so the member does not vote in that slot and view again.
 //! A COMMIT still waits until the certificate and the batch are durable (table D). A VIEW-CHANGE
 //! therefore names everything that was committed, and a view change ignores PREPAREs outside of
-//! certificates (V2, V7). In views above that of the reservation the replica may vote freely,
+//! certificates (V2, V7). In views above the reservation's view, the replica may vote freely,
 //! because it enters them only with a durable VIEW-CHANGE or NEW-VIEW.
 
 use crate::outbox::Outbox;
@@ -43,8 +43,8 @@ pub(crate) struct SafetyRules<S> {
     me: ReplicaId,
     ledger: LedgerId,
     epoch: Epoch,
-    /// The view in which this replica may vote: the highest of its VIEW-CHANGEs and accepted
-    /// NEW-VIEWs.
+    /// The view in which this replica may vote: the highest view among its VIEW-CHANGEs and
+    /// accepted NEW-VIEWs.
     view: View,
     /// Whether this replica may vote in `view`. After its VIEW-CHANGE it must first accept the
     /// NEW-VIEW.
@@ -137,8 +137,8 @@ impl<S: Signer> SafetyRules<S> {
             && !mutant(Mutant::PrepareReservedSlots)
     }
 
-    /// D7: whether an earlier run may have sent this statement before it was durable. If so, the
-    /// log may lack the statement.
+    /// D7: whether an earlier run may have sent `signed` before the statement was durable. If so,
+    /// the log may lack the statement.
     pub(crate) fn may_lack(&self, signed: &SignedStatement) -> bool {
         self.inherited.is_some_and(|inherited| inherited.covers(signed))
     }
@@ -235,8 +235,8 @@ impl<S: Signer> SafetyRules<S> {
         }
     }
 
-    /// N10, V2: ends voting in all views below `view` for ever, and in `view` until its NEW-VIEW
-    /// comes.
+    /// N10, V2: ends voting in all views below `view` for ever. Voting in `view` begins only when
+    /// the NEW-VIEW of `view` arrives.
     pub(crate) fn leave_for(&mut self, view: View) {
         assert!(view > self.view, "a replica must not go to view {view} after view {}", self.view);
         self.view = view;
@@ -270,7 +270,7 @@ impl<S: Signer> SafetyRules<S> {
         self.executed.get(&seq).copied()
     }
 
-    /// The latest vote of this replica of this kind for a slot.
+    /// This replica's latest vote of `kind` for slot `seq`.
     pub(crate) fn vote(&self, seq: Seq, kind: StatementKind) -> Option<&SignedStatement> {
         self.votes.get(&(seq, kind))
     }

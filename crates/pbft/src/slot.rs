@@ -14,8 +14,8 @@ pub(crate) struct PrePrepare {
     pub(crate) signature: Signature,
 }
 
-/// N4: the PREPARE or COMMIT of one member for a slot. Only the first one in the member's highest
-/// view is kept.
+/// N4: the PREPARE or COMMIT of one member for a slot. The slot keeps only the member's first vote
+/// in the highest view in which the member has voted.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Vote {
     pub(crate) view: View,

@@ -23,8 +23,8 @@ pub struct ReplicaStatus {
     /// The replica has committed every slot up to this one.
     pub committed: Seq,
     pub executed: Seq,
-    /// This replica has the certificate of every block up to this one, or of a later block that
-    /// proves it (M8).
+    /// Every block up to this one is certified: this replica has the block's own certificate, or
+    /// the certificate of a later block, which proves the earlier ones too (M8).
     pub certified: Seq,
     /// The lowest uncertified block for which replicas computed different results.
     pub two_results: Option<Seq>,
@@ -47,8 +47,8 @@ pub struct ReplicaStatus {
     /// The host is installing a fetched state (T3).
     pub installing: bool,
     /// Whether this replica may answer linearizable reads with the height up to which it has
-    /// executed (X1). It must have executed every slot whose certificate its log held at the start
-    /// (N9, F2).
+    /// executed (X1). The replica must first execute every slot for which its log held a
+    /// certificate at the start (N9, F2).
     pub may_serve_read_index: bool,
 }
 

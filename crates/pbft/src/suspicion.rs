@@ -1,4 +1,5 @@
-//! When a replica suspects the primary or the view, and what the request timer runs for (V1, V10).
+//! When a replica suspects the primary or the view, and which work the request timer waits for (V1,
+//! V10). A suspicion alone does not end a view: `view_change.rs` decides when a view ends.
 
 use crate::outbox::{Outbox, Report};
 use crate::replica::Replica;
@@ -34,7 +35,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V1: withdraws a suspicion after progress, unless misbehaviour is proven or the cause of the
-    /// suspicion goes on.
+    /// suspicion persists.
     pub(crate) fn withdraw_suspicion(&mut self, out: &mut Outbox) {
         let lasts = |suspicion| match suspicion {
             Suspicion::Misbehaviour => true,
@@ -52,7 +53,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V1: suspects a silent primary, if requests wait at this replica. Forwards these requests to
-    /// all members, so that all of them watch the primary.
+    /// all members, so that every member watches the primary.
     pub(crate) fn on_primary_silent(&mut self, now: Now, out: &mut Outbox) -> Verdict {
         if self.is_primary() || self.catching_up || self.pool.oldest().is_none() {
             return Verdict::Ignored(Ignored::Unasked);
@@ -73,8 +74,9 @@ impl<S: Signer> Replica<S> {
     /// are still those for which the timer was set.
     pub(crate) fn on_request_timeout(&mut self, now: Now, out: &mut Outbox) -> Verdict {
         let bound = self.timed_work().map(|work| RequestTimer { view: self.view.number(), work });
-        // Unbinds the timer, so that it starts again. Otherwise no timer would run after an expiry
-        // that does not count, or after this replica has withdrawn its suspicion.
+        // Forgets the work for which the timer ran, so that `update_request_timer` starts the timer
+        // again. Without that restart, no timer would run after an expiry that does not count, or
+        // after this replica has withdrawn its suspicion.
         let expired_for = self.view.unbind_request_timer();
         if bound.is_none() || bound != expired_for {
             return Verdict::Ignored(Ignored::Stale);

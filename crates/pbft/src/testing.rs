@@ -98,8 +98,8 @@ pub(crate) struct Node {
     pub(crate) certificates: BTreeMap<Seq, BlockCertificate>,
     pub(crate) reports: Vec<Report>,
     starts: u8,
-    /// Whether this member computes other results than the rest, as a member with another version
-    /// of an application might.
+    /// Whether this member computes different results from the other members, as a member with
+    /// another version of an application might.
     otherwise: bool,
     /// Whether the member may vote with its store in this epoch (L2).
     pub(crate) may_vote: bool,
@@ -109,7 +109,8 @@ pub(crate) struct Node {
     pub(crate) stored: Vec<Seq>,
     /// The last blocks of the epochs that the replica has closed (G2).
     pub(crate) closed: Vec<Seq>,
-    /// The peers in older epochs to which the replica has sent a handover, each with its epoch.
+    /// The peers in older epochs to which the replica has sent the proof that their epoch has
+    /// ended, each with that epoch.
     pub(crate) handovers: Vec<(ReplicaId, Epoch)>,
     /// D7: the latest durable reservation of this run.
     reserved: Option<Reservation>,
@@ -152,7 +153,7 @@ impl Cluster {
         Self::of(members(n), parameters)
     }
 
-    /// Replicas of these members that have just started.
+    /// Newly started replicas, one for each of `members`.
     pub(crate) fn of(members: Members, parameters: Parameters) -> Self {
         let n = members.count();
         let node = |_| Node {
@@ -328,7 +329,7 @@ impl Cluster {
         let _ = self.input(member, Input::Executed(execution));
     }
 
-    /// Makes these members compute other results than the rest, from the next block on.
+    /// Makes `members` compute different results from the rest, from the next block on.
     pub(crate) fn compute_otherwise(&mut self, members: &[u16]) {
         for member in members {
             self.nodes[usize::from(*member)].otherwise = true;
@@ -375,7 +376,7 @@ impl Cluster {
         self.input(to, Input::Message { from: id(from), message })
     }
 
-    /// Delivers the message at this place of the queue.
+    /// Delivers the message at `index` in the queue.
     pub(crate) fn deliver_at(&mut self, index: usize) {
         if let Some((from, to, message)) = self.queue.remove(index) {
             let _ = self.hand(from.get(), to.get(), message);

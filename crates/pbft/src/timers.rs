@@ -6,7 +6,9 @@ use quorate_types::Monotonic;
 /// The timers. Each variant says what its expiry means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Timer {
-    /// The oldest request was not executed in time (V10).
+    /// The oldest work has waited too long (V10). That work is a request that is not executed, a
+    /// block that the state needs by now (a due obligation, K6), or the checkpoint that must move a
+    /// full window.
     Request,
     /// No NEW-VIEW came in time (V6).
     NewView,

@@ -1,9 +1,9 @@
 //! Installing a fetched state in place of the executed one (T1, T3, T4).
 //!
-//! The host fetches the state and checks it. The replica installs it only at or below its stable
-//! checkpoint. No member votes there any more, so the replica may forget its own votes in the slots
-//! that it skips. If it restarts before the state is installed, its log still names a stable
-//! checkpoint to which it can catch up.
+//! The host fetches the state and checks it. The replica installs the state only if its height is
+//! at or below the stable checkpoint. No member votes in those slots any more, so the replica may
+//! forget its own votes in the slots that it skips. If it restarts before the state is installed,
+//! its log still names a stable checkpoint to which it can catch up.
 
 use crate::outbox::{Effect, Outbox, Report};
 use crate::replica::Replica;
@@ -19,8 +19,8 @@ pub struct Installed {
     pub seq: Seq,
     pub header_hash: Digest,
     pub time: LedgerTime,
-    /// The ledger time at which the state needs a further block, if it needs one (K6), and the last
-    /// slot of the epoch, if a change of the members has fixed it (G1).
+    /// The ledger time at which the state needs another block, if any (K6). Also the last slot of
+    /// the epoch, if a change of members has determined that slot (G1).
     pub pending_work: PendingWork,
     /// The verified certificate of this header.
     pub certificate: BlockCertificate,

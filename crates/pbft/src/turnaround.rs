@@ -2,10 +2,10 @@
 //!
 //! The request timer alone would let a primary delay every request until just before the timer
 //! expires. So this file sets a shorter limit: a multiple of the measured time from proposal to
-//! commit. Faulty members can make at most f correct members measure too long a time: the correct
-//! members are enough for a quorum, and f + 1 members relay each proposal to a member that lacks
-//! it. Prime (Amir et al., DSN'08) and Aardvark (Clement et al., NSDI'09) limit a primary in a
-//! similar way.
+//! commit. Faulty members can inflate the measurements of at most f correct members, for two
+//! reasons. The correct members form a quorum on their own, and f + 1 members relay each proposal
+//! to any member that lacks the proposal. Prime (Amir et al., DSN'08) and Aardvark (Clement et al.,
+//! NSDI'09) limit a primary in a similar way.
 
 use crate::outbox::Outbox;
 use crate::replica::Replica;
@@ -34,7 +34,8 @@ const MIN_SAMPLES: u32 = 2;
 /// The largest value of [`Turnaround::multiplier`].
 const MAX_MULTIPLIER: u32 = 64;
 
-/// The measured commit times, and what the order timer runs for.
+/// The measured commit times, and the work that the order timer waits for. The order timer expires
+/// when the primary takes too long to propose that work.
 #[derive(Clone, Debug)]
 pub(crate) struct Turnaround {
     /// The accepted proposal whose time to commit is being measured.
@@ -45,11 +46,11 @@ pub(crate) struct Turnaround {
     worst: Duration,
     /// When the last proposals with many transactions were accepted.
     busy: VecDeque<Monotonic>,
-    /// The factor by which the limit is multiplied, before `busy` adds to it. It doubles after each
-    /// view that ended because of a slow primary. Otherwise a load that slows down all replicas
-    /// could end one view after the other.
+    /// The base factor for the limit. The proposals in `busy` add to this factor. The factor
+    /// doubles after each view that ended because of a slow primary. Without the doubling, a load
+    /// that slows down all replicas could end one view after the other.
     multiplier: u32,
-    /// Since when the primary could have proposed waiting work, but has not.
+    /// The time since which the primary has been free to propose waiting work without doing so.
     open_since: Option<Monotonic>,
     /// What the order timer runs for, and since when. An expiry for anything else is stale.
     bound_to: Option<(View, Unordered, Monotonic)>,
@@ -137,8 +138,8 @@ impl<S: Signer> Replica<S> {
         let slot = self.slots.get(&seq);
         if seq <= self.progress.committed() || slot.is_some_and(|slot| slot.committed.is_some()) {
             self.turnaround.timed = None;
-            // A slot that was committed by a block, or in another view, does not show how long
-            // votes take.
+            // A slot that was committed by a fetched block, or in another view, does not show how
+            // long votes take.
             let by_votes = slot.is_some_and(|slot| slot.commit_certificate.is_some());
             if view == self.view.number() && self.view.is_active() && by_votes {
                 self.turnaround.sample(now.monotonic.since(at));
@@ -178,12 +179,13 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// When the work that the order timer runs for has waited too long.
+    /// The deadline of the order timer: the time by which the primary must propose the waiting
+    /// work.
     fn order_deadline(&self) -> Option<Monotonic> {
         let (_, what, since) = self.turnaround.bound_to?;
         let tuning = &self.config.tuning;
-        // The proposal of a skipped slot may have been lost on its way, so peers first get the time
-        // to repair it (R1).
+        // The proposal of a skipped slot may have been lost on its way, so peers first get time to
+        // resend the proposal (R1).
         let repair = match what {
             Unordered::Request(_) => Duration::ZERO,
             Unordered::Slot(_) => tuning.stall + tuning.status_busy,
@@ -222,7 +224,7 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// Whether the work is a request that waits because its sender has many other requests, and not
+    /// Whether `what` is a request that waits because its sender has many other requests, and not
     /// because the primary is slow.
     fn excuses(&mut self, what: Unordered, since: Monotonic, now: Now) -> bool {
         match what {
@@ -245,8 +247,8 @@ impl<S: Signer> Replica<S> {
         uncommitted.take(depth).count() < depth
     }
 
-    /// The work that waits for the primary. For a request, also since when this replica has held
-    /// it.
+    /// The work that waits for the primary. For a request, also returns the time at which this
+    /// replica received the request.
     fn unordered(&self) -> Option<(Unordered, Option<Monotonic>)> {
         let next = self.progress.committed().next();
         let has_proposal = |slot: &Slot| slot.committed.is_some() || !slot.pre_prepares.is_empty();

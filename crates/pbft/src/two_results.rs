@@ -16,8 +16,9 @@ pub struct TwoResults {
     pub sides: Vec<Vec<ReplicaId>>,
 }
 
-/// The members that attested a block, in one group for each result, if at least two groups have
-/// `weak` members. `weak` is f + 1, so each of these groups has an honest member.
+/// Groups the members that attested a block by their result. Returns `None` unless at least two
+/// groups have `weak` or more members. `weak` is f + 1, so each of these groups has an honest
+/// member.
 fn sides(tally: &Tally, weak: usize) -> Option<Vec<Vec<ReplicaId>>> {
     let mut headers = tally.values().map(|(header, _)| header);
     let first = headers.next()?;
@@ -49,8 +50,8 @@ impl<S: Signer> Replica<S> {
         self.attestations.two_results.filter(|seq| *seq > settled && !self.halted)
     }
 
-    /// Compares the ATTESTs of a block after a new one has come. Reports the block once if it has
-    /// two results.
+    /// Compares the ATTESTs of a block after a new ATTEST has come. Reports the block once if it
+    /// has two results.
     pub(crate) fn compare_results(&mut self, seq: Seq, out: &mut Outbox) {
         if self.halted
             || seq <= self.attestations.proven()

@@ -15,7 +15,7 @@ pub enum Verdict {
 /// Why an input changed nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Ignored {
-    /// The replica has left the view of the input already, or has finished its slot.
+    /// The replica has left the view of the input already, or has finished the input's slot.
     Stale,
     /// The slot of the input is beyond the window, or its view has not begun here. The replica may
     /// have buffered the input.
@@ -24,8 +24,8 @@ pub enum Ignored {
     Duplicate,
     /// The rules do not allow this sender to send this message.
     WrongSender,
-    /// The message breaks a rule that every correct replica keeps, but it proves nothing to other
-    /// members.
+    /// The message breaks a rule that every correct replica follows, but the message cannot prove
+    /// the fault to other members.
     Invalid,
     /// The time of the proposal is too far ahead of this replica's clock (N2).
     Clock,

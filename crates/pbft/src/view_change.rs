@@ -46,7 +46,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V5: the highest view that at least `blocking` other members have reached or passed with
-    /// their latest VIEW-CHANGEs, if it is above this replica's view.
+    /// their latest VIEW-CHANGEs. `None` unless that view is above this replica's view.
     fn joined_view(&self, blocking: usize) -> Option<View> {
         let mut views: Vec<View> = self
             .view
@@ -156,8 +156,9 @@ impl<S: Signer> Replica<S> {
             }
         }
         self.view.keep_view_change(view_change.clone());
-        // K2: adopts the checkpoint that the VIEW-CHANGE proves. Otherwise this replica, as new
-        // primary, could need batches below that checkpoint, which other members have dropped.
+        // K2: adopts the checkpoint that the VIEW-CHANGE proves. Without that checkpoint, this
+        // replica could need older batches as the new primary, and other members have dropped those
+        // batches.
         if let BaseProof::Checkpoint(certificate) = &view_change.base_proof {
             self.adopt_checkpoint(certificate.clone(), out);
         }
@@ -225,8 +226,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// The last slot that the NEW-VIEW of this view proposes again. If it proposes no slot again,
-    /// this is the slot of its checkpoint. `None` if this replica has no NEW-VIEW of this view.
+    /// The last slot that the NEW-VIEW of this view proposes again. If the NEW-VIEW proposes no
+    /// slot again, returns the slot of the NEW-VIEW's checkpoint. `None` if this replica has no
+    /// NEW-VIEW of this view.
     fn end_of_reproposals(&self) -> Option<Seq> {
         match &self.view.new_view()?.statement.statement {
             Statement::NewView { view, min, proposals, .. } if *view == self.view.number() => {

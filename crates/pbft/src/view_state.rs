@@ -24,8 +24,8 @@ pub(crate) struct ViewState {
     missing_batches: BTreeMap<Seq, Digest>,
 }
 
-/// The view and the work for which the request timer runs. If the timer expires for another view or
-/// for other work, that does not count (V10).
+/// The view and the work for which the request timer runs. The replica ignores an expiry if the
+/// view or the work has changed since the timer was set (V10).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct RequestTimer {
     pub(crate) view: View,
@@ -98,7 +98,8 @@ impl ViewState {
         self.new_view.as_ref()
     }
 
-    /// A NEW-VIEW that names VIEW-CHANGEs that this replica still lacks (V8).
+    /// A NEW-VIEW that waits because this replica lacks some of the VIEW-CHANGEs that it names
+    /// (V8).
     pub(crate) fn pending_new_view(&self) -> Option<&Arc<NewView>> {
         self.pending_new_view.as_ref()
     }
@@ -147,7 +148,8 @@ impl ViewState {
         self.pending_new_view.take()
     }
 
-    /// V7: notes that a batch is missing. Returns whether this is new.
+    /// V7: notes that a batch is missing. Returns true unless the batch was already noted as
+    /// missing.
     pub(crate) fn miss_batch(&mut self, seq: Seq, digest: Digest) -> bool {
         self.missing_batches.insert(seq, digest) != Some(digest)
     }
@@ -186,7 +188,7 @@ impl ViewState {
 
     /// V6: the oldest request was executed without suspicion. After `needed` such executions in a
     /// row, halves the timeout, down to `least`. Returns whether this execution completes such a
-    /// row.
+    /// streak.
     pub(crate) fn extend_streak(&mut self, needed: u64, least: Duration) -> bool {
         self.progress_streak += 1;
         let complete = self.progress_streak >= needed;
@@ -211,13 +213,15 @@ impl ViewState {
         self.timeout = (self.timeout * 2).min(most);
     }
 
-    /// A9: fits the timeout into a new range. `before` is the first timeout of the old range.
+    /// A9: fits the timeout into the new range from `first` to `longest`. `before` is the initial
+    /// timeout of the old range.
     pub(crate) fn fit_timeout(&mut self, before: Duration, first: Duration, longest: Duration) {
         let present = if self.timeout == before { first } else { self.timeout };
         self.timeout = present.max(first).min(longest);
     }
 
-    /// V10: notes the work for which the request timer runs. Returns whether that has changed.
+    /// V10: notes the work for which the request timer runs. Returns whether the work or its view
+    /// has changed.
     pub(crate) fn bind_request_timer(&mut self, wanted: Option<RequestTimer>) -> bool {
         std::mem::replace(&mut self.request_timer_for, wanted) != wanted
     }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// What a replica waits for, as far as it knows. Each list names members whose messages this
-/// replica has received. Some of them may be faulty.
+/// replica has received. Some of these members may be faulty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Waits {
     /// How many votes commit a slot.
@@ -79,7 +79,7 @@ pub struct ViewChangeWait {
 pub enum WaitTimer {
     /// The replica suspects the primary (V10).
     Request,
-    /// The replica calls the primary slow (V12).
+    /// The replica suspects the primary of being slow (V12).
     Order,
     /// The replica leaves for the next view (V6).
     NewView,
@@ -113,7 +113,8 @@ impl<S: Signer> Replica<S> {
         if self.progress.executed() < self.progress.committed() {
             return wait(SlotStep::Execution, Vec::new());
         }
-        // The request timer runs for an obligation only once the obligation is due.
+        // An obligation is a block that the state needs at a certain ledger time (K6). The request
+        // timer runs for an obligation only once the obligation is due.
         let obliged = self.obligation.is_some() && self.timers.is_set(Timer::Request);
         let expected = self.pool.len() > 0 || self.highest_proposed() >= seq || obliged;
         let Some(slot) = self.slots.get(&seq) else {

@@ -86,7 +86,7 @@ fn a_power_cut_at_all_members_loses_nothing() {
 
 /// Two members have prepared and committed a request. The third has received nothing about it, and
 /// the primary is gone for good. A client that got its answer before the power cut does not submit
-/// the request again, and may send other requests that depend on it.
+/// the request again, and may send other requests that depend on the first one.
 #[test]
 fn v10_requests_prepared_before_a_power_cut_are_executed() {
     let mut cluster = Cluster::new(4);
@@ -301,9 +301,9 @@ fn v8_a_new_view_of_a_distant_view_does_not_displace_the_pending_one() {
 }
 
 /// Member 3 holds a proposal of view 0. This member was cut off during the view change. The others
-/// committed the null batch in the same slot in view 1, and member 3 learns this from the commit
-/// certificate. No member is faulty. Returns the commit certificate, and late PREPAREs of two
-/// members for the proposal of view 0.
+/// committed the null batch in the same slot in view 1, and member 3 learns of that commit from the
+/// commit certificate. No member is faulty. Returns the commit certificate, and late PREPAREs of
+/// two members for the proposal of view 0.
 fn decided_without_member_3(cluster: &mut Cluster) -> (Message, [Message; 2]) {
     cluster.request(0, transaction(1, 0));
     let to_3 = |_, to, message: &Message| to == id(3) && matches!(message, Message::Proposal(_));
@@ -403,7 +403,8 @@ fn n9_a_second_new_view_for_the_view_of_a_commit_halts_nobody() {
     assert_eq!(cluster.status(3).view, View::ZERO);
 }
 
-/// Whether member 3 suspects the primary if its proposal arrives this many milliseconds late.
+/// Whether member 3 suspects the primary when the primary's proposal arrives `millis` milliseconds
+/// late.
 fn suspects_who_is_late_by(millis: u64) -> bool {
     let mut cluster = Cluster::new(4);
     cluster.request(0, transaction(1, 0));

@@ -58,8 +58,8 @@ fn change(sender: u16, height: u64, prepared: Vec<PreparedCertificate>) -> Arc<V
     change_to(VIEW, sender, base(height), prepared)
 }
 
-/// Computes the NEW-VIEW for these VIEW-CHANGEs, alters it, and returns whether it is accepted from
-/// this signer.
+/// Computes the NEW-VIEW for the VIEW-CHANGEs in `named`, and applies `alter` to it. Returns
+/// whether the NEW-VIEW is accepted from `signer`.
 fn taken(signer: u16, named: &[Arc<ViewChange>], alter: impl FnOnce(&mut Statement)) -> bool {
     let reproposals = compute_reproposals(named);
     let mut statement = Statement::NewView {

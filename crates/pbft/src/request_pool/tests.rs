@@ -27,7 +27,7 @@ fn pool(requests: &[(u8, u64)]) -> RequestPool {
     pool
 }
 
-/// Adds this many requests of one client, each with this many bytes.
+/// Adds one request of `client` for each of `numbers`, each with `size` bytes.
 fn send_many(pool: &mut RequestPool, client: u8, numbers: std::ops::Range<u64>, size: usize) {
     for number in numbers {
         pool.insert(transaction(client, number, size), None, NOW).unwrap();
@@ -194,7 +194,7 @@ fn c5_one_sender_does_not_make_batches_as_heavy_as_it_likes() {
 }
 
 /// C5: a client that sends very many requests gets only its share of a batch. While no other client
-/// sends, it gets the whole batch.
+/// sends, this client gets the whole batch.
 #[test]
 fn c5_one_sender_does_not_make_batches_as_large_as_it_likes() {
     let mut pool = RequestPool::default();

@@ -90,8 +90,9 @@ fn v12_a_slow_primary_is_replaced_long_before_the_request_timer() {
     cluster.assert_safe();
 }
 
-/// A member that alone has a request first suspects the primary, and then forwards the request to
-/// all members. From then on, all members measure how long the primary lets the request wait.
+/// If only one member has a request, this member first suspects the primary, and then forwards the
+/// request to all members. From then on, all members measure how long the primary lets the request
+/// wait.
 #[test]
 fn v12_a_request_that_one_member_holds_is_forwarded_to_all() {
     let mut cluster = experienced();

@@ -17,7 +17,8 @@ fn reported(cluster: &Cluster, of: u16) -> Vec<(u64, Vec<Vec<u16>>)> {
     results.collect()
 }
 
-/// The block with two results that member `of` knows at present, and the size of each side.
+/// The block for which member `of` currently knows two results, and how many members attested each
+/// result.
 fn known(cluster: &Cluster, of: u16) -> Option<(u64, Vec<usize>)> {
     let held = cluster.waits(of).two_results;
     assert_eq!(held.as_ref().map(|held| held.seq), cluster.status(of).two_results);
@@ -171,7 +172,7 @@ fn the_first_block_with_two_results_is_reported_even_if_late() {
     assert_eq!(known(&cluster, 0), Some((1, vec![3, 3])));
 }
 
-/// If no member may be faulty, two members that differ are enough.
+/// With f = 0, two members with different results are enough to raise the alarm.
 #[test]
 fn two_members_that_differ_raise_an_alarm() {
     let mut cluster = Cluster::new(2);

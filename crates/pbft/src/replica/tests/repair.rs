@@ -63,7 +63,8 @@ fn m8_a_missing_certificate_does_not_hold_up_later_blocks() {
 }
 
 /// While the certificate of one block is missing, the replica keeps the certificates of blocks
-/// below and above it. Their number must stay within the bound that `Replica::sizes` states.
+/// below and above it. The number of these certificates must stay within the bound that
+/// `Replica::sizes` states.
 #[test]
 fn m8_certificates_stay_bounded_while_one_is_missing() {
     let mut cluster = Cluster::new(4);
@@ -84,8 +85,8 @@ fn m8_certificates_stay_bounded_while_one_is_missing() {
     cluster.assert_safe();
 }
 
-/// K2, R1: the log holds this replica's CHECKPOINTs before the certificate. After a restart the
-/// replica must not treat these checkpoints as unproven.
+/// K2, R1: in the log, this replica's CHECKPOINTs come before the certificate that proves the
+/// checkpoint. After a restart the replica must not treat these checkpoints as unproven.
 #[test]
 fn k2_a_restart_forgets_checkpoints_that_were_proven() {
     let mut cluster = Cluster::new(4);

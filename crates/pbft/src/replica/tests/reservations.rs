@@ -6,7 +6,7 @@ use quorate_types::{Message, Record, Seq, SignedStatement, Statement, StatementK
 use std::sync::Arc;
 use std::time::Duration;
 
-/// In how many different slots and views a member has sent a statement of this kind.
+/// The number of different (view, slot) pairs for which `member` has sent a statement of `kind`.
 fn sent_by(cluster: &Cluster, member: u16, kind: StatementKind) -> usize {
     let signed = cluster.sent.iter().filter(|signed| signed.signer == id(member));
     let places = signed.filter(|signed| signed.statement.kind() == kind);
@@ -79,8 +79,8 @@ fn d7_two_abstaining_members_change_the_view() {
     cluster.assert_safe();
 }
 
-/// D7, V11: the log of the primary has lost its proposal. The primary must still make no other
-/// proposal in that view.
+/// D7, V11: the log of the primary has lost its proposal. The primary must nevertheless make no
+/// other proposal in that view.
 #[test]
 fn d7_a_restarted_primary_abdicates_though_its_proposal_was_lost() {
     let mut cluster = Cluster::new(4);
@@ -96,8 +96,8 @@ fn d7_a_restarted_primary_abdicates_though_its_proposal_was_lost() {
     cluster.assert_safe();
 }
 
-/// D6: a log may lack PREPAREs that a reservation covers, but no COMMIT. A missing COMMIT proves
-/// that the log is an old copy.
+/// D6: a log may lack PREPAREs that a reservation covers, but it must not lack a COMMIT. A missing
+/// COMMIT proves that the log is an old copy.
 #[test]
 fn d7_a_lost_commit_is_amnesia() {
     let mut cluster = Cluster::new(4);
@@ -147,7 +147,7 @@ fn d7_a_lost_commit_below_another_is_amnesia() {
 }
 
 /// D6: an old copy of the log lacks a COMMIT that only one member has received, and that member
-/// answers HELLO last. The replica may send nothing before that answer.
+/// answers HELLO last. The replica must send nothing before that answer.
 #[test]
 fn d6_an_old_log_copy_sends_nothing_before_it_is_found_out() {
     let mut cluster = Cluster::new(4);
