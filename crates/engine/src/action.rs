@@ -21,16 +21,16 @@ pub enum Class {
 /// Something for the node or the simulator to do.
 #[derive(Clone, Debug)]
 pub enum Action {
-    /// Perform this effect as if the replica had asked for it. The host sends its own messages in
-    /// this way.
+    /// Perform this effect as if the replica had asked for it. The host sends its own messages with
+    /// this action.
     Core(Effect),
-    /// Replace the executed state by this one, durably, once all earlier slots are executed. The
-    /// answer is [`crate::Event::Installed`].
+    /// Once all earlier slots are executed, durably replace the executed state with this fetched
+    /// state. The answer is [`crate::Event::Installed`].
     Install(Box<Fetched>),
     /// Keep this record of a state transfer, if possible. After a restart, the host need not fetch
     /// the kept parts of the state again.
     KeepTransfer(TransferRecord),
-    /// Answer the client that waits under this token.
+    /// Answer the client that waits under `token`.
     Answer { token: u64, answer: Answer },
 }
 
@@ -45,11 +45,11 @@ pub enum Answer {
 }
 
 /// Why a gateway refused a transaction. The client need not believe the reason, unless the
-/// transaction's bytes prove it (C3).
+/// transaction's bytes prove that the reason is true (C3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
     pub code: ErrorCode,
-    /// After how many milliseconds to try again if the code is `Busy`.
+    /// If `code` is `Busy`: how many milliseconds the client should wait before it tries again.
     pub retry_after_ms: u32,
 }
 

@@ -1,5 +1,5 @@
 //! The host of a replica: it admits requests, answers clients, measures round trips to peers, and
-//! passes inputs to the replica, the protocol core.
+//! passes inputs to the replica. This crate also calls the replica the core.
 
 mod clients;
 mod state_transfer;
@@ -92,14 +92,14 @@ pub enum Event {
     Deadline,
 }
 
-/// What a host wants after one event. The caller must pass the outbox to [`quorate_pbft::release`].
-/// It may perform the actions at once.
+/// The work that a host gives its caller after one event. The caller must pass the outbox to
+/// [`quorate_pbft::release`]. The caller may perform the actions at once.
 #[derive(Debug, Default)]
 #[must_use]
 pub struct Output {
     pub outbox: Outbox,
     pub actions: Vec<Action>,
-    /// The core's verdict, if the event was an input for it.
+    /// The core's verdict, if the event was an input for the core.
     pub verdict: Option<Verdict>,
 }
 
@@ -120,8 +120,8 @@ pub struct Host<S> {
     replica: Replica<S>,
     /// The replica's status after its last input.
     status: ReplicaStatus,
-    /// The last view in which this host has looked for requests of unregistered senders, and whether
-    /// the replica was active in it.
+    /// The last view in which this host has looked for requests of unregistered senders, and
+    /// whether the replica was active in that view.
     checked_view: (View, bool),
     admission: AdmissionControl,
     recent: RecentBlocks,
@@ -160,7 +160,7 @@ impl<S: Signer> Host<S> {
         self.recorder = Some(recorder);
     }
 
-    /// Takes any event in any state.
+    /// Handles `event`. The caller may pass any event, whatever state the host is in.
     pub fn handle(&mut self, now: Now, event: Event) -> Output {
         let mut output = Output::default();
         match event {
@@ -268,8 +268,8 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// Passes the view timeouts of the executed state to the core, which starts with those of the
-    /// genesis (A9).
+    /// Passes the view timeouts of the executed state to the core. At its start, the core knows
+    /// only the timeouts of the genesis (A9).
     fn follow_timeouts(&mut self, now: Now, output: &mut Output) {
         let timeouts = self.admission.view_timeouts();
         if timeouts != self.replica.parameters().view_timeouts() {
@@ -277,8 +277,8 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// Whether the admission rules let a forwarded transaction pass. A transaction with a used
-    /// number or an unregistered sender could only become void in a block.
+    /// Whether the admission rules let a forwarded transaction pass. A transaction whose number is
+    /// used up, or whose sender is unregistered, could only become void in a block.
     fn is_worth_ordering(&self, now: Now, transaction: &HashedTransaction) -> bool {
         // A transaction that opens a session too soon becomes void in a block, and so leaves the
         // pool of every replica. If the primary dropped the transaction here instead, the
@@ -316,8 +316,8 @@ impl<S: Signer> Host<S> {
         status.waiting && status.active && status.primary != status.me
     }
 
-    /// When the next [`Event::Deadline`] is due. Only an event can make it due sooner, so the
-    /// caller need not ask again before the next event.
+    /// When the next [`Event::Deadline`] is due. Only an event can bring the deadline forward, so
+    /// the caller need not ask again before the next event.
     pub fn next_deadline(&self, now: Now) -> Monotonic {
         let look = self.peers.next_look(self.backup_waits(), now.monotonic);
         let fetching = self.transfer.next_deadline().filter(|_| self.status.needs_state);
@@ -325,13 +325,13 @@ impl<S: Signer> Host<S> {
         due.unwrap_or(now.monotonic.plus(NOTHING_DUE))
     }
 
-    /// The rule that this replica would break if it signed this statement; `None` if it may sign
-    /// the statement.
+    /// The rule that this replica would break if it signed `statement`, or `None` if it would break
+    /// no rule.
     pub fn violation(&self, statement: &quorate_types::Statement) -> Option<String> {
         self.replica.violation(statement)
     }
 
-    /// Every collection that peers can make grow, with its size and its bound (S).
+    /// Every collection that can grow through messages from peers, with its size and its bound (S).
     pub fn sizes(&self) -> impl Iterator<Item = (&'static str, usize, usize)> + use<S> {
         self.replica.sizes()
     }
@@ -341,8 +341,8 @@ impl<S: Signer> Host<S> {
         self.replica.waits(now.monotonic)
     }
 
-    /// The height of the state under transfer, the number of parts that have arrived, and the
-    /// number of all parts.
+    /// The height of the state that is being fetched, the number of parts that have arrived, and
+    /// the total number of parts.
     pub fn transfer(&self) -> Option<(Seq, usize, usize)> {
         self.transfer.progress()
     }

@@ -2,8 +2,9 @@
 //! ([`quorate_pbft::Replica`]) that needs no thread, socket, file or clock. The node and the
 //! simulator run the same host.
 //!
-//! Each event leads to an [`Output`]. Its outbox goes through `quorate_pbft::release`, which
-//! returns the effects once their records are durable. Its actions need not wait for the disk.
+//! Each event leads to an [`Output`]. The output's outbox goes through `quorate_pbft::release`,
+//! which returns the effects once their records are durable. The output's actions need not wait for
+//! the disk.
 
 mod action;
 mod host;

@@ -4,8 +4,9 @@ use quorate_types::{Message, Monotonic, Notice, ReplicaId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// While a replica watches the primary, it checks this often which peers are silent. If the primary
-/// has sent nothing for this long, each peer that has been silent for as long gets a PING.
+/// How often a replica that watches the primary checks which peers are silent. If the primary has
+/// sent nothing for one such interval, the replica sends a PING to each peer that has been silent
+/// for a whole interval.
 const PING_INTERVAL: Duration = Duration::from_millis(25);
 /// How often each peer gets a PING even if nobody watches the primary. These PINGs measure the
 /// round trip.
@@ -17,20 +18,21 @@ const MIN_SILENCE: Duration = Duration::from_millis(200);
 /// [`MIN_SILENCE`], because two members are rarely wrong at once, and because clients wait at least
 /// this long when the primary is dead.
 const MIN_SECONDED_SILENCE: Duration = Duration::from_millis(100);
-/// If the time between two checks is longer than this many [`PING_INTERVAL`]s, this process was
-/// perhaps suspended, or it watched no primary. Silence in such a gap proves nothing about peers.
+/// If the time between two checks is longer than this many [`PING_INTERVAL`]s, this process may
+/// have been suspended, or may not have been watching a primary. Silence in such a gap proves
+/// nothing about peers.
 const MAX_INTERVALS_BETWEEN_LOOKS: u32 = 2;
-/// Only a peer that was heard within this time, or within two round trips if that is longer, counts
-/// as able to take part in a view change. While the primary is silent, silent peers get a PING
-/// every [`PING_INTERVAL`], so a working peer is heard in time.
+/// A peer counts as able to take part in a view change only if this replica has heard from it
+/// within this time, or within two round trips if they take longer. While the primary is silent,
+/// silent peers get a PING every [`PING_INTERVAL`], so a working peer is heard in time.
 const HEARD_RECENTLY: Duration = Duration::from_millis(75);
 /// How many PINGs to a peer may wait for their PONG.
 const MAX_UNANSWERED_PINGS: usize = 64;
-/// How long a replica keeps watching the primary after no request waits any more. If the primary
-/// dies in this time, its silence counts from its last message and not from the next request.
+/// How long a replica keeps watching the primary once no requests are waiting. If the primary dies
+/// in this time, its silence counts from its last message and not from the next request.
 const WATCH_AFTER_WORK: Duration = Duration::from_secs(1);
-/// After this time, any new sample replaces the worst round trip, and an unanswered PING is
-/// forgotten.
+/// The age at which measurements expire. Any new sample replaces a worst round trip of this age,
+/// and the replica forgets an unanswered PING of this age.
 const SAMPLE_LIFETIME: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, Default)]
@@ -59,8 +61,8 @@ pub(crate) struct PeerHealth {
     /// or it heard too few other members for a view change.
     blind: Duration,
     silent: bool,
-    /// The watched primary, since when this replica watches it, and the value of `blind` at that
-    /// time.
+    /// The watched primary, the time at which this replica began to watch it, and the value of
+    /// `blind` at that time.
     watched: Option<(ReplicaId, Monotonic, Duration)>,
     /// How many members a view change needs besides this replica.
     others: usize,
@@ -161,8 +163,8 @@ impl PeerHealth {
             self.next_number += 1;
             link.pinged = Some(now);
             link.waiting.retain(|_, sent| now.since(*sent) <= SAMPLE_LIFETIME);
-            // Keeps the oldest PINGs. If a peer takes very long to answer, only these show how
-            // long.
+            // Keeps the oldest PINGs. If a peer takes very long to answer, only the oldest PINGs
+            // can measure the delay.
             if link.waiting.len() < MAX_UNANSWERED_PINGS {
                 link.waiting.insert(number, now);
             }
@@ -181,8 +183,8 @@ impl PeerHealth {
         pings.chain(watched.then_some(self.looked.plus(PING_INTERVAL))).min()
     }
 
-    /// Whether to watch the primary. A replica watches it while requests wait for it, and for
-    /// [`WATCH_AFTER_WORK`] after that.
+    /// Whether to watch the primary. A replica watches the primary while requests are waiting, and
+    /// for [`WATCH_AFTER_WORK`] after that.
     pub(crate) fn watches(&mut self, waiting: bool, now: Monotonic) -> bool {
         if waiting {
             self.waited = Some(now);
@@ -197,12 +199,12 @@ impl PeerHealth {
     /// V1: `Some(true)` if the primary has fallen silent, `Some(false)` if the primary does not
     /// count as silent any more, and `None` if nothing has changed.
     ///
-    /// The primary is silent if requests wait and it has sent nothing for longer than a limit. The
-    /// limit is the longest of [`MIN_SILENCE`], 8 times the smoothed round trip and 4 times the
-    /// worst recent one. If another member suspects the primary too (`doubted`), the limit is
-    /// instead the longest of [`MIN_SECONDED_SILENCE`], 4 times the smoothed round trip and the
-    /// worst recent one. Silence counts only while this process runs and hears enough other members
-    /// for a view change.
+    /// The primary is silent if requests wait and the primary has sent nothing for longer than a
+    /// limit. The limit is the longest of [`MIN_SILENCE`], 8 times the smoothed round trip and 4
+    /// times the worst recent one. If another member suspects the primary too (`doubted`), the
+    /// limit is instead the longest of [`MIN_SECONDED_SILENCE`], 4 times the smoothed round trip
+    /// and the worst recent one. Silence counts only while this process runs and hears enough other
+    /// members for a view change.
     pub(crate) fn silence_changed(
         &mut self,
         primary: ReplicaId,

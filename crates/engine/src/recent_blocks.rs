@@ -27,7 +27,7 @@ pub(crate) struct RecentBlocks {
 }
 
 impl RecentBlocks {
-    /// Adds a block. A transaction that is void in this block has no outcome in it (F4).
+    /// Adds a block. A transaction that is void in `block` gets no outcome from this block (F4).
     pub(crate) fn add(&mut self, block: Arc<SealedBlock>) {
         let height = block.header.height;
         for (index, (id, signed, result)) in (0u32..).zip(block.transactions()) {
@@ -57,15 +57,15 @@ impl RecentBlocks {
         }
     }
 
-    /// The blocks below this height that have no certificate, down to the first one that has a
-    /// certificate.
+    /// The heights of the consecutive uncertified blocks just below `height`, highest first.
     pub(crate) fn uncertified_below(&self, height: Seq) -> Vec<Seq> {
         let below = self.blocks.range(..height).rev().map(|(at, _)| *at);
         below.take_while(|at| !self.certificates.contains_key(at)).collect()
     }
 
-    /// M8: what proves a block: its own certificate, or else that of the next certified block, with
-    /// the headers up to that block.
+    /// M8: the proof of the block at `height`. The proof is the block's own certificate, if there
+    /// is one. If not, it is the certificate of the next certified block, with the headers that
+    /// link the two blocks.
     fn proof(&self, height: Seq) -> Option<(Vec<Header>, BlockCertificate)> {
         let (at, certificate) = self.certificates.range(height..).next()?;
         let links: Vec<Header> =
@@ -73,7 +73,7 @@ impl RecentBlocks {
         Some((links, certificate.clone()))
     }
 
-    /// The outcomes in a block, each with its index, transaction and number.
+    /// The outcomes in a block, each with its index, transaction id and nonce.
     pub(crate) fn places_in(&self, height: Seq) -> Vec<(u32, TransactionId, TransactionNonce)> {
         let Some(block) = self.blocks.get(&height) else { return Vec::new() };
         (0u32..)
@@ -90,14 +90,14 @@ impl RecentBlocks {
         Some(self.outcome(height, index, *id))
     }
 
-    /// The outcome of the transaction that used up a number. The inner value is `None` until the
+    /// The outcome of the transaction that used up `number`. The inner value is `None` until the
     /// block is certified.
     pub(crate) fn by_nonce(&self, number: &TransactionNonce) -> Option<Option<Outcome>> {
         let (height, index, id) = self.by_nonce.get(number).copied()?;
         Some(self.outcome(height, index, id))
     }
 
-    /// The outcome at this index of a block, if the block is recent and certified.
+    /// The outcome at `index` in the block at `height`, if the block is recent and certified.
     pub(crate) fn outcome(&self, height: Seq, index: u32, id: TransactionId) -> Option<Outcome> {
         let block = self.blocks.get(&height)?.clone();
         let (links, certificate) = self.proof(height)?;

@@ -1,5 +1,6 @@
-//! Fetches a certified state from peers, part by part, after they have removed the blocks that led
-//! to it (T1, T2). This file decides which peer to ask for which part, and takes the answers.
+//! Fetches a certified state from peers, part by part. A replica needs such a transfer when its
+//! peers have removed the blocks that led to the state (T1, T2). This file decides which peer to
+//! ask for which part, and takes the answers.
 
 use quorate_crypto::CheckedMessage;
 use quorate_ledger::{Assembly, Fetched, PartLeaves, TransferRecord};
@@ -34,7 +35,7 @@ struct Target {
     assembly: Assembly,
     /// The peer that sent the list of parts. `None` if the list came before a restart.
     source: Option<ReplicaId>,
-    /// Other peers whose leaves contradict the list of parts.
+    /// The peers, apart from `source`, that sent leaves that contradict the list of parts.
     others: BTreeSet<ReplicaId>,
 }
 
@@ -52,8 +53,8 @@ pub(crate) struct Transfer {
     silent: BTreeSet<ReplicaId>,
     /// The search for the next peer to ask begins at this id.
     next: u16,
-    /// How many answers were overdue, less one for each answer that came, and the number of peers.
-    /// Together they determine the timeout for answers.
+    /// `overdue` counts the overdue answers, minus one for each answer that arrived. `peers` is the
+    /// number of peers. The two numbers determine the timeout for answers.
     overdue: usize,
     peers: usize,
     /// f + 1: of this many members at least one is correct.
@@ -77,9 +78,10 @@ impl Transfer {
         if self.target.is_some() {
             self.ask_for_leaves(now, peers, &mut asking);
         }
-        // Asks for a new list of parts if no peer owes an answer with leaves, or if most peers did
-        // not answer requests for parts of the present state. A single silent peer is no reason to
-        // ask for a new list, or a faulty peer could make the transfer start again and again.
+        // Asks for a new list of parts if no request for leaves is outstanding, or if most peers
+        // did not answer requests for parts of the present state. A single silent peer is no reason
+        // to ask for a new list. If it were, one faulty peer could make the transfer start again
+        // and again.
         if (self.leaves_asked.is_empty() || 2 * self.silent.len() > peers.len())
             && self.parts_asked.is_none()
             && let Some(peer) = self.next_peer(peers, &BTreeSet::new())
@@ -156,8 +158,8 @@ impl Transfer {
                 hit("a transfer goes on with a later state");
                 assembly.retarget(&header, parts).map(|()| assembly)
             }
-            // The peer offers an older state than the one that is being fetched. The host asks the
-            // next peer once this peer's time to answer is over.
+            // The peer offers an older state than the one that is being fetched. The host lets the
+            // request time out, and then asks the next peer.
             Some(former) => {
                 self.target = Some(former);
                 return Taken::Unasked;
@@ -206,8 +208,9 @@ impl Transfer {
         Taken::Lie
     }
 
-    /// One of the peers that contradict the list of parts is correct. So the sender of the list
-    /// lied: the parts lead to the right root, but no correct member divides the state like that.
+    /// Drops the list of parts after f + 1 peers have contradicted it. At least one of these peers
+    /// is correct. So the sender of the list lied: the parts lead to the right root, but no correct
+    /// member divides the state like that.
     fn reject_source(&mut self) {
         let Some(Target { source, others, .. }) = self.target.take() else { return };
         self.liars.retain(|peer| !others.contains(peer));
@@ -263,7 +266,7 @@ impl Transfer {
         }
     }
 
-    /// Ends the transfer and tells the host to remove its records.
+    /// Ends the transfer and tells the host to remove the transfer's records.
     pub(crate) fn over(&mut self) {
         *self = Self { records: vec![TransferRecord::End], ..Self::default() };
     }
@@ -279,8 +282,8 @@ impl Transfer {
         asked.min().map(|asked| asked.plus(self.answer_timeout()))
     }
 
-    /// The height of the state under transfer, the number of parts that have arrived, and the
-    /// number of all parts.
+    /// The height of the state that is being fetched, the number of parts that have arrived, and
+    /// the total number of parts.
     pub(crate) fn progress(&self) -> Option<(Seq, usize, usize)> {
         let assembly = &self.target.as_ref()?.assembly;
         let (held, all) = assembly.progress();

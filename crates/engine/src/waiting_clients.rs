@@ -58,7 +58,7 @@ impl WaitingClients {
         tokens
     }
 
-    /// The transactions with this number that clients wait for.
+    /// The transactions that have the nonce `number` and for which clients wait.
     pub(crate) fn waiting_for_nonce(&self, number: &TransactionNonce) -> Vec<TransactionId> {
         self.by_nonce.get(number).into_iter().flatten().copied().collect()
     }

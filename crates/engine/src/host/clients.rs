@@ -1,5 +1,5 @@
-//! How a gateway, the member to which a client submits a transaction, admits or refuses it, and
-//! answers with its outcome (C2, C3, C5).
+//! How a gateway admits or refuses a transaction, and tells the client the outcome (C2, C3, C5).
+//! The gateway is the member to which the client submits the transaction.
 
 use super::{Host, Output};
 use crate::action::{Action, Answer, Refusal};
@@ -12,7 +12,7 @@ use quorate_types::{
 };
 use std::sync::Arc;
 
-/// After how many milliseconds a client may try again to open a session.
+/// How many milliseconds a client should wait before it tries again to open a session.
 const NEXT_SESSION_MS: u32 = 1_000;
 
 impl<S: Signer> Host<S> {
@@ -78,8 +78,9 @@ impl<S: Signer> Host<S> {
             let later = self.admission.needs_later_rules(asked);
             return if later { refused(ErrorCode::MalformedOperations, 0) } else { None };
         };
-        // The number is used up, either by this transaction or by another one. The receipt in the
-        // answer shows which transaction used it.
+        // If a recent block has used up the transaction's number, that block contains either this
+        // transaction or another one with the same number. The receipt in the answer shows which of
+        // the two it contains.
         if let Some(found) = self.recent.by_nonce(&transaction.signed().transaction.nonce()) {
             hit("an answer comes from what was executed before");
             return match found {
@@ -129,14 +130,13 @@ impl<S: Signer> Host<S> {
         self.drop_requests(now, removed, output);
     }
 
-    /// The senders whose requests wait here, although these senders have no right to send
-    /// transactions.
+    /// The senders that have requests in this replica's pool, but no right to send transactions.
     fn unregistered(&self) -> Vec<PublicKey> {
         self.replica.senders().filter(|sender| !self.admission.may_send(sender)).copied().collect()
     }
 
     /// Drops the requests of senders that have no right to send transactions, and answers the
-    /// clients that wait for them (A2).
+    /// clients that wait for these requests (A2).
     fn drop_requests(&mut self, now: Now, senders: Vec<PublicKey>, output: &mut Output) {
         if !senders.is_empty() {
             self.refuse_waiting(&senders, output);
@@ -145,8 +145,8 @@ impl<S: Signer> Host<S> {
     }
 
     /// After a change of view, drops the requests of unregistered senders. The old primary may have
-    /// proposed such requests, and this replica then added them to its pool. It must not wait for
-    /// them, since no honest primary orders them.
+    /// proposed such requests, and this replica then added them to its pool. This replica must not
+    /// wait for them, since no honest primary orders them.
     pub(super) fn forget_proposed(&mut self, now: Now, output: &mut Output) {
         let view = (self.status.view, self.status.active);
         if std::mem::replace(&mut self.checked_view, view) != view && self.status.active {
@@ -168,14 +168,15 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// Answers the clients that wait for a transaction of this block. Also answers those whose own
-    /// transaction can never be executed, since a transaction of this block has used its number.
+    /// Answers the clients that wait for a transaction of the newly certified block. Also answers
+    /// each client whose transaction can never be executed, because a transaction of the block has
+    /// used the same number.
     pub(super) fn on_certified(&mut self, certificate: BlockCertificate, output: &mut Output) {
         let height = certificate.height;
         self.recent.certify(certificate);
-        // If the ATTESTs of a block below a checkpoint were lost, the block possibly never gets a
-        // certificate of its own (M8). The certificate of the checkpoint also proves this block, so
-        // the clients that wait for it get their answers here.
+        // If the ATTESTs of a block below a checkpoint were lost, the block may never get a
+        // certificate of its own (M8). The certificate of the checkpoint also proves such a block,
+        // so the clients that wait for the block get their answers here.
         let at_checkpoint = height.is_checkpoint(self.replica.parameters().checkpoint_every);
         let below = if at_checkpoint { self.recent.uncertified_below(height) } else { Vec::new() };
         for height in below.into_iter().rev().chain([height]) {

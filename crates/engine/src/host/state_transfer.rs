@@ -20,8 +20,8 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// The list of parts in this message, if its state is above the stable checkpoint. For such a
-    /// state, this replica has no proof yet that the state's block is a checkpoint.
+    /// The list of parts in `message`, if the list describes a state above the stable checkpoint.
+    /// For such a state, this replica has no proof yet that the state's block is a checkpoint.
     pub(super) fn above_stable_checkpoint<'a>(&self, message: &'a CheckedMessage) -> Option<&'a StateParts> {
         match message {
             CheckedMessage::StateParts(parts) => {

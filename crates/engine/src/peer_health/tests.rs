@@ -157,9 +157,9 @@ fn v1_a_second_suspicion_halves_the_silence_limit() {
     );
 }
 
-/// V1: while this replica hears too few other members, no new view can begin. The members that it
-/// does not hear and the primary may be silent for the same reason, for example a pause of their
-/// machine. So this replica does not count this time as silence of the primary.
+/// V1: while this replica hears too few other members, no new view can begin. The primary may be
+/// silent for the same reason as these members, for example a pause of their machine. So this
+/// replica does not count this time as silence of the primary.
 #[test]
 fn silence_of_the_primary_counts_only_while_a_quorum_is_heard_without_it() {
     let (mut links, others) = (links(1), [ReplicaId::new(2), ReplicaId::new(3)]);

@@ -206,7 +206,7 @@ fn the_next_deadline_is_the_next_overdue_answer() {
     assert_eq!(asked.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [id(2)], "another peer is asked");
 }
 
-/// The peer answers with an older state. The replica must not ask it again at once.
+/// The peer answers with an older state. The replica must not ask this peer again at once.
 #[test]
 fn an_older_state_than_requested_is_ignored() {
     let (older, source) = (Source::of(5, 1), Source::of(9, 0));
