@@ -33,7 +33,7 @@ impl Envelopes {
         matches!(self.get(id).statements.as_slice(), [Statement::Commit { .. }])
     }
 
-    /// Returns the number of a message. Verifies the message when it is new.
+    /// Returns the envelope number of a message. Verifies the message if it is new.
     ///
     /// # Panics
     /// If verification fails: correct replicas and the liar send only messages that verify.

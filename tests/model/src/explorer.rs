@@ -9,11 +9,11 @@
 //! explorer therefore does not interleave silent stimuli with the steps of other replicas: a *move*
 //! is a sequence of silent stimuli and one visible stimulus.
 //!
-//! Of the moves to the same state, only short ones are needed. A move is redundant if the result
-//! stays the same without one of its silent stimuli, or with that stimulus after the visible one.
-//! The explorer tries this on the core for each move and does not assume that stimuli commute. By
-//! induction over the lengths of the moves, the explorer still finds every state that a visible
-//! stimulus can lead to.
+//! If several moves lead to the same state, the explorer needs only the short ones. A move is
+//! redundant if one of its silent stimuli can be left out, or put after the visible stimulus,
+//! without changing the result. The explorer tries these variants on the core for each move and
+//! does not assume that stimuli commute. By induction over the lengths of the moves, the explorer
+//! still finds every state that a visible stimulus can lead to.
 
 use crate::envelopes::EnvelopeId;
 use crate::fixtures::N;
@@ -48,8 +48,8 @@ struct Step {
     records: u8,
 }
 
-/// The facts about one replica that the properties need. They also cover the states that silent
-/// stimuli lead to.
+/// The facts about one replica that the properties need. The facts also cover the states that
+/// silent stimuli lead to.
 #[derive(Clone, Default)]
 pub(crate) struct Summary {
     pub(crate) executed: BTreeSet<(Seq, Digest)>,
@@ -91,7 +91,7 @@ pub struct Figures {
     pub envelopes: usize,
     /// The largest number of silent stimuli in a move.
     pub longest_silent_prefix: usize,
-    /// Whether the row's limit left out moves with more silent stimuli.
+    /// Whether the explorer skipped moves that exceed the row's `max_silent_stimuli`.
     pub capped: bool,
 }
 
@@ -308,8 +308,8 @@ impl Explorer {
         stimuli
     }
 
-    /// Whether a shorter move leads to the same state: the move without one of its silent stimuli,
-    /// or the same with this stimulus added after the visible one.
+    /// Whether a shorter move leads to the same state. Tries to leave out each silent stimulus, and
+    /// to put it after the visible stimulus.
     fn is_redundant(&mut self, from: NodeId, word: &[Stimulus], last: Stimulus, to: NodeId) -> bool {
         (0..word.len()).any(|place| {
             let others = word.iter().enumerate().filter(|(other, _)| *other != place);

@@ -1,4 +1,5 @@
-//! The members, parameters, transactions and signatures that all rows share.
+//! The members, parameters, transactions and signatures that all rows (sets of exploration bounds)
+//! share.
 
 use quorate_crypto::{Signer, sha256};
 use quorate_test_signer::TestSigner;

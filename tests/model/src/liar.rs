@@ -1,6 +1,7 @@
-//! The Byzantine member. It signs statements for every view and slot within the row's bounds, each
-//! with two digests, and builds certificates from the messages of others. The model treats every
-//! message that this member can sign as sent. Each replica may receive such a message or not.
+//! The Byzantine member, called the liar. It signs statements for every view and slot within the
+//! row's bounds, each with two digests, and builds certificates from the messages of others. The
+//! model treats every message that this member can sign as sent. Each replica may receive such a
+//! message or not.
 
 use crate::envelopes::EnvelopeId;
 use crate::fixtures::{N, sign};
@@ -18,11 +19,12 @@ use std::sync::Arc;
 /// A kind of message that the liar sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lie {
-    /// PRE-PREPARE of both digests in each slot of each view of which the liar is primary.
+    /// PRE-PREPARE for each of a slot's two digests, in every slot of every view in which the liar
+    /// is primary.
     Propose,
-    /// PREPARE of both digests, also as primary.
+    /// PREPARE for each of a slot's two digests, even if the liar is primary.
     Prepare,
-    /// COMMIT of both digests.
+    /// COMMIT for each of a slot's two digests.
     Commit,
     /// VIEW-CHANGE without prepared certificates.
     Empty,
@@ -257,8 +259,9 @@ fn new_views(
     }
 }
 
-/// The proposals that V7 demands, in a second implementation: for each slot up to the last, the
-/// digest that was prepared in the highest view, else the null batch.
+/// A second implementation of V7, which computes the proposals of a NEW-VIEW. Each slot up to the
+/// last prepared one gets the digest that was prepared in the highest view, or the null batch if
+/// none was prepared.
 fn reproposals(named: &[Arc<ViewChange>]) -> Vec<Digest> {
     let entries: Vec<&PreparedCertificate> =
         named.iter().flat_map(|view_change| &view_change.prepared).collect();

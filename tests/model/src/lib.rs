@@ -1,13 +1,13 @@
-//! Explores small clusters of the real protocol core with stateright, completely within stated
-//! bounds.
+//! Explores small clusters of the real protocol core with stateright. The search is exhaustive
+//! within stated bounds.
 //!
 //! A cluster has four members (f = 1): four correct replicas, or three and a liar that sends
 //! anything that it can sign within the bounds. Correct replicas run [`quorate_pbft::Replica`].
 //! Their signatures are cheap, but go through the real verification. Every sent message can reach
 //! every replica at any time, any number of times, or never.
 //!
-//! A row is one set of bounds (see [`Row`]). A turn is the work of one replica on one event.
-//! Besides what lies beyond its bounds, every row leaves out the following:
+//! A row is one set of bounds (see [`Row`]). A turn is the work of one replica on one event. In
+//! addition to its bounds, every row makes these simplifications:
 //! - Replicas start after the exchange of HELLOs. After a crash, two HELLO-REPLYs arrive at once.
 //!   They hold the highest statements that the replica ever sent. After a crash between two turns,
 //!   the model also tries replies without statements. No other message arrives between the start
@@ -18,12 +18,12 @@
 //!   with `batches`.
 //! - A NEW-VIEW travels with its VIEW-CHANGEs. Votes and proposals of a view that is not open at
 //!   the receiver wait in the network, not in the receiver's buffer (R2).
-//! - A turn and the sync of its records are one step, unless a crash comes between them. This loses
-//!   no behaviour, because no other replica sees a turn that is lost before its sync.
-//! - In rows with `no decisions`, COMMITs do not arrive. The model then judges the properties S1
-//!   and S9 by the COMMITs that were sent. It does not explore how decisions affect a replica.
-//! - All replicas know one contradiction of the liar from the start. If the liar contradicts itself
-//!   again as primary, they still suspect it.
+//! - A turn and the sync of its records are one step, unless a crash comes between them. Merging
+//!   the two loses no behaviour, because no other replica sees a turn that is lost before its sync.
+//! - In rows with `no decisions`, COMMITs do not arrive. The model then checks the properties S1
+//!   and S9 against the COMMITs that were sent. It does not explore how decisions affect a replica.
+//! - All replicas start with one proof that the liar has equivocated. If the liar contradicts
+//!   itself again as primary, they still suspect it.
 //! - The liar builds each prepared certificate for its VIEW-CHANGEs with only one choice of q−1
 //!   backups.
 

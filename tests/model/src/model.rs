@@ -91,7 +91,8 @@ impl Inner {
         violations
     }
 
-    /// The slots that q members committed, if the liar sends every COMMIT that helps.
+    /// The slots that q members committed, assuming that the liar adds its COMMIT wherever a quorum
+    /// needs it.
     fn committed(&self, summaries: &[Arc<Summary>]) -> Vec<(View, Seq, Digest)> {
         let mut counts: BTreeMap<(View, Seq, Digest), usize> = BTreeMap::new();
         for commit in summaries.iter().flat_map(|summary| &summary.commits) {

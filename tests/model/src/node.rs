@@ -22,8 +22,8 @@ use quorate_types::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The wall clock of replicas with even numbers, which stands still. The clocks of the other
-/// replicas are 1 ms ahead.
+/// The constant wall-clock time of replicas with even ids. The clocks of the other replicas are 1
+/// ms ahead.
 const WALL_CLOCK_MS: u64 = 1_000_000;
 /// The monotonic clock advances by this much with each expiry of a timer. No timer runs for longer,
 /// so every deadline has then passed.
@@ -61,7 +61,7 @@ impl Context {
     }
 
     /// The batch with one request that a primary proposes for a slot. The clocks of even and odd
-    /// replicas differ, so that two primaries propose two digests.
+    /// replicas differ, so that two primaries propose batches with different digests.
     pub(crate) fn batch(slot: u64, flavour: u64) -> Arc<Batch> {
         Arc::new(Batch { time: LedgerTime(WALL_CLOCK_MS + flavour), transactions: vec![transaction(slot)] })
     }
@@ -84,7 +84,7 @@ pub(crate) enum Violation {
     NotDurable,
 }
 
-/// The events of a replica that the properties check, across restarts.
+/// What a replica has done, across restarts. The model checks the properties against this history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct History {
     /// The batch digest of each executed slot.
@@ -110,7 +110,7 @@ pub(crate) enum Stimulus {
     /// The process crashes and restarts from its durable files.
     Crash(Crash),
     /// The process crashes during a turn, when this many of the turn's records have reached the
-    /// disk. Only those messages of the turn that need no sync have left (D7).
+    /// disk. Of the turn's messages, the replica has sent only those that need no sync (D7).
     CrashIn(Turn, u8, Crash),
 }
 
@@ -126,10 +126,11 @@ pub(crate) enum Turn {
 /// the restarted replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Crash {
-    /// Whether the crash destroys all blocks. It can, since they are written later than the log.
+    /// Whether the crash destroys all blocks. A crash can do so, since blocks are written later
+    /// than the log.
     pub(crate) blocks_lost: bool,
-    /// Whether the answers to HELLO have the highest statements that this replica ever sent.
-    /// Otherwise they have none.
+    /// Whether the answers to HELLO contain the highest statements that this replica ever sent. If
+    /// false, the answers contain no statements.
     pub(crate) peers_know: bool,
 }
 
@@ -261,8 +262,8 @@ impl Node {
         u8::try_from(records).unwrap_or(u8::MAX)
     }
 
-    /// The inputs of a turn: one, or the STATUS messages of two other members, which together
-    /// suspect the primary (V1).
+    /// The inputs of a turn: normally a single input. For `Turn::Suspect`, the STATUS messages of
+    /// two other members that suspect the primary (V1).
     fn inputs(&mut self, context: &Context, turn: Turn) -> Vec<Input> {
         match turn {
             Turn::Deliver(envelope) => {

@@ -1,4 +1,4 @@
-//! The rows: the bounds within which clusters are explored.
+//! The rows. A row is one set of bounds within which the model explores a cluster.
 
 use crate::explorer::Figures;
 use crate::liar::Lie;
@@ -24,8 +24,8 @@ pub struct Row {
     pub crashes: u8,
     /// Whether replicas can get batches without their proposals (V9).
     pub batches: bool,
-    /// Whether COMMITs arrive, so that replicas decide and execute. Otherwise the properties are
-    /// judged by the COMMITs that were sent.
+    /// Whether COMMITs arrive, so that replicas decide and execute. If false, the model checks the
+    /// properties against the COMMITs that were sent.
     pub decide: bool,
     /// The maximum number of silent stimuli in a move. `explorer.rs` defines both terms.
     pub max_silent_stimuli: usize,

@@ -1,5 +1,5 @@
-//! Checks that the model finds deliberate mistakes: a mutant violates the named property in a row
-//! in which the correct code violates none.
+//! Checks that the model finds deliberate mistakes (mutants). Each mutant must violate the named
+//! property within bounds in which the correct code violates no property.
 
 use quorate_model::{check, row};
 use std::time::Duration;

@@ -30,8 +30,8 @@ impl Node {
         ways
     }
 
-    /// Runs a turn during which the process crashes. `kept` of its records reach the disk. Of its
-    /// effects, only those that may leave early (D7) happen.
+    /// Runs a turn during which the process crashes. `kept` of the turn's records reach the disk.
+    /// Of the turn's effects, only those that may leave early (D7) happen.
     pub(super) fn crash_within(&mut self, context: &mut Context, turn: Turn, kept: usize) {
         let inputs = self.inputs(context, turn);
         let mut out = Outbox::new();
@@ -121,9 +121,10 @@ impl Node {
         self.fill_peer_table(context);
     }
 
-    /// Delivers evidence against the liar before the first vote. Otherwise the model would explore
-    /// which contradiction of the liar a replica finds first, which does not matter. Replicas still
-    /// suspect a primary that contradicts itself (V1).
+    /// Delivers evidence against the liar before the first vote. Without this evidence, the model
+    /// would distinguish states by which of the liar's contradictions a replica finds first,
+    /// although that makes no difference. Replicas still suspect a primary that contradicts itself
+    /// (V1).
     pub(super) fn deliver_evidence(&mut self, context: &mut Context) {
         let Some(liar) = context.row.liar.map(ReplicaId::new) else { return };
         let commit = |digest| Statement::Commit { view: DISTANT_VIEW, seq: Seq::new(1), digest };
@@ -132,10 +133,10 @@ impl Node {
         self.turn(context, Input::Message { from: liar, message });
     }
 
-    /// Fills the replica's table of its peers' highest statements with votes and NEW-VIEWs of a
-    /// distant view, so that nothing changes the table afterwards. The replica uses the table only
-    /// to answer HELLOs, which the model leaves out, so different tables would only distinguish
-    /// states that behave alike.
+    /// A replica keeps a table of its peers' highest statements. This function fills the table with
+    /// votes and NEW-VIEWs of a distant view, so that no later message changes it. The replica uses
+    /// the table only to answer HELLOs, which the model leaves out. So different tables would only
+    /// distinguish states that behave alike.
     pub(super) fn fill_peer_table(&mut self, context: &mut Context) {
         let me = self.me;
         for from in ReplicaId::all(N).filter(|other| *other != me) {
