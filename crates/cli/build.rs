@@ -1,10 +1,11 @@
-//! Sets `QUORATE_COMMIT`, which `quorate version` prints: in release builds the git commit
-//! of the sources, otherwise "unknown". Warns if `RUSTFLAGS` makes signatures slow.
+//! Sets `QUORATE_COMMIT`, which `quorate version` prints. Its value is the git commit of the
+//! sources in a release build, and "unknown" in other builds. Warns if `RUSTFLAGS` makes signatures
+//! slow.
 
 use std::path::Path;
 use std::process::Command;
 
-/// The `cfg` setting that selects the code with which curve25519-dalek checks signatures.
+/// The `cfg` setting that selects the backend that curve25519-dalek uses to check signatures.
 const CURVE_BACKEND: &str = "curve25519_dalek_backend";
 
 /// What a git command prints. `None` if there is no git, or no repository.
@@ -35,8 +36,8 @@ fn main() {
 
 /// The commit of the sources. Cargo runs this script again when the commit changes.
 fn head() -> Option<String> {
-    // Every commit and checkout changes `logs/HEAD`. Leave out missing files, since Cargo would
-    // always run this script again for them.
+    // Every commit and checkout changes `logs/HEAD`. Watch only files that exist: if a watched file
+    // is missing, Cargo runs this script again on every build.
     for file in ["HEAD", "logs/HEAD"] {
         if let Some(path) = git(&["rev-parse", "--git-path", file]).filter(|path| Path::new(path).exists()) {
             println!("cargo:rerun-if-changed={path}");

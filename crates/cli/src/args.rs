@@ -57,7 +57,8 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// The TLS files that a node's configuration names. Commands on the machine of the node use them.
+/// The TLS files that a node's configuration names. Commands on the machine of the node use these
+/// files too.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeTls {
     /// The certificate of the node's client API.
@@ -65,7 +66,7 @@ pub(crate) struct NodeTls {
     /// The certificates that the node trusts. The option `--tls-trust` overrides them.
     pub(crate) trust: Option<PathBuf>,
     /// The certificate that the node shows to gateways, and its key. The option `--tls-identity`
-    /// overrides them.
+    /// overrides both files.
     pub(crate) identity: Option<(PathBuf, PathBuf)>,
 }
 
@@ -75,8 +76,8 @@ pub(crate) struct Global {
     /// Gateways to ask: HOST:PORT or https://HOST:PORT, separated by commas
     ///
     /// A gateway is the client API of a replica. By default, commands ask the replicas of the
-    /// testnet in this directory. If there is none, they ask those of a running `quorate dev`, or
-    /// else those that the genesis names.
+    /// testnet in this directory. Without a testnet, commands ask the replicas of a running
+    /// `quorate dev`, or else the replicas that the genesis names.
     #[arg(short, long, global = true, env = "QUORATE_ENDPOINTS", value_delimiter = ',', value_name = "URL")]
     pub(crate) endpoint: Vec<String>,
     /// CA certificates (PEM) to trust for https gateways
@@ -104,7 +105,7 @@ pub(crate) struct Global {
     #[arg(short, long, global = true, env = "QUORATE_KEY", value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
     /// File whose first line is the passphrase of the key file; `key new` encrypts the new key with
-    /// it
+    /// this passphrase
     #[arg(long, global = true, env = "QUORATE_PASSPHRASE_FILE", value_name = "FILE")]
     pub(crate) passphrase_file: Option<PathBuf>,
     /// Format of the data on stdout
@@ -122,15 +123,15 @@ pub(crate) struct Global {
 }
 
 impl Global {
-    /// Lets commands ask only the node of this configuration. If the node uses TLS, they accept the
-    /// node's own certificate, even if they do not know its issuer.
+    /// Makes commands ask only the node that `config` describes. If the node uses TLS, commands
+    /// accept the node's own certificate, even if they do not know its issuer.
     pub(crate) fn ask_node(&mut self, config: &FileConfig) {
         self.endpoint = vec![config.api.own_endpoint()];
         self.node_tls.certificate = config.api.tls_cert.clone();
         self.use_node_tls(config);
     }
 
-    /// Lets commands use TLS as the node of this configuration does.
+    /// Makes commands use the TLS settings of the node that `config` describes.
     pub(crate) fn use_node_tls(&mut self, config: &FileConfig) {
         self.node_tls.trust = config.peer.gateways_trust.clone();
         self.node_tls.identity = config.shown_certificate().map(|(own, key)| (own.clone(), key.clone()));
@@ -318,7 +319,8 @@ pub(crate) struct Dev {
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Debug {
-    /// Replay the recording of a replica, and check that its protocol core does the same again
+    /// Replay the recording of a replica, and check that its protocol core produces the recorded
+    /// output
     #[command(after_help = "A node records every input of its core if node.record names a directory:\n  \
                             QUORATE_NODE__RECORD=/tmp/recordings quorate testnet up\n  quorate debug replay /tmp/recordings/FILE")]
     Replay {

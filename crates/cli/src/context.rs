@@ -1,6 +1,7 @@
-//! Decides which ledger a command talks to: the one that the options or environment variables name,
-//! else the testnet whose testnet.toml is nearest, in this directory or above it, else a running
-//! dev network. If there is none, the error names all three ways.
+//! Decides which ledger a command talks to. The first choice is the ledger that the options or
+//! environment variables name. The second is the testnet with the nearest testnet.toml, in this
+//! directory or above it. The third is a running dev network. If there is no such ledger, the error
+//! names all three choices.
 
 use crate::args::{Global, KeyUse, NodeFile};
 use crate::commands::verify::files::LedgerFiles;
@@ -25,9 +26,9 @@ pub(crate) struct Context {
     pub(crate) output: Output,
 }
 
-/// This program's directory for files of one kind, such as caches. It is below the directory in the
-/// environment variable `name`, such as XDG_CACHE_HOME. If the variable holds no absolute path, it
-/// is below `fallback` in the home directory.
+/// This program's directory for files of one kind, such as caches. The result is inside the
+/// directory that the environment variable `name`, such as XDG_CACHE_HOME, points to. If the
+/// variable holds no absolute path, the result is inside `fallback` in the home directory.
 fn user_dir(name: &str, fallback: &str) -> Option<PathBuf> {
     let set = std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let home = || std::env::home_dir().map(|home| home.join(fallback));
@@ -114,9 +115,9 @@ impl Context {
 
     /// A context for the ledger of a node. In a testnet's directory, this is a copy of `self`,
     /// since commands use the testnet by default. Elsewhere, the node's configuration supplies the
-    /// genesis and the gateways, unless options name them. The gateways are the node itself, if it
-    /// is a member, and the gateways that the node asks. A node that does not vote takes no
-    /// transactions, so a command needs other gateways too.
+    /// genesis and the gateways, unless options name them. The context uses the gateways that the
+    /// node asks, and also the node itself if `is_member` is true. The node alone is not enough,
+    /// since it accepts no transactions while it does not vote.
     pub(crate) fn near(&self, config: &FileConfig, is_member: bool) -> Result<Self> {
         let mut context = self.clone();
         if nearest_testnet().is_some() {
@@ -133,16 +134,16 @@ impl Context {
             global.use_node_tls(config);
         }
         let trust = read_genesis(&config.node.genesis)?;
-        // The stored handovers name members that joined later. A node without them still has the
-        // genesis.
+        // The stored handovers name members that joined later. If the node has no handovers, use
+        // the members in the genesis.
         let later = LedgerFiles::find(&config.node.dir).and_then(|files| files.follow(trust.clone()));
         let others = quorate_node::gateways(config, &later.unwrap_or(trust));
         let own = global.endpoint.clone();
         let node_tls = &global.node_tls;
         let trusts_some =
             global.tls_trust.is_some() || node_tls.trust.is_some() || node_tls.certificate.is_some();
-        // If no certificate is trusted, the client refuses any list with an https:// gateway.
-        // Without these gateways, the node itself can still answer.
+        // If no certificate is trusted, the client refuses any list with an https:// gateway. In
+        // that case, leave the https:// gateways out, provided that the node itself can answer.
         let usable = |api: &String| own.is_empty() || trusts_some || !api.starts_with("https://");
         global.endpoint.extend(others.into_iter().filter(|api| usable(api) && !own.contains(api)));
         Ok(context)
@@ -181,7 +182,8 @@ impl Context {
         Ok(client)
     }
 
-    /// Adds the files for TLS: those of the options, or else those of the node on this machine.
+    /// Adds to `builder` the TLS files that the options name, or else the TLS files of the node on
+    /// this machine.
     fn with_tls(&self, mut builder: Builder) -> Result<Builder> {
         let node = &self.global.node_tls;
         let refused = |path: &Path, error, needed| match error {

@@ -77,8 +77,8 @@ pub struct DevLedger {
     endpoints: Vec<String>,
     stop: watch::Sender<bool>,
     replicas: Option<JoinHandle<()>>,
-    /// Must be dropped after the replicas have stopped, since a replica whose files are missing
-    /// ends this process. The `drop` below waits for the replicas.
+    /// Must be dropped after the replicas have stopped, since a replica ends this process if it
+    /// finds its files missing. The `drop` below waits for the replicas.
     directory: tempfile::TempDir,
 }
 
@@ -87,8 +87,8 @@ impl DevLedger {
     /// `applications`. Waits until the ledger commits transactions and follows the newest rules of
     /// this program and of the application.
     ///
-    /// A process keeps the first application of each name. So if tests in one process use different
-    /// applications, these must have different names.
+    /// A process registers only the first application with a given name. So different applications
+    /// need different names if their tests run in one process.
     ///
     /// # Errors
     /// If files or sockets cannot be created, or there is no application of this name.
@@ -100,8 +100,8 @@ impl DevLedger {
         quorate_ledger::add_applications(applications);
         for _ in 1..TRIES {
             match Self::start_once(application) {
-                // Another process took one of the ports after this function had chosen them. The
-                // next try chooses other ports.
+                // Another process took one of the ports after this function had chosen the ports.
+                // The next try chooses other ports.
                 Err(DevError::Node(error)) if error.code() == ErrorCode::PortInUse => {}
                 started => return started,
             }
@@ -199,8 +199,8 @@ impl DevLedger {
     }
 }
 
-/// Runs all replicas on their own runtime, until `stopped` is true. On the caller's runtime, they
-/// could not end while `drop` blocks its thread.
+/// Runs all replicas on their own runtime, until `stopped` is true. On the caller's runtime, the
+/// replicas could not end while `drop` blocks the caller's thread.
 fn run(
     configs: Vec<FileConfig>,
     directory: &Path,

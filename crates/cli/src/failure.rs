@@ -1,5 +1,5 @@
-//! Errors as users see them on stderr: an error code, what happened, why, and what to do. They are
-//! lines of text, or one JSON document.
+//! Errors as users see them on stderr: an error code, what happened, why, and what to do. An error
+//! appears as lines of text, or as one JSON document.
 
 use crate::output::{escaped, harmless, shell_word, to_stderr};
 use quorate_client::ClientError;
@@ -18,11 +18,12 @@ pub(crate) struct Failure {
     why: Option<String>,
     fix: Vec<String>,
     txid: Option<String>,
-    /// The exit code, if it is not that of the error code.
+    /// Overrides the exit code that belongs to `code`.
     exit: Option<u8>,
 }
 
-/// A result whose error is a [`Failure`], unless the second type parameter names another one.
+/// A result whose error is a [`Failure`], unless the second type parameter names another error
+/// type.
 pub(crate) type Result<T = (), E = Failure> = std::result::Result<T, E>;
 
 impl Failure {
@@ -55,7 +56,7 @@ impl Failure {
         self
     }
 
-    /// Whether this text says why the command failed.
+    /// Whether `why` equals the reason stored in this failure.
     pub(crate) fn is_why(&self, why: impl ToString) -> bool {
         self.why.as_ref() == Some(&why.to_string())
     }
@@ -112,8 +113,8 @@ impl Failure {
         Self::new(ErrorCode::BadInput).what(what).why(why)
     }
 
-    /// Sets an exit code that differs from that of the error code. `quorate lock` needs this, since
-    /// its exit codes have their own meaning.
+    /// Overrides the exit code that belongs to the error code. `quorate lock` needs the override,
+    /// since that command gives exit codes its own meanings.
     #[must_use]
     pub(crate) fn exiting(mut self, exit: u8) -> Self {
         self.exit = Some(exit);

@@ -1,10 +1,10 @@
 //! Runs a user's command so that neither the command nor anything that it started outlives this
 //! process.
 //!
-//! Between this process and the command stands a second process, the guard. It adopts every
-//! descendant whose parent has ended, so that `setsid`, `timeout` and daemons cannot leave its tree
-//! of processes. When this process ends, even by SIGKILL, the guard ends the whole tree. When the
-//! guard is killed, the kernel kills the command.
+//! This process starts a second process, the guard, which starts the command. The guard adopts
+//! every descendant whose parent has ended, so that `setsid`, `timeout` and daemons cannot leave
+//! the guard's process tree. When this process ends, even by SIGKILL, the guard ends the whole
+//! tree. When the guard is killed, the kernel kills the command.
 
 mod tree;
 
@@ -37,17 +37,17 @@ const KILL_LIMIT: Duration = Duration::from_secs(2);
 /// What happens to the processes that the command leaves behind when it ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rest {
-    /// These processes get SIGKILL. If this process ends before the command, the command and all
-    /// its descendants get SIGKILL.
+    /// The leftover processes get SIGKILL. If the guard's parent ends before the command, the
+    /// command and all its descendants get SIGKILL.
     Ends,
-    /// These processes go on. If this process ends before the command, the command and all its
-    /// descendants get SIGTERM, and SIGKILL after [`GRACE`].
+    /// The leftover processes keep running. If the guard's parent ends before the command, the
+    /// command and all its descendants get SIGTERM, and SIGKILL after [`GRACE`].
     Stays,
 }
 
-/// Prepares a command with a guard. The exit code is that of [`code`]; 126 if the program cannot be
-/// run, and 127 if it does not exist. On Linux, the thread that starts the guard must live as long
-/// as this process.
+/// Prepares a guard that will run `command`. The guard exits with the command's exit code, as
+/// [`code`] computes it. The exit code is 126 if the program cannot be run, and 127 if the program
+/// does not exist. On Linux, the thread that starts the guard must live as long as this process.
 pub(crate) fn guarded(command: &[String], rest: Rest) -> tokio::process::Command {
     let mut guard = tokio::process::Command::new(SELF);
     guard.arg("guard").arg(std::process::id().to_string());
@@ -58,8 +58,8 @@ pub(crate) fn guarded(command: &[String], rest: Rest) -> tokio::process::Command
     guard
 }
 
-/// The exit code as a shell reports it: for a command that a signal ended, 128 and the signal's
-/// number.
+/// The exit code as a shell reports it. If a signal ended the command, the code is 128 plus the
+/// signal's number.
 pub(crate) fn code(status: ExitStatus) -> u8 {
     let signal = status.signal().map(|number| 128 + number);
     u8::try_from(status.code().or(signal).unwrap_or(1)).unwrap_or(1)
@@ -76,8 +76,8 @@ pub(crate) fn find_program(name: &str) -> Option<PathBuf> {
         .find(|file| file.metadata().is_ok_and(|data| data.is_file() && data.mode() & 0o111 != 0))
 }
 
-/// Whether `program` is one like `sudo`, which runs a command as another user. The user of this
-/// process may not end such a command.
+/// Whether `program` runs a command as another user, as `sudo` does. This process has no permission
+/// to end such a command.
 pub(crate) fn changes_user(program: &str) -> bool {
     let data = find_program(program).and_then(|file| file.metadata().ok());
     let user = nix::unistd::geteuid().as_raw();
@@ -116,7 +116,7 @@ fn io(error: impl std::fmt::Display) -> Failure {
     Failure::new(ErrorCode::Io).what(error.to_string())
 }
 
-/// Sends SIGKILL to all processes below a guard. When they have ended, the guard ends too.
+/// Sends SIGKILL to all descendants of `guard`. When they have ended, the guard ends too.
 pub(crate) fn kill_below(guard: Pid) {
     tree::signal_below(guard, Signal::SIGKILL, &[]);
     let _ = kill(guard, Signal::SIGCONT);
@@ -135,8 +135,9 @@ async fn watch_over(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
     // This signal wakes the loop below when the parent ends. Any signal that this process catches
     // would do.
     set_pdeathsig(Signal::SIGTERM).map_err(io)?;
-    // If the parent ignores a signal, as below `nohup`, a command in its group must ignore this
-    // signal too. The command inherits that only if it starts before this process catches signals.
+    // If the parent ignores a signal, as it does under `nohup`, a command in the parent's process
+    // group must ignore the signal too. The command inherits ignored signals only if it starts
+    // before the guard installs its signal handlers.
     let caught = own_group.then(catch_signals).transpose()?;
     let mut below = std::process::Command::new(SELF);
     below.arg("below").arg(std::process::id().to_string()).arg("--").args(command);
@@ -168,7 +169,7 @@ async fn watch_over(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
 }
 
 /// Passes on a signal that the guard received. A terminal sends some signals to its whole process
-/// group, so the command already has them.
+/// group, so the command has already received those signals.
 fn pass_on(what: Signal, command: Pid, own_group: bool) {
     let of_terminal = [Signal::SIGINT, Signal::SIGQUIT, Signal::SIGHUP, Signal::SIGWINCH].contains(&what);
     match what {
@@ -186,8 +187,8 @@ fn pass_on(what: Signal, command: Pid, own_group: bool) {
 }
 
 /// Ends all descendants of this process, and returns when none is left. They get SIGTERM, and
-/// SIGKILL after `grace`; if `grace` is zero, they get only SIGKILL. Leaves the children `spared`
-/// and their descendants alone.
+/// SIGKILL after `grace`; if `grace` is zero, they get only SIGKILL. Does not signal the children
+/// in `spared` or their descendants.
 pub(crate) async fn end_rest(grace: Duration, spared: &[Pid]) {
     let start = Instant::now();
     let mut reported = BTreeSet::new();
@@ -220,8 +221,8 @@ fn report(pid: Pid, why: &'static str) {
     });
 }
 
-/// Runs as the process that the guard starts: becomes the command, which the kernel kills when
-/// `parent` dies.
+/// Runs in the process that the guard starts, and replaces that process with `command`. The kernel
+/// kills the command when `parent` dies.
 pub(crate) fn below(parent: u32, command: &[String]) -> Result<u8> {
     die_with(parent)?;
     let Some((program, arguments)) = command.split_first() else { return Ok(127) };

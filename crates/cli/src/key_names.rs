@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 /// How long gateways may take to send names. After this time, commands show the keys without names.
 const LIMIT: Duration = Duration::from_secs(2);
-/// A key without a name can get one later. A command that follows the ledger asks again after this
-/// time.
+/// A key without a name can get a name later. So a command that follows the ledger asks for the
+/// missing name again after this time.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The names of some keys, as the ledger registers them.
@@ -71,8 +71,8 @@ impl KeyNames {
         self.get(key).map_or_else(|| public_key_to_text(key), word)
     }
 
-    /// The text that names the author of a change at the end of the change's line; empty if a
-    /// script might read the line.
+    /// The suffix that adds the author to a line about a change. Empty if a script might read the
+    /// line.
     pub(crate) fn end_of_line(&self, output: Output, sender: Option<&PublicKey>) -> String {
         let sender = sender.filter(|_| output.shows_names());
         sender.map_or_else(String::new, |sender| format!("\tby {}", self.author(sender)))

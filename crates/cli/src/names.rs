@@ -1,4 +1,4 @@
-//! Makes names that others chose safe to show in texts for people.
+//! Makes untrusted names safe to show in text output.
 
 use crate::failure::{Failure, Result};
 use crate::output::shown;
@@ -6,8 +6,8 @@ use quorate_types::genesis::check_new_name;
 use quorate_types::text_file::is_control;
 use serde_json::json;
 
-/// A name or address as one word. A name with white space or punctuation is in quotes, so that it
-/// cannot pass for a column, a line or a sentence of this program.
+/// Formats a name or address as one word. A name with white space or punctuation gets quotes, so
+/// that nobody can mistake it for a column, a line or a sentence that this program wrote.
 pub(crate) fn word(text: &str) -> String {
     let is_plain = |letter: char| letter.is_alphanumeric() || "-_.:/+@[]%".contains(letter);
     if text.is_empty() || text.chars().all(is_plain) {
@@ -19,7 +19,7 @@ pub(crate) fn word(text: &str) -> String {
     }
 }
 
-/// Checks a name that the user chooses for a ledger or member. Nobody can change it later.
+/// Checks a name that the user chooses for a ledger or member. Nobody can change the name later.
 pub(crate) fn check_new(name: &str) -> Result {
     check_new_name(name).map_err(|error| {
         Failure::input(error.to_string(), "other members must be able to read and type it")

@@ -50,7 +50,8 @@ impl Output {
         self.is_json() || std::io::stdout().is_terminal()
     }
 
-    /// Writes data to stdout: the document if the format is JSON, else the text.
+    /// Writes `document` to stdout if the format is JSON. In other formats, writes the result of
+    /// `text`.
     pub(crate) fn data(self, document: &Value, text: impl FnOnce() -> String) {
         let text = match self.format {
             Format::Json => escaped(&format!("{document:#}")),
@@ -60,16 +61,16 @@ impl Output {
         self.bytes_of(document, format!("{text}\n").as_bytes());
     }
 
-    /// Writes one result of a command that follows the ledger, such as `kv watch`, to stdout: the
-    /// document on one line if the format is JSON, else the text.
+    /// Writes one event to stdout, for a streaming command such as `kv watch`. If the format is
+    /// JSON, writes `document` on one line. In other formats, writes the result of `text`.
     pub(crate) fn event(self, document: &Value, text: impl FnOnce() -> String) {
         let text = if self.is_json() { escaped(&document.to_string()) } else { harmless(&text()) };
         self.bytes_of(document, format!("{text}\n").as_bytes());
     }
 
-    /// Writes a value that is the whole output to stdout: the document if the format is JSON, else
-    /// the value byte for byte. On a terminal, a line end follows, and [`shown`] encodes a value
-    /// that the terminal would not show as it is.
+    /// Writes to stdout for a command whose whole output is one value. If the format is JSON,
+    /// writes `document`. In other formats, writes `value` byte for byte. On a terminal, a line end
+    /// follows, and [`shown`] encodes `value` if the terminal would not display it unchanged.
     pub(crate) fn value(self, document: &Value, value: &[u8]) {
         if self.is_json() || std::io::stdout().is_terminal() {
             self.data(document, || for_terminal(value));
@@ -78,15 +79,16 @@ impl Output {
         }
     }
 
-    /// Writes bytes to stdout as they are, whatever the format. These bytes belong to the answer
-    /// `document`. If the write fails, the error names the transaction in this answer.
+    /// Writes `bytes` to stdout unchanged, whatever the format. `document` is the answer that the
+    /// bytes belong to. If the write fails, the error names the transaction in `document`.
     pub(crate) fn bytes_of(self, document: &Value, bytes: &[u8]) {
         if let Err(error) = to_stdout(bytes) {
             end_without_output(&error, document, self.is_json());
         }
     }
 
-    /// Writes rows under column names to stdout, or the document if the format is JSON.
+    /// Writes a table to stdout, with `columns` as the headings of `rows`. If the format is JSON,
+    /// writes `document` instead.
     pub(crate) fn table(self, document: &Value, columns: &[&str], rows: &[Vec<String>]) {
         self.data(document, || self.rows(Some(columns), rows));
     }
@@ -119,7 +121,7 @@ impl Output {
         }
     }
 
-    /// Makes a text bold, if stderr is a terminal or the user asks for it.
+    /// Makes `text` bold if stderr is a terminal or the user asks for highlighting.
     fn strong(self, text: &str) -> String {
         let wanted = match self.color {
             Color::Always => true,
@@ -153,8 +155,8 @@ fn to_stdout(bytes: &[u8]) -> std::io::Result<()> {
     stdout.flush()
 }
 
-/// Ends the program because it cannot write to stdout. This is no error if the reader has closed
-/// the pipe, as `head` does. A full disk is an error.
+/// Ends the program because it cannot write to stdout. A pipe that the reader has closed, as `head`
+/// does, does not count as an error. A full disk does.
 fn end_without_output(error: &std::io::Error, document: &Value, as_json: bool) -> ! {
     if error.kind() == std::io::ErrorKind::BrokenPipe {
         std::process::exit(0);
@@ -200,9 +202,9 @@ pub(crate) fn bytes(bytes: &[u8]) -> Value {
     }
 }
 
-/// Bytes for people and tables, on one line: text as it is, other bytes as `0x` and their hex
-/// digits. Text is written as a JSON string if it has characters that a terminal acts on, such as
-/// line ends, or if it could be taken for one of the other forms.
+/// Formats `bytes` on one line, for people and tables. Text stays as it is, and other bytes become
+/// `0x` and their hex digits. Text becomes a JSON string if it has control characters, such as line
+/// ends, or if it already looks like hex or like a JSON string.
 pub(crate) fn shown(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if text.chars().any(is_control) || looks_encoded(text) => escaped(&json!(text).to_string()),
@@ -211,7 +213,8 @@ pub(crate) fn shown(bytes: &[u8]) -> String {
     }
 }
 
-/// Bytes within a sentence: text in quotes, as a JSON string, and other bytes as [`shown`].
+/// Formats `bytes` for use within a sentence. Text becomes a quoted JSON string, and [`shown`]
+/// formats other bytes.
 pub(crate) fn quoted(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) => escaped(&json!(text).to_string()),
@@ -226,8 +229,8 @@ fn looks_encoded(text: &str) -> bool {
         || text.strip_prefix('"').is_some_and(|rest| rest.contains('\\') || rest.starts_with("0x"))
 }
 
-/// Quotes bytes as one word of a command that a message advises. A shell reads the word as exactly
-/// these bytes, and runs no part of them.
+/// Quotes `bytes` as one shell word, for messages that suggest a command. A shell reads the word as
+/// exactly these bytes, and runs no part of them.
 pub(crate) fn shell_word(bytes: &[u8]) -> String {
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-+:,@%".contains(byte);
     match std::str::from_utf8(bytes) {
@@ -249,14 +252,14 @@ fn for_terminal(value: &[u8]) -> String {
     }
 }
 
-/// Escapes the characters of a JSON text that a terminal may act on. The text keeps its meaning,
-/// because such characters can only be inside strings.
+/// Escapes the characters in `json` that a terminal may act on. The JSON keeps its meaning, because
+/// such characters can only be inside strings.
 pub(crate) fn escaped(json: &str) -> String {
     text_file::escaped_json(json)
 }
 
-/// Escapes the characters that a terminal acts on, except line ends and tabs. The text may quote
-/// what others wrote, and they must not control the terminal.
+/// Escapes the characters that a terminal acts on, except line ends and tabs. `text` may quote
+/// untrusted input, which must not control the terminal.
 pub(crate) fn harmless(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {

@@ -10,14 +10,14 @@ use std::sync::OnceLock;
 /// The data directory of the node that this process runs.
 static DATA: OnceLock<PathBuf> = OnceLock::new();
 
-/// Makes reports of panics go to the data directory of the node. Otherwise they would go to the
+/// Sends panic reports to `data`, the data directory of the node. By default, reports go to the
 /// temporary directory, which a service or container loses when the node ends.
 pub(crate) fn report_to(data: &Path) {
     DATA.get_or_init(|| data.to_owned());
 }
 
 /// Installs a hook for panics. The hook writes a report to a file, names the file on stderr, and
-/// exits with code 70. It ignores the panics that the ledger catches: those of applications.
+/// exits with code 70. The hook ignores panics in applications, since the ledger catches those.
 pub(crate) fn install_report() {
     std::panic::set_hook(Box::new(|panic| {
         if quorate_ledger::panics::keep_if_caught(panic) {

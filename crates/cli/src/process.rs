@@ -7,13 +7,13 @@ use std::path::Path;
 pub(crate) fn start_time(pid: u32) -> Option<u64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The second field is the program's name in parentheses. The name itself may contain spaces and
-    // parentheses, so this counts the fields after the last closing parenthesis.
+    // parentheses, so count the fields after the last closing parenthesis.
     let rest = stat.rsplit_once(')')?.1;
     rest.split_whitespace().nth(19)?.parse().ok()
 }
 
-/// Says which process listens on a port of this machine. `None` if /proc does not show it to this
-/// user.
+/// Says which process listens on a port of this machine. `None` if /proc does not show the process
+/// to this user.
 pub(crate) fn holder_of_port(protocol: &str, port: u16) -> Option<String> {
     let table = std::fs::read_to_string(format!("/proc/net/{protocol}")).ok()?;
     let wanted = format!(":{port:04X}");

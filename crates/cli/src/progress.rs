@@ -6,7 +6,7 @@ use std::cell::Cell;
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
-/// Time between two lines, if stderr is no terminal.
+/// Time between two lines, if stderr is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) enum Progress {

@@ -1,5 +1,6 @@
 //! JSON Schemas of all documents that `-o json` writes, and of the file that `tx submit` reads.
-//! Later versions of the program may add fields to a `v1` document, but never remove or change one.
+//! Later versions of the program may add fields to a `v1` document, but never remove or change a
+//! field.
 
 use serde_json::{Map, Value, json};
 
@@ -92,7 +93,8 @@ const RIGHTS: Fields = &[
     ("height", "integer"),
     ("block_time", "time"),
 ];
-/// The client that signed a transaction, and its name; the name is null if the ledger has none.
+/// The client that signed a transaction, and its name; the name is null if the ledger has no name
+/// for the client.
 const SENDER: Fields = &[("sender?", "string"), ("sender_name?", "any")];
 const LOCAL: Fields = &[("height", "integer"), ("consistency", "string")];
 /// The fields of a list. `more` says whether there are further entries. To get them, the user

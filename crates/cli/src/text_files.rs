@@ -5,8 +5,8 @@ use quorate_types::ErrorCode;
 use quorate_types::text_file::{self, TextFileError};
 use std::path::Path;
 
-/// Reads a text file in any form in which editors save it; `-` is standard input. Refuses files
-/// that are larger than any file that people write.
+/// Reads a text file in any of the forms that editors save; `-` is standard input. Refuses a file
+/// above `text_file::MAX_BYTES`, a size that no hand-written file reaches.
 pub(crate) fn read(path: &Path) -> Result<String> {
     read_at_most(path, text_file::MAX_BYTES).map_err(|error| refused(path, &error))
 }

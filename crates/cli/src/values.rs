@@ -1,4 +1,5 @@
-//! Reads values and payloads, which may be any bytes, from arguments, files and standard input.
+//! Reads values and payloads from arguments, files and standard input. A value or payload may
+//! contain any bytes.
 
 use crate::failure::{Failure, Result};
 use crate::text_files;
@@ -12,8 +13,8 @@ use std::path::Path;
 /// The path that stands for standard input.
 const STDIN: &str = "-";
 
-/// Returns the value of an argument, or else of a file. The argument parser requires one of the
-/// two.
+/// Returns the bytes of `argument`, or else the content of `file`. The argument parser requires one
+/// of the two.
 pub(crate) fn given(argument: Option<OsString>, file: Option<&Path>) -> Result<Vec<u8>> {
     match (argument, file) {
         (Some(value), _) if is_stray_option(&value, std::env::args_os()) => {
@@ -31,8 +32,9 @@ pub(crate) fn given(argument: Option<OsString>, file: Option<&Path>) -> Result<V
     }
 }
 
-/// Whether a value is probably a misspelled option. Values such as `-5` and `-----BEGIN` begin with
-/// a hyphen too. After the argument `--`, nothing is taken for an option.
+/// Whether a value is probably a misspelled option. A leading hyphen is not enough, since values
+/// such as `-5` and `-----BEGIN` have one too. After the argument `--`, nothing is taken for an
+/// option.
 fn is_stray_option(value: &OsStr, mut arguments: impl Iterator<Item = OsString>) -> bool {
     let text = value.as_bytes();
     let name = text.strip_prefix(b"--").or_else(|| text.strip_prefix(b"-")).unwrap_or_default();

@@ -7,7 +7,7 @@ use quorate_client::{
 };
 use std::time::{Duration, Instant};
 
-/// How long a test waits for a change. All keys that expire do so earlier.
+/// How long a test waits for a change. Every expiring key in these tests expires within this time.
 const LONG: Duration = Duration::from_secs(20);
 
 async fn execute(client: &Client, operations: impl Iterator<Item = Operation>) {
@@ -87,8 +87,9 @@ async fn a_watcher_learns_that_a_key_expired() {
     assert_eq!(next(&mut history).await, ("w/1".to_owned(), true));
 }
 
-/// A process has taken 1,024 numbers and sent no transaction with them, so the ledger would refuse
-/// the next number of this session. The client must notice this before it sends the write.
+/// A process has reserved 1,024 transaction numbers of a session without using them, so the ledger
+/// would refuse the next number. The client must notice that the session is blocked before it sends
+/// the write.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_in_a_blocked_session_takes_effect_at_once() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
@@ -127,8 +128,8 @@ async fn input_outside_of_the_limits_costs_no_transaction() {
     assert_eq!(client.session().take().unwrap().1, before.next(), "no number was used");
 }
 
-/// Operators can make a ledger private later. A client then signs its requests, although the genesis
-/// does not ask for it.
+/// Operators can make a ledger private later. A client then signs its requests, although the
+/// genesis does not require signed requests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_outcome_can_be_the_first_read_of_a_ledger_that_became_private() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();

@@ -142,8 +142,8 @@ async fn client(ledger: &DevLedger, endpoints: Vec<String>) -> Client {
     builder.connect().await.unwrap()
 }
 
-/// Two clients. The first one knows the liar in place of replica 0, and the honest replicas. The
-/// second one knows only the liar.
+/// Connects two clients. The first knows all replicas, but has the liar in place of replica 0. The
+/// second knows only the liar.
 async fn among_others_and_alone(ledger: &DevLedger, liar: String) -> (Client, Client) {
     let mut endpoints = ledger.endpoints().to_vec();
     endpoints[0] = liar.clone();
@@ -194,7 +194,7 @@ async fn forged_answers_are_refused_with_every_consistency() {
     assert_eq!(lies(), before);
 }
 
-/// The liar leaves every third block out of a stream, and sends the block before it again.
+/// The liar replaces every third block of a stream with a copy of the previous block.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_notices_that_a_block_is_left_out() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
@@ -257,8 +257,8 @@ async fn a_current_read_refuses_an_old_proof() {
     assert!(liar.lies.load(Ordering::Relaxed) >= 2);
 }
 
-/// A client judges the age of a block by its own clock, or by the clocks of a quorum of gateways,
-/// but not by the clock of a single gateway.
+/// A client computes the age of a block from its own clock, or from the clocks of a quorum of
+/// gateways, but never from the clock of a single gateway.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn x2_a_gateway_with_a_false_clock_cannot_make_an_old_block_look_new() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
@@ -273,13 +273,13 @@ async fn x2_a_gateway_with_a_false_clock_cannot_make_an_old_block_look_new() {
     let of_now = Freshness { height: 0, max_age: Some(Duration::ZERO) };
     let old = alone.read_proven(&KEY, of_now).await.unwrap_err();
     assert!(matches!(old, ClientError::TooOld(_)), "{old}");
-    // For the expiry of a transaction, a client does use the clock of the only gateway that it
-    // knows, since its own clock may be the wrong one.
+    // To set the expiry time of a transaction, a client does use the clock of its only gateway,
+    // since the client's own clock may be the wrong one.
     let valid_until =
         |client: &Client| client.sign(&Operations::default()).unwrap().transaction.valid_until.0;
     assert!(valid_until(&alone) + 110_000 < valid_until(&among));
-    // The client's first transaction expires. The proof of this shows the client the ledger's time,
-    // so its second transaction commits.
+    // The client's first transaction expires. The proof of expiry shows the client the ledger's
+    // time, so the second transaction commits.
     assert!(alone.kv().put("a", "2").await.unwrap().committed().is_ok());
 }
 
@@ -321,8 +321,8 @@ async fn a_silent_gateway_does_not_delay_reads() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
     let honest = ledger.client().await.unwrap();
     assert!(honest.kv().put("a", "1").await.unwrap().done().is_some());
-    // A client prefers the primary's gateway, unless another gateway answers its first request much
-    // earlier. This can happen on a busy machine, so the test may need several tries.
+    // A client prefers the primary's gateway, unless another gateway answers the client's first
+    // request much earlier. This can happen on a busy machine, so the test may need several tries.
     for _ in 0..20 {
         let status = honest.status().await.into_iter().find_map(|(_, status)| status.ok()).unwrap();
         let primary = usize::try_from(status.primary).unwrap();
@@ -347,8 +347,8 @@ async fn a_silent_gateway_does_not_delay_reads() {
     panic!("in none of 20 tries did a client send all its reads to the silent gateway first");
 }
 
-/// A gateway limits how many calls of one connection it answers at the same time. This one answers
-/// 200 calls at the same time, like nodes of earlier versions.
+/// A gateway limits the number of concurrent calls on one connection. The gateway in this test
+/// allows 200, like nodes of earlier versions.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_that_wait_for_outcomes_do_not_hinder_others() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();

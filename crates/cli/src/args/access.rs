@@ -10,7 +10,7 @@ use std::time::Duration;
 pub(crate) enum Access {
     /// Let clients send transactions
     ///
-    /// The command returns when all gateways in reach accept transactions of the new clients.
+    /// The command returns when all reachable gateways accept transactions from the new clients.
     #[command(
         after_help = "Examples:\n  quorate client add shop qpk1... --key operator.pem\n  quorate client add \
                             --file clients.csv --key operator.pem\n\nThe file has a client on each line: \
@@ -40,8 +40,8 @@ pub(crate) enum Access {
     },
     /// Accept the transactions of a frozen client again
     ///
-    /// This includes transactions that the client signed while it was frozen, unless they have
-    /// expired. If a key may be stolen, remove the client instead.
+    /// The ledger then also accepts transactions that the client signed while it was frozen, unless
+    /// they have expired. If a key may have been stolen, remove the client instead.
     Unfreeze {
         /// Name or key of the client
         client: String,
@@ -58,7 +58,7 @@ pub(crate) enum Access {
         /// File with the next private key
         #[arg(long, value_name = "FILE")]
         to: PathBuf,
-        /// End the present key at once
+        /// Revoke the present key at once
         #[arg(long)]
         at_once: bool,
     },
@@ -90,12 +90,12 @@ pub(crate) enum Operators {
         /// Public key of the operator, as `quorate key show` prints it, or a file with the key
         #[arg(value_name = "KEY")]
         public: String,
-        /// Operator to whom this spare key belongs, by name or key. All keys of one operator
-        /// together count as one approval
+        /// Make the new key a spare key of this operator, given by name or key. All keys of one
+        /// operator together count as one approval
         #[arg(long, value_name = "OPERATOR")]
         spare_of: Option<String>,
     },
-    /// Remove an operator's key, and the proposals that it has signed
+    /// Remove an operator's key, and the proposals that this key has signed
     Remove {
         /// Name or key of the operator
         operator: String,

@@ -49,8 +49,8 @@ impl Cli {
     }
 }
 
-/// In Compose files and CI systems, unneeded variables often have an empty value. Such a variable
-/// counts as not set.
+/// Treats environment variables with an empty value as not set. Compose files and CI systems often
+/// give unneeded variables an empty value.
 fn without_empty_variables(command: Command) -> Command {
     let unset = |arg: Arg| {
         let value = arg.get_env().and_then(std::env::var_os);
@@ -59,15 +59,15 @@ fn without_empty_variables(command: Command) -> Command {
     command.mut_args(unset).mut_subcommands(without_empty_variables)
 }
 
-/// The same commands, but their positional values cannot begin with a hyphen. Otherwise clap would
-/// take an option with an attached value, such as `-ojson`, for a value of the command.
+/// Forbids a leading hyphen in the positional values of `command` and its subcommands. If the
+/// hyphen were allowed, clap would mistake an option such as `-ojson` for a positional value.
 fn without_hyphen_values(command: Command) -> Command {
     let strict = |arg: Arg| if arg.is_positional() { arg.allow_hyphen_values(false) } else { arg };
     command.mut_args(strict).mut_subcommands(without_hyphen_values)
 }
 
-/// If an environment variable that is not UTF-8 caused the error, replaces the error with one that
-/// names the variable.
+/// If `error` comes from an environment variable that is not UTF-8, returns an error that names the
+/// variable.
 fn name_variable(error: clap::Error) -> clap::Error {
     let command = Cli::command();
     let is_other =
@@ -81,7 +81,7 @@ fn name_variable(error: clap::Error) -> clap::Error {
     }
 }
 
-/// The names of all variables that options read.
+/// Adds to `found` the name of every environment variable that an option reads.
 fn of_options(command: &Command, found: &mut Vec<String>) {
     let names = command.get_arguments().filter_map(Arg::get_env);
     found.extend(names.filter_map(|name| name.to_str().map(str::to_owned)));
@@ -90,8 +90,8 @@ fn of_options(command: &Command, found: &mut Vec<String>) {
     }
 }
 
-/// Warns of environment variables that have no effect, and whose names are similar to that of a
-/// variable that this program reads.
+/// Returns a warning for each environment variable that looks misspelt: it has no effect, but this
+/// program reads a variable with a similar name.
 pub(crate) fn misspelt_variables() -> Vec<String> {
     // Reads no value as text, since a variable of another program may have a value that is not
     // UTF-8.
@@ -129,8 +129,8 @@ mod tests {
         meant("QUORATE_API_LISTEN", "QUORATE_API__LISTEN");
         meant("QUORATE_ENDPOINT", "QUORATE_ENDPOINTS");
         meant("QUORATE_TLSTRUST", "QUORATE_TLS_TRUST");
-        // Kubernetes sets QUORATE_SERVICE_HOST and QUORATE_PORT_7238_TCP_ADDR for a service with
-        // the name `quorate`, so they must cause no warning.
+        // For a service named `quorate`, Kubernetes sets QUORATE_SERVICE_HOST and
+        // QUORATE_PORT_7238_TCP_ADDR. These variables must cause no warning.
         for other in [
             "QUORATE_KEY",
             "QUORATE_CONFIG",

@@ -12,8 +12,8 @@ pub(crate) struct Hold {
     /// renews the lease
     #[arg(long, value_parser = duration, default_value = "15s", value_name = "TIME")]
     pub(crate) ttl: Duration,
-    /// If the lease is lost, the command gets SIGTERM. If it still runs after this time, it gets
-    /// SIGKILL; by default after a quarter of --ttl
+    /// How long the command has between SIGTERM and SIGKILL if the lease is lost; by default a
+    /// quarter of --ttl
     #[arg(long, value_parser = duration, value_name = "TIME")]
     pub(crate) grace: Option<Duration>,
     /// Fail at once if another process holds the lock

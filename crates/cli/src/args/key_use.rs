@@ -5,12 +5,12 @@ use super::{Access, Block, Command, Kv, Lease, Member, Node, Operators, Rules, T
 /// What a command does with the key of the user.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum KeyUse {
-    /// It signs transactions.
+    /// The command signs transactions.
     #[default]
     Signs,
-    /// It reads the ledger. Only a private ledger requires a key for that.
+    /// The command reads the ledger. Only a private ledger requires a key for that.
     Reads,
-    /// It asks replicas only for what they tell everybody, even without a key.
+    /// The command asks only for information that replicas give to everybody, even without a key.
     Nothing,
 }
 

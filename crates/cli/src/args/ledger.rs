@@ -65,9 +65,9 @@ pub(crate) enum Tx {
     },
     /// Prevent a transaction from taking effect
     ///
-    /// This submits an empty transaction with the same session and number. The ledger executes only
-    /// one of the two transactions: the one that it orders first. If this is the original
-    /// transaction, the command fails and names the block of the original.
+    /// The command submits an empty transaction with the same session and number. The ledger
+    /// executes only one of the two transactions: the one that it orders first. If the original
+    /// transaction comes first, the command fails and names the block of the original.
     Cancel {
         /// Id of a transaction that this machine submitted, or the SESSION and NUMBER of a
         /// transaction
@@ -80,7 +80,8 @@ pub(crate) enum Tx {
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Bench {
-    /// Number of clients. Each has one transaction at a time under way, unless --rate is given
+    /// Number of clients. Each client has one transaction in flight at a time, unless --rate is
+    /// given
     #[arg(short, long, default_value_t = 32)]
     pub(crate) clients: usize,
     /// Transactions per second, sent on schedule even if earlier ones have no outcome yet (open
@@ -99,11 +100,11 @@ pub(crate) struct Bench {
     /// Send this payload in each transaction, on a ledger with an application other than `kv`
     #[arg(long, value_name = "TEXT", conflicts_with_all = ["appends", "reads"], allow_hyphen_values = true)]
     pub(crate) payload: Option<OsString>,
-    /// Measure reads with this consistency instead of writes. `current` reads that run at the same
-    /// time share their requests to the replicas
+    /// Measure reads instead of writes, and read with this consistency. With `current`, the client
+    /// combines concurrent reads into shared requests to the replicas
     #[arg(long, value_parser = ["current", "proven", "local"], conflicts_with = "appends", value_name = "CONSISTENCY")]
     pub(crate) reads: Option<String>,
-    /// Number of keys that sign; more than one needs a ledger that was created with --open
+    /// Number of signing keys. To use more than one, the ledger must have been created with --open
     #[arg(long, default_value_t = 1)]
     pub(crate) keys: usize,
     /// How long to send transactions or reads before measuring starts
@@ -113,7 +114,8 @@ pub(crate) struct Bench {
     /// syncs of the disk per second
     #[arg(long)]
     pub(crate) floor: bool,
-    /// Write the distribution of latencies to this file, each line `percentile milliseconds`
+    /// Write the distribution of latencies to this file. Each line has the form
+    /// `percentile milliseconds`
     #[arg(long, value_name = "FILE")]
     pub(crate) hdr: Option<PathBuf>,
 }
@@ -144,8 +146,8 @@ pub(crate) enum Kv {
         /// Fail if the key is already set
         #[arg(long)]
         if_absent: bool,
-        /// Remove the key after this much ledger time. On an idle ledger, the key can stay up to a
-        /// quarter longer
+        /// Remove the key after this much ledger time. On an idle ledger, the key can stay up to
+        /// 25% longer than this time
         #[arg(long, value_name = "TIME", value_parser = duration)]
         ttl: Option<Duration>,
         /// Fail unless the lock NAME is still held with this fencing token
@@ -158,9 +160,9 @@ pub(crate) enum Kv {
     ///
     /// By default, the read is a transaction, ordered with all writes and proven by a receipt.
     ///
-    /// If the output goes to a file or a pipe, it is exactly the bytes of the value, without an
-    /// added line end. On a terminal, a line end follows the value, and a value that is not text
-    /// appears in hex.
+    /// To a file or a pipe, the command writes exactly the bytes of the value, without an added
+    /// line end. On a terminal, a line end follows the value, and a value that is not text appears
+    /// in hex.
     Get {
         /// Key
         name: OsString,
@@ -177,7 +179,7 @@ pub(crate) enum Kv {
         /// `local`: the answer is what one replica has, without proof.
         #[arg(long, value_parser = ["ordered", "current", "proven", "local"], default_value = "ordered")]
         consistency: String,
-        /// With `proven`: largest age of the state. If no replica has a state that is new enough,
+        /// With `proven`: how old the state may be. If no replica has a state that is new enough,
         /// the read becomes `current`
         #[arg(long, value_name = "TIME", value_parser = duration)]
         max_age: Option<Duration>,
@@ -349,8 +351,8 @@ pub(crate) enum Block {
 pub(crate) enum Lease {
     /// End the lock of any client. Only operators can do this
     ///
-    /// The holder can go on until it notices the loss. Until then, only a resource that checks the
-    /// fencing token refuses the holder's writes.
+    /// The holder can keep working until it notices that it has lost the lock. In the meantime, a
+    /// resource refuses the holder's writes only if it checks the fencing token.
     End {
         /// Name of the lock
         name: String,

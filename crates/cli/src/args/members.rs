@@ -14,7 +14,7 @@ pub(crate) enum Key {
         #[arg(long)]
         out: PathBuf,
         /// `client` and `operator` create one key. `replica` creates the two keys of a member, and
-        /// member.toml with their public parts
+        /// writes their public parts to member.toml
         #[arg(long, value_parser = ["client", "operator", "replica"], default_value = "client")]
         role: String,
         /// Name of the member in member.toml; by default the name of the directory

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Rules {
-    /// Show the version of the rules that the ledger follows, and the newest that each member's
-    /// program knows
+    /// Show the version of the rules that the ledger follows, and the newest version that each
+    /// member's program knows
     Show,
-    /// Approve as an operator that the rules are raised by one version, and print the approval
+    /// As an operator, approve raising the rules by one version, and print the approval
     #[command(
         after_help = "If several operators must approve, each one approves what the previous one printed:\n  \
                       quorate rules approve --key first.pem > first.txt\n  quorate rules approve first.txt --key \
@@ -22,8 +22,8 @@ pub(crate) enum Rules {
         approval: Option<String>,
         #[command(flatten)]
         raising: Raising,
-        /// Directory of a member's node, whose vote key then approves. Needed only on a ledger
-        /// without operators, where every member must approve
+        /// Directory of a member's node: sign the approval with the vote key of this node. Needed
+        /// only on a ledger without operators, where every member must approve
         #[arg(long, value_name = "DIR")]
         dir: Option<PathBuf>,
     },
@@ -37,7 +37,8 @@ pub(crate) enum Rules {
                             to an older program only if the raise fails, and only once the time of \
                             --valid-for is over.")]
     Raise {
-        /// Output of `rules approve`, or files that hold it. The key of --key also approves
+        /// Output of `rules approve`, or files that hold it. The command adds an approval signed
+        /// with --key
         approvals: Vec<String>,
         #[command(flatten)]
         raising: Raising,

@@ -43,8 +43,9 @@ pub(super) fn application(name: &str) -> Result<String, String> {
     }
 }
 
-// What a new ledger tolerates and executes, and who may use it. Not a doc comment, since clap would
-// make it the help text of each command with these options.
+// The options of a new ledger: how many faults it tolerates, which application it runs, and who may
+// use it. This is not a doc comment, since clap would use a doc comment as the help text of each
+// command with these options.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct NewLedger {
     #[command(flatten)]

@@ -137,7 +137,8 @@ async fn rotate(context: &Context, to: &Path, at_once: bool) -> Result {
     Ok(())
 }
 
-/// Waits until the gateways in reach know a change, so that the next command finds it in effect.
+/// Waits until the reachable gateways have the block at `height`, so that the next command sees the
+/// change that this block made.
 async fn settle(context: &Context, client: &Client, height: u64) {
     let late = client.access().settle(height).await;
     if !late.is_empty() {
@@ -149,7 +150,7 @@ async fn settle(context: &Context, client: &Client, height: u64) {
 }
 
 /// Approves a change of clients, operators or settings. `member approve` and `operator approve`
-/// call this if the id is not that of a change of members.
+/// call this function if `proposal` is not a membership change.
 pub(crate) async fn approve(context: &Context, client: &Client, proposal: TransactionId) -> Result {
     let found = client.access().proposals().await?.into_iter().find(|found| found.id == proposal);
     let pending = found.map(|found| found.pending).ok_or_else(|| {
@@ -164,7 +165,7 @@ pub(crate) async fn approve(context: &Context, client: &Client, proposal: Transa
     Council::of(context, client.clone()).await?.report(&[proposal], &done, &words, json!({})).await
 }
 
-/// What a key may do, as a quorum of members has signed it.
+/// Describes in words what a key may do, according to a state that a quorum of members has signed.
 pub(crate) fn rights_text(rights: &KeyRights) -> String {
     let name = rights.name().map_or_else(String::new, |name| format!("{}  ", word(name)));
     format!(
@@ -177,7 +178,7 @@ pub(crate) fn rights_text(rights: &KeyRights) -> String {
     )
 }
 
-/// The same as a JSON document.
+/// Describes in a JSON document what a key may do.
 pub(crate) fn rights_document(schema: &str, rights: &KeyRights) -> Value {
     let record = rights.record.as_ref();
     let key = |key: PublicKey| public_key_to_text(&key);

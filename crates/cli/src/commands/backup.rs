@@ -21,8 +21,8 @@ use state::{ProvenState, Unproven};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How long to wait until this node has stored all blocks that the ledger had confirmed when the
-/// command began, with their certificates.
+/// How long to wait for this node to catch up. The node has caught up when it has stored all blocks
+/// that were confirmed when the command began, and their certificates.
 const CONFIRMED_LIMIT: Duration = Duration::from_secs(10);
 /// How long to wait until this node has stored all blocks up to the state that the backup will
 /// contain. The state may come from another node, which can be ahead of this one.
@@ -101,8 +101,8 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
     };
     let header = newest_header(&backup, &trust).map_err(|failure| failure.in_files(&files))?;
     let height = backup.tip();
-    // If the node had already removed old blocks, the backup lacks them, so they do not count as
-    // new.
+    // If the node had already pruned old blocks, the backup lacks those blocks. Do not count them
+    // as new.
     let new = height.get().saturating_sub(had.get().max(backup.first().get().saturating_sub(1)));
     let missing = newest.get().saturating_sub(height.get());
     let document = json!({
@@ -150,9 +150,9 @@ impl<'a> Source<'a> {
         newest_height(&self.disk, self.ledger).map_err(|error| Failure::io(&self.files.blocks, &error))
     }
 
-    /// Copies the blocks that certificates prove. The caller has a proof of the blocks up to
-    /// `proven`. While the backup ends below `wanted`, waits up to `limit` for more blocks of a
-    /// running node.
+    /// Copies blocks up to the newest certified one, or up to `proven` if that is higher. The
+    /// caller has a proof of the blocks up to `proven`. If the backup then ends below `wanted` and
+    /// the node is running, waits up to `limit` for more blocks.
     async fn copy(&self, backup: &mut Backup, (proven, wanted): (Seq, Seq), limit: Duration) -> Result {
         let begun = Instant::now();
         let progress = Progress::bytes(self.context.output, self.files.bytes());
@@ -172,8 +172,8 @@ impl<'a> Source<'a> {
     }
 }
 
-/// The header of the last block in the backup. Checks that the members signed the newest block that
-/// has a certificate.
+/// Returns the header of the last block in the backup. First checks that the backup's newest
+/// certificate is valid and matches its block.
 fn newest_header(backup: &Backup, trust: &TrustRoot) -> Result<Header, Unproven> {
     if let Some(certificate) = backup.newest_certificate()? {
         trust.check_certificate(&certificate).map_err(|error| Unproven::Invalid(error.to_string()))?;
@@ -198,8 +198,8 @@ pub(crate) fn verify(context: &Context, backup: PathBuf, replay: bool) -> Result
 }
 
 /// Checks that a backup contains the state of a checkpoint with a valid certificate, or the state
-/// after block 0. `verify` alone accepts directories without a state, from which no node can be
-/// restored.
+/// after block 0. `verify` alone is not enough: it accepts a directory without a state, but no node
+/// can be restored from such a directory.
 fn check_state(backup: &Path, trust: TrustRoot) -> Result<(LedgerFiles, TrustRoot)> {
     let invalid = |what: &str, why: String| {
         Failure::new(ErrorCode::LedgerInvalid)

@@ -19,7 +19,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// With `--rate`, the largest number of transactions that are under way at a time. With more
+/// With `--rate`, the largest number of transactions that are in flight at a time. With more
 /// transactions, this process would be the bottleneck, not the ledger.
 const OPEN_LOOP_IN_FLIGHT: usize = 1_000;
 /// Number of clients that share a session. A session has room for 1,024 transactions in flight.
@@ -93,7 +93,7 @@ async fn set_read_keys(client: &Client, size: usize) -> Result {
     }
 }
 
-/// Refuses options with which the ledger would refuse every transaction.
+/// Fails if `options` would make the ledger refuse every transaction.
 fn fits(client: &Client, options: &Bench) -> Result {
     if options.payload.is_none() {
         has_keys(client)
@@ -102,7 +102,7 @@ fn fits(client: &Client, options: &Bench) -> Result {
     may_sign(client.trust().genesis().registry, options.keys)
 }
 
-/// Refuses several keys unless every key may write.
+/// Fails if `keys` is more than 1, unless the ledger lets every key write.
 fn may_sign(registry: RegistryMode, keys: usize) -> Result {
     if keys == 1 || registry == RegistryMode::Open {
         return Ok(());
@@ -205,8 +205,8 @@ async fn closed_loop(loads: Vec<Load>, measured: &Arc<Measured>) {
     join_all(clients).await;
 }
 
-/// Sends transactions at a fixed rate, whether or not earlier ones have ended. If too many are
-/// under way, the next one waits, and its latency includes that wait.
+/// Sends transactions at a fixed rate, whether or not earlier ones have ended. If too many are in
+/// flight, the next transaction waits, and its latency includes that wait.
 async fn open_loop(loads: Vec<Load>, rate: u64, measured: &Arc<Measured>) -> Result {
     let interval = 1_000_000_000u64
         .checked_div(rate)

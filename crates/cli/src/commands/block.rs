@@ -90,8 +90,8 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
 }
 
 /// The height from which the user can list further blocks; `None` if there are none. If the user
-/// chose where the list begins, the further blocks are later ones. After a list of the newest
-/// blocks, they are earlier ones.
+/// chose the first height (`begins_there`), the list continues with later blocks. A list of the
+/// newest blocks continues with earlier blocks.
 fn further(from: u64, begins_there: bool, limit: u64, newest: u64) -> Option<u64> {
     if begins_there {
         Some(from.saturating_add(limit)).filter(|next| *next <= newest)

@@ -1,5 +1,5 @@
-//! Checks that several commands make before they do anything. The client itself checks the sizes of
-//! operations before it signs them.
+//! The checks that several commands run before they do anything. The client itself checks the sizes
+//! of operations before it signs them.
 
 use crate::failure::{Failure, Result};
 use quorate_client::Client;

@@ -1,4 +1,4 @@
-//! Compares the clocks that replicas report with each other and with the ledger's time.
+//! Compares the replicas' reported clocks with each other and with the ledger's time.
 
 use crate::clock::millis;
 use quorate_client::v1;
@@ -13,7 +13,7 @@ const LEDGER_SKEWS: u64 = 4;
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Clocks {
     /// By how many milliseconds the ledger's time is ahead of the replicas' clocks. `None` if the
-    /// time is ahead by no more than is normal.
+    /// difference is within the normal range.
     pub(crate) ledger_ahead_ms: Option<u64>,
     /// The replicas whose clocks differ from those of most others.
     pub(crate) wrong: Vec<WrongClock>,
@@ -41,7 +41,7 @@ impl WrongClock {
 
 impl Clocks {
     /// Compares what replicas report. Takes medians, so that a replica with a wrong clock does not
-    /// determine the result. `took` is how long the command waited for the reports: right clocks
+    /// determine the result. `took` is how long the command waited for the reports: correct clocks
     /// may differ by that much, since replicas do not answer at the same moment.
     pub(crate) fn compare<'s>(
         statuses: impl Iterator<Item = &'s v1::Status>,
@@ -71,8 +71,8 @@ impl Clocks {
     }
 }
 
-/// The replicas whose clocks differ from the median by more than `tolerance_ms`. Empty if these are
-/// half of the replicas or more: the command then cannot tell which clocks are right.
+/// The replicas whose clocks differ from the median by more than `tolerance_ms`. Empty if at least
+/// half of the clocks differ that much: the command then cannot tell which clocks are right.
 fn wrong_clocks(statuses: &[&v1::Status], tolerance_ms: u64) -> Vec<WrongClock> {
     let Some(right) = median(statuses.iter().map(|status| status.wall_ms).collect()) else {
         return Vec::new();

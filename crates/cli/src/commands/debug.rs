@@ -58,8 +58,8 @@ fn described(input: &ShownInput) -> Value {
     })
 }
 
-/// Feeds the recorded inputs to a new protocol core. Fails if its records, messages or signatures
-/// differ from the recorded ones.
+/// Feeds the recorded inputs to a new protocol core. Fails if the core's records, messages or
+/// signatures differ from the recorded ones.
 fn replay_file(context: &Context, file: &Path) -> Result {
     let replayed = replay(file).map_err(failed)?;
     let status = &replayed.status;

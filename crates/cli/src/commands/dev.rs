@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 /// How long the new network may take to commit its first transaction.
 const READY_LIMIT: Duration = Duration::from_secs(30);
 /// If a directory is younger than this, its network may still be starting and have no supervisor
-/// yet. Other directories without a supervisor are removed.
+/// yet. Older directories without a supervisor are removed.
 const START_LIMIT: Duration = Duration::from_secs(2);
 
 /// Runs until Ctrl-C, or until the given command ends. Returns the exit code.
@@ -130,7 +130,7 @@ fn make_dir(cache: &Path) -> Result<PathBuf> {
     Ok(dir)
 }
 
-/// Removes the directory of a dev network, and no other.
+/// Removes `dir`, but only if it is the directory of a dev network.
 fn remove(dir: &Path) {
     if dir.join(DEV_MARKER).exists()
         && let Err(error) = std::fs::remove_dir_all(dir)
@@ -139,7 +139,7 @@ fn remove(dir: &Path) {
     }
 }
 
-/// Removes the directories of networks whose supervisor was killed before it could remove them.
+/// Removes the directory of each network whose supervisor was killed before it could clean up.
 fn remove_stale(cache: &Path) {
     for entry in std::fs::read_dir(cache).into_iter().flatten().flatten() {
         let path = entry.path();

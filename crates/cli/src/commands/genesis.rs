@@ -105,7 +105,7 @@ fn named_keys(kind: &str, keys: &[String]) -> Result<Vec<NamedKey>> {
     keys.iter().enumerate().map(named).collect()
 }
 
-/// Reads the genesis from `file`, or else takes that of the ledger in use.
+/// Reads the genesis from `file`. Without `file`, returns the genesis of the ledger in use.
 fn given_or_in_use(context: &Context, file: Option<&Path>) -> Result<TrustRoot> {
     match file {
         Some(file) => read_genesis(file),

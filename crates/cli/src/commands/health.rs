@@ -1,5 +1,5 @@
 //! `quorate health`: tells scripts and orchestrators whether replicas accept transactions. With
-//! `--deep`, commits a transaction to prove it.
+//! `--deep`, it also commits a transaction as proof.
 
 use crate::commands::outcome::committed;
 use crate::commands::quorum::{NO_QUORUM_EXIT, TwoResults, Voters, local_replicas};
@@ -35,9 +35,10 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     let (mut commit, mut agreement) = (None, None);
     if deep {
         let statuses = || answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
-        // While replicas disagree on a result, an empty transaction would get no outcome. It would
-        // also use up one of the few blocks that can be executed before the members sign the next
-        // checkpoint, and the repair needs such a block.
+        // While replicas disagree on a result, an empty transaction would get no outcome. The
+        // transaction would also use up a block. Replicas can execute only a few blocks before the
+        // members must sign the next checkpoint, and repairing the disagreement needs one of those
+        // blocks.
         if let Some(results) = TwoResults::found(client.trust().members(), statuses()) {
             return Err(Failure::new(ErrorCode::NoQuorum)
                 .what(format!("not healthy: {}", results.text()))
@@ -89,9 +90,9 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     Ok(if healthy { 0 } else { NO_QUORUM_EXIT })
 }
 
-/// If too few replicas vote to commit anything, returns a sentence that says how many do. Even
-/// then, a replica may accept transactions: it knows which members it reaches, but not which of
-/// them vote.
+/// If the voting replicas are too few for a quorum, returns a sentence that says how many vote. A
+/// replica may accept transactions even without a quorum: it knows which members it reaches, but
+/// not which of them vote.
 fn no_quorum(
     answers: &[(String, Result<v1::Status, String>)],
     local: &BTreeSet<String>,
@@ -138,7 +139,8 @@ fn lines(answers: &[(String, Result<v1::Status, String>)], no_quorum: Option<&st
 }
 
 /// Commits an empty transaction. It changes nothing, but is ordered, executed and signed like any
-/// other. `no_quorum` says why it cannot commit, if the replicas' reports show that.
+/// other. If the replicas' reports show that no transaction can commit, `no_quorum` holds the
+/// reason.
 async fn commit_empty(client: &Client, no_quorum: Option<&str>) -> Result<Commit> {
     let begin = Instant::now();
     let outcome = client.execute(&Operations::default()).await?;

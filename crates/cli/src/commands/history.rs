@@ -111,7 +111,7 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     Ok(())
 }
 
-/// Waits for the next write. After a while, tells the user why this takes long.
+/// Waits for the next write. After a while, tells the user why the search is slow.
 async fn with_note<T>(context: &Context, next: impl Future<Output = T>) -> T {
     tokio::pin!(next);
     tokio::select! {
@@ -152,7 +152,7 @@ fn source(client: &Client, asked: &History) -> Result<(Vec<u8>, Source)> {
     Ok((key, Source::Key(history)))
 }
 
-/// The value of `--before` with which a command shows only writes that are older than this one.
+/// The value to pass to `--before` in order to show only the writes that are older than `write`.
 fn place(write: &PastWrite) -> String {
     match (write.entry, write.index) {
         (Some(entry), _) => entry.to_string(),

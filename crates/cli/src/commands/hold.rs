@@ -24,13 +24,13 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-/// Exit code: the lease was lost and the command stopped. The program `timeout` uses the same code
-/// when the time is over.
+/// Exit code: the lease was lost, so this process stopped the command. The program `timeout` uses
+/// the same code when its time limit expires.
 const LEASE_LOST_EXIT: u8 = 124;
 /// Exit code: `quorate lock` failed before it started the command. The program `timeout` uses the
 /// same code when it fails itself.
 const NOT_STARTED_EXIT: u8 = 125;
-/// How long the ledger may take to accept that a lease is given back.
+/// How long to wait for the ledger to confirm the release of a lease.
 const GIVE_BACK_LIMIT: Duration = Duration::from_secs(1);
 /// Pause before this process asks for the lock again, after a request that failed or got no
 /// outcome.
@@ -54,7 +54,8 @@ enum Stop {
 
 /// How one run of the command ended.
 struct End {
-    /// The command's own exit code; `None` if the lease was lost and the command stopped.
+    /// The command's own exit code; `None` if this process stopped the command because the lease
+    /// was lost.
     code: Option<u8>,
     /// Whether a signal has asked this process to end.
     signalled: bool,
@@ -142,8 +143,8 @@ fn failure(error: LeaseError) -> Failure {
     }
 }
 
-/// Writes a note in a thread of its own. A stopped terminal or a full pipe must not keep this
-/// process from ending the command in time.
+/// Writes a note from a separate thread. A stopped terminal or a full pipe can block the write, and
+/// this process must still end the command in time.
 fn note(context: &Context, text: String) {
     let output = context.output;
     let (done, written) = std::sync::mpsc::channel();
@@ -154,8 +155,8 @@ fn note(context: &Context, text: String) {
     let _ = written.recv_timeout(NOTE_LIMIT);
 }
 
-/// How long the command has between SIGTERM and SIGKILL. Fails if this is so long that too little
-/// time is left for two renewals before SIGTERM.
+/// How long the command has between SIGTERM and SIGKILL. Fails if this grace period leaves too
+/// little time to renew the lease twice before SIGTERM.
 fn grace(hold: &Hold, candidate: &Candidate) -> Result<Duration> {
     let grace = hold.grace.unwrap_or(hold.ttl / 4);
     let most = candidate.holds_for().saturating_sub(hold.ttl / RENEWALS * 2);
@@ -172,8 +173,8 @@ fn grace(hold: &Hold, candidate: &Candidate) -> Result<Duration> {
         .fix("choose a longer --ttl, or a shorter --grace"))
 }
 
-/// Gives the lease back, so that other processes can take the lock at once. If this fails, they
-/// wait until the lease ends.
+/// Releases the lease, so that other processes can take the lock at once. If the release fails,
+/// other processes must wait until the lease ends.
 async fn give_back(candidate: &Candidate) {
     let _ = tokio::time::timeout(GIVE_BACK_LIMIT, candidate.give_back()).await;
 }
@@ -228,7 +229,7 @@ async fn acquire(
                 if hold.no_wait || !is_temporary(failure.code) {
                     return Err(failure);
                 }
-                // Waiting loses nothing: without a quorum, no other process can take the lock
+                // Waiting does no harm: without a quorum, no other process can take the lock
                 // either.
                 note(context, format!("waiting  {}", failure.sentence()));
                 tokio::time::sleep(RETRY_PAUSE).await;
@@ -252,7 +253,7 @@ fn is_temporary(code: ErrorCode) -> bool {
     )
 }
 
-/// Whether this signal ends a process that has no handler for it.
+/// Whether `signal` counts as a request to end.
 fn ends(signal: Signal) -> bool {
     !matches!(signal, Signal::SIGUSR1 | Signal::SIGUSR2 | Signal::SIGWINCH)
 }
@@ -284,7 +285,7 @@ async fn run_command(
     note(context, format!("held     {} (fence {})", hold.name, held.fence()));
     let mut lease = candidate.keep(held);
     // SIGHUP asks some programs to end, and others to read their configuration again. If the
-    // command ends within `grace` after a SIGHUP, this signal counts as a request to end.
+    // command ends within `grace` after a SIGHUP, the SIGHUP counts as a request to end.
     let (mut signalled, mut hung_up) = (false, None::<Instant>);
     let mut stop = Stop::NotAsked;
     let status = loop {
@@ -333,7 +334,7 @@ pub(crate) async fn show(context: &Context, name: &str, receipt: Option<&Path>) 
     if let Some(path) = receipt {
         write_proof(&client, &key, &read, path)?;
     }
-    // An idle ledger makes no block when a lease ends, so its last state can contain an ended
+    // An idle ledger makes no block when a lease ends, so the latest state can still contain that
     // lease. This machine's clock decides whether a lease has ended.
     let Some(lease) = read.lease(0).filter(|lease| lease.expires.0 > wall_ms()) else {
         return Err(Failure::new(ErrorCode::NotFound)

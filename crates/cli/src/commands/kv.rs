@@ -36,8 +36,8 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
                 .await
         }
         Kv::Delete { name, write: how } => {
-            // This accepts an empty key: an old ledger may have one, although no command creates
-            // it.
+            // Deleting accepts an empty key. No command creates such a key, but an old ledger may
+            // have one.
             let delete = Operation::Delete { key: name.into_vec() };
             change(context, &how, "quorate.kv.delete.v1", vec![delete]).await
         }
@@ -132,7 +132,7 @@ async fn get_ordered(context: &Context, how: &crate::args::Write, name: &[u8]) -
 }
 
 /// Reads a key from the state at a certified block, without a transaction. Without `freshness`, the
-/// answer is current.
+/// read has the consistency `current`.
 async fn get_proven(
     context: &Context,
     how: &crate::args::Write,
@@ -197,8 +197,8 @@ async fn get_local(context: &Context, name: &[u8]) -> Result {
     Ok(())
 }
 
-/// Prints a value. The JSON document also has the consistency and the proof of the read, and the
-/// height and time of the block whose state was read.
+/// Prints a value. The JSON document also has the consistency and the proof of the read. `height`
+/// and `block_time` describe the block whose state was read, and go into the document too.
 fn print_value(
     context: &Context,
     name: &[u8],

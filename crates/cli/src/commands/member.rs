@@ -58,7 +58,8 @@ async fn client(context: &Context) -> Result<Client> {
     as_operator(context).client(None).await
 }
 
-/// The same context with an operator's key: that of the options, or else that of the local testnet.
+/// Returns a copy of `context` that signs as an operator. It uses the key that the options name, or
+/// else the operator key of the local testnet.
 pub(crate) fn as_operator(context: &Context) -> Context {
     let mut context = context.clone();
     let near =
@@ -80,8 +81,8 @@ async fn submit(context: &Context, client: &Client, call: &Governance) -> Result
     })
 }
 
-/// Waits for a transaction of the ledger's own application. If the ledger refuses it, the failure
-/// says why.
+/// Waits for a transaction of the ledger's own application. If the ledger refuses the transaction,
+/// the failure says why.
 pub(crate) async fn submit_call(
     context: &Context,
     submitted: impl Future<Output = std::result::Result<Outcome, ClientError>>,
@@ -114,7 +115,7 @@ async fn propose(
     report(context, client, "quorate.member.propose.v1", (done.verified.id, &done), &words, &after).await
 }
 
-/// Prints whether a change waits for approvals, or from which block on it takes effect.
+/// Prints either that a change waits for approvals, or the block at which the change takes effect.
 async fn report(
     context: &Context,
     client: &Client,
@@ -159,8 +160,8 @@ async fn rotate(context: &Context, config: &FileConfig) -> Result {
     Ok(())
 }
 
-/// The addresses of a member, for peers and for clients: those in the ledger's state, or else those
-/// in the genesis.
+/// The peer address and the client API address of a member. They come from the ledger's state, or
+/// else from the genesis.
 fn addresses(client: &Client, seat: &Seat) -> (String, String) {
     let trust = client.trust();
     let in_genesis = trust.genesis().members.iter().find(|member| member.name == seat.member.name);
@@ -180,8 +181,8 @@ struct Joining {
     faults: Option<u16>,
 }
 
-/// Describes a joining member. Signs the description with both of its keys, which proves that its
-/// node has them (G5).
+/// Describes a joining member. Signs the description with the keys `vote` and `transport`, to prove
+/// that the member's node has both keys (G5).
 fn joiner(
     client: &Client,
     (name, store): (String, StoreId),
@@ -304,7 +305,7 @@ pub(crate) async fn approve(context: &Context, id: &str, ready: Option<&str>) ->
     report(context, &client, "quorate.member.approve.v1", (proposal, &done), &words, &after).await
 }
 
-/// Takes back a change that this operator has proposed, whatever it is about.
+/// Withdraws a change of any kind that this operator has proposed.
 pub(crate) async fn withdraw(context: &Context, id: &str) -> Result {
     let client = client(context).await?;
     let proposal = txid(id)?;

@@ -81,7 +81,7 @@ pub(crate) fn run(
     crate::runtime::run(crate::runtime::new(config.threads.runtime)?, async move {
         if std::process::id() == 1 {
             // This node is the first process of a container, and so becomes the parent of all
-            // orphans. It must wait for them, or they stay zombies.
+            // orphans. The node must reap the orphans, or they stay zombies.
             tokio::spawn(reap_orphans(None));
         }
         let stop = quorate_node::stop_signal(std::io::stderr().is_terminal());

@@ -46,7 +46,8 @@ pub(crate) async fn write(context: &Context, write: &Write, operations: Operatio
     }
 }
 
-/// If a sender is not registered, adds its key to the failure, and the name that the key has or had.
+/// If `failure` says that the sender is not registered, adds the sender's key and its current or
+/// former name to `failure`.
 pub(crate) async fn with_sender(client: &Client, failure: Failure) -> Failure {
     let Some(sender) = client.public_key().filter(|_| failure.code == ErrorCode::Unregistered) else {
         return failure;
@@ -89,7 +90,8 @@ pub(crate) fn save_proof(path: Option<&Path>, outcome: &Outcome) -> Result {
     })
 }
 
-/// Waits for `work`. On a terminal, tells the user after 0.3 s and after 3 s that it still runs.
+/// Waits for `work`. On a terminal, tells the user after 0.3 s and after 3 s that `work` is still
+/// running.
 pub(crate) async fn with_progress<T>(
     context: &Context,
     work: impl Future<Output = Result<T, quorate_client::ClientError>>,
@@ -111,7 +113,8 @@ pub(crate) async fn with_progress<T>(
     Ok(work.await?)
 }
 
-/// Returns a committed transaction, and every other outcome as a failure.
+/// Returns the proven outcome if the transaction committed. Turns every other outcome into a
+/// failure.
 pub(crate) fn committed(outcome: Outcome) -> Result<ProvenOutcome> {
     let code = outcome.code();
     match outcome {

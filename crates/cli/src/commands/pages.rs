@@ -10,8 +10,8 @@ use quorate_types::ErrorCode;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-/// How long another gateway may take to reach the state from which the first gateway began the
-/// list.
+/// If a later page comes from another gateway, that gateway may be behind. This is how long it may
+/// take to reach the height of the first page.
 const BEHIND_LIMIT: Duration = Duration::from_secs(5);
 /// Pause before the next request, if the state of the gateway is too old.
 const BEHIND_PAUSE: Duration = Duration::from_millis(50);
@@ -50,7 +50,8 @@ where
     A: AsyncFnMut(Query) -> Result<LocalRead>,
 {
     /// Asks for the first page of a list with up to `limit` entries. `query` builds a request from
-    /// the last entry that was read and the number of entries still wanted, and `ask` sends it.
+    /// the last entry that was read and the number of entries still wanted. `ask` sends the
+    /// request.
     pub(crate) async fn begin(limit: Option<u32>, query: Q, mut ask: A, entries: Entries<E>) -> Result<Self> {
         let left = limit.map_or(usize::MAX, |limit| limit as usize);
         let LocalRead { endpoint, answer } = ask(query(None, page_size(left))).await?;
@@ -80,9 +81,10 @@ where
             }
         };
         let mut page = std::mem::take((self.entries)(&mut answer));
-        // A node of an older version does not say whether there are more entries. Its list ends
-        // when an answer has no new entry. Such an answer is empty. Or it repeats the only entry, if
-        // its key is empty: an empty `after` asks for the list from its beginning.
+        // A node of an older version does not say whether there are more entries. The list then
+        // ends with the first answer that has no new entry. That answer is usually empty. But if
+        // the list's only entry has an empty key, the answer repeats that entry, since an empty
+        // `after` asks for the list from its beginning.
         if page.last() == self.last.as_ref() {
             page.clear();
         }
@@ -100,8 +102,8 @@ fn page_size(left: usize) -> u32 {
     u32::try_from(left.saturating_add(1).min(PAGE)).unwrap_or(u32::MAX)
 }
 
-/// Sends a request until the answer describes the state at this height or a later one. An older
-/// state may lack entries that exist at this height.
+/// Repeats `request` until the answer comes from the state at `height` or a later one. An older
+/// state may lack entries that exist at `height`.
 async fn not_before(
     height: u64,
     request: &Query,
@@ -123,7 +125,8 @@ async fn not_before(
     }
 }
 
-/// Ends the output of a list, unless it is raw, and tells how to go on as [`tell_rest`] does.
+/// Finishes the output of `list`, which is `None` for raw output. Tells the user how to get the
+/// remaining entries, as [`tell_rest`] does.
 pub(crate) fn end(context: &Context, list: Option<List<'_>>, option: &str, next: Option<(Value, String)>) {
     if let Some(list) = list {
         list.end(&json!({ "more": next.is_some(), "next": next.as_ref().map(|(value, _)| value) }));
@@ -133,8 +136,8 @@ pub(crate) fn end(context: &Context, list: Option<List<'_>>, option: &str, next:
     }
 }
 
-/// Tells how to go on with a list that ends before all entries were listed: in the document, and in
-/// a note. `next` is the value for `option` that continues the list.
+/// Tells the user how to get the remaining entries of a truncated list, both in `document` and in a
+/// note. To continue the list, the user passes `next` to the option `option`.
 pub(crate) fn tell_rest(
     context: &Context,
     document: &mut Value,

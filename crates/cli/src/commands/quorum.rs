@@ -26,8 +26,8 @@ pub(crate) struct Answered<'s> {
 
 /// Which members vote, according to the replicas that answered.
 pub(crate) struct Voters<'s> {
-    /// The epoch and view in which the most replicas vote, of those that answered. `None` if none
-    /// of these votes.
+    /// The epoch and view with the most voting replicas. Only replicas that answered are counted.
+    /// `None` if none of them is voting.
     pub(crate) view: Option<(u64, u64)>,
     /// The names of the members that did not answer, although others are connected to them. They
     /// count as voting, since a client API may be closed to this machine while its replica votes.
@@ -36,10 +36,10 @@ pub(crate) struct Voters<'s> {
 }
 
 impl<'s> Voters<'s> {
-    /// Finds the largest group of replicas that vote in the same view, and of which one is
-    /// connected to all others. Votes of different views do not add up, and neither do those of
-    /// replicas that are cut off from each other. `runs` says whether a member that did not answer
-    /// may be running.
+    /// Finds the largest group of replicas that vote in the same view. One replica of the group
+    /// must be connected to all the others. Votes do not add up if they come from different views,
+    /// or from replicas that are cut off from each other. `runs` says whether a member that did not
+    /// answer may be running.
     pub(crate) fn count(answered: &[Answered<'s>], runs: impl Fn(&str) -> bool) -> Self {
         let mut views: BTreeMap<(u64, u64), BTreeSet<&str>> = BTreeMap::new();
         for one in answered.iter().filter(|one| one.status.state == "normal") {
@@ -59,7 +59,8 @@ impl<'s> Voters<'s> {
             let votes = usize::from(voting.contains(one.name));
             votes + others.filter(|peer| voting.contains(*peer) || heard.contains(*peer)).count()
         };
-        // The replicas that answered may all be unable to vote, but connected to members that vote.
+        // Even if none of the replicas that answered can vote, they may be connected to members
+        // that vote.
         let groups = answered.iter().filter(|one| voting.is_empty() || voting.contains(one.name)).map(group);
         let present = groups.max().unwrap_or(0);
         Self { view, heard, present }
@@ -100,7 +101,7 @@ impl<'s> Voters<'s> {
 }
 
 /// The names of the replicas in the local testnet, if the command asks that testnet. This machine
-/// reaches their client APIs, so a replica that does not answer does not run.
+/// reaches their client APIs, so a replica that does not answer is down.
 pub(crate) fn local_replicas(context: &Context) -> BTreeSet<String> {
     let dir = Context::local_network().filter(|_| context.global.endpoint.is_empty());
     let testnet = dir.and_then(|dir| Testnet::load(&dir).ok());
@@ -116,9 +117,9 @@ pub(crate) struct TwoResults<'n> {
 }
 
 impl<'n> TwoResults<'n> {
-    /// Finds the block in the replicas' answers. At least f + 1 replicas must report two results,
-    /// so that f faulty replicas cannot invent them. If fewer than f + 1 replicas answered, all
-    /// that answered must report them.
+    /// Looks in `statuses` for a block with two results. At least f + 1 replicas must report the
+    /// disagreement, so that f faulty replicas cannot invent it. If fewer than f + 1 replicas
+    /// answered, all of them must report the disagreement.
     pub(crate) fn found<'s>(
         members: &'n Members,
         statuses: impl Iterator<Item = &'s v1::Status>,

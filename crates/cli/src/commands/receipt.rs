@@ -1,5 +1,4 @@
-//! `quorate receipt`: checks and shows proofs offline: receipts, proofs of expiry and proofs of
-//! state.
+//! `quorate receipt`: checks and shows receipts, expiry proofs and state proofs offline.
 
 use crate::args::Receipt as Command;
 use crate::commands::access::{rights_document, rights_text};
@@ -151,7 +150,7 @@ fn verify(context: &Context, path: &Path) -> Result {
     Ok(())
 }
 
-/// Who signed the block of a proof that verified.
+/// The members that signed the block of a verified proof.
 struct Signed {
     names: Vec<String>,
     /// How many members had to sign.
@@ -258,8 +257,8 @@ fn show_key(context: &Context, path: &Path, proof: &KeyProof) -> Result {
 
 /// What a state proof says: the value of a key, or the holder of a lock.
 enum Subject {
-    /// A key and its value; `None` if the key is not set. For applications other than `kv`, both
-    /// are the raw bytes in the state.
+    /// A key and its value; `None` if the key is not set. For applications other than `kv`, the key
+    /// and the value are the raw bytes in the state.
     Value(Vec<u8>, Option<Vec<u8>>),
     /// The name of a lock, and its lease; `None` if no process holds it.
     Lease(Vec<u8>, Option<Lease>),

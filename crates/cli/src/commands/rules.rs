@@ -39,8 +39,8 @@ struct RulesReport {
 }
 
 /// Groups the versions in the replicas' answers by application. The ledger's own rules are under
-/// the name [`raise::LEDGER`]. If a replica's answer does not list an application, its program
-/// counts as knowing only the first version of that application's rules.
+/// the name [`raise::LEDGER`]. If a replica does not list an application, this function assumes
+/// that the replica knows only the first version of that application's rules.
 fn reports(statuses: &[v1::Status]) -> BTreeMap<String, RulesReport> {
     let mut found = BTreeMap::from([(raise::LEDGER.to_owned(), RulesReport::default())]);
     for rules in statuses.iter().flat_map(|status| &status.rules) {
@@ -118,7 +118,7 @@ fn in_words(application: &str, report: &RulesReport, members: usize) -> String {
     lines.join("\n")
 }
 
-/// Finds the next version of the rules, and sets the time until which the raise must be executed.
+/// Finds the next version of the rules, and sets the deadline for executing the raise.
 async fn target(client: &Client, raising: &Raising) -> Result<RaiseTarget> {
     let statuses = statuses(client).await;
     let application = raising.application.clone().unwrap_or_default();
@@ -134,8 +134,8 @@ async fn target(client: &Client, raising: &Raising) -> Result<RaiseTarget> {
                 .fix("name this application, or leave --application out to raise the ledger's own rules")
         }
     })?;
-    // Ledger time stands still while the ledger is idle, so the replicas' clocks count as well. The
-    // clock of this machine does not, since it may be wrong.
+    // Ledger time stands still while the ledger is idle, so use the replicas' clocks as well.
+    // Ignore the clock of this machine, since it may be wrong.
     let now = statuses.iter().map(|status| status.ledger_time_ms.max(status.wall_ms)).min().unwrap_or(0);
     let lasts = millis(raising.valid_for);
     if lasts > raise::LONGEST_MS {
@@ -155,7 +155,8 @@ fn approval_text(target: RaiseTarget, approval: Approval) -> String {
     hex::encode(Raise { target, approvals: vec![approval], declarations: Vec::new() }.to_payload())
 }
 
-/// Reads what `rules approve` printed, from the argument itself or from the file that it names.
+/// Reads an approval that `rules approve` printed. `text` is either the approval or the path of a
+/// file that holds it.
 fn read_approval(text: &str) -> Result<Raise> {
     let from_file = text_file::read(text.as_ref(), text_file::MAX_BYTES).ok();
     // Ignore line breaks: mail programs break lines that are as long as an approval.
@@ -242,8 +243,8 @@ async fn raise(context: &Context, approvals: &[String], raising: &Raising) -> Re
     Ok(())
 }
 
-/// Connects a client that can ask every member. If some members did not answer the first client,
-/// adds the addresses of client APIs from the ledger and the genesis.
+/// Connects a client that can ask every member. If some members do not answer `client`, the new
+/// client also gets the client API addresses that the ledger and the genesis list.
 async fn client_of_all_members(context: &Context, client: &Client) -> Result<Client> {
     if statuses(client).await.len() >= usize::from(client.trust().members().count()) {
         return context.client(None).await;
@@ -310,8 +311,8 @@ pub(crate) async fn raise_with(client: &Client, target: &RaiseTarget, approvals:
     }
 }
 
-/// Selects as many approvals as the ledger requires, each of a different operator. The ledger refuses
-/// a raise with more or fewer.
+/// Selects as many approvals as the ledger requires, each from a different operator. The ledger
+/// refuses a raise with more or fewer.
 async fn needed(client: &Client, approvals: &[Approval]) -> Result<Vec<Approval>> {
     let access = client.access();
     let (settings, operators) = (access.settings().await?, access.operators().await?);
@@ -331,9 +332,9 @@ fn declaration_from(wire: &v1::RulesDeclaration) -> Option<Declaration> {
     })
 }
 
-/// Raises a testnet's ledger, one version after the other, to the newest rules that all of its
-/// members know. A raise can fail because another process raised the rules first, so a failed raise
-/// is tried again.
+/// Raises a testnet's ledger to the newest rules that all of its members know, one version at a
+/// time. A raise can fail because another process raised the rules first, so a failed raise is
+/// tried again.
 pub(crate) async fn raise_to_newest(client: &Client, operators: &[Ed25519Signer]) -> Result {
     const RAISE_LIMIT: Duration = Duration::from_secs(60);
     const TRIES: usize = 5;

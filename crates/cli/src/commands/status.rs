@@ -14,8 +14,9 @@ const NO_SPARE_KEY: &str = "warning: every operator must approve each change, so
                             of members, clients and operators; add a spare key: quorate operator add NAME KEY \
                             --spare-of OPERATOR; or require fewer approvals: quorate operator approvals NUMBER";
 
-/// Prints the state of every replica that was asked. Returns the exit code: 0 if a further replica
-/// may fail, 10 if none may, 7 if there is no quorum or a block has two results.
+/// Prints the state of every replica that was asked. Returns the exit code: 0 if the ledger
+/// tolerates another failed replica, 10 if it does not, and 7 if there is no quorum or a block has
+/// two results.
 pub(crate) async fn run(context: &Context) -> Result<u8> {
     let client = context.client_or_no_quorum().await?;
     let asked = Instant::now();
@@ -73,8 +74,8 @@ pub(crate) async fn run(context: &Context) -> Result<u8> {
     for text in clocks.wrong.iter().map(WrongClock::text).chain(clocks.ledger_text()) {
         context.output.note(text);
     }
-    // A local testnet with one operator gets no warning. It keeps all keys in one directory, so a
-    // spare key would be lost together with the operator's key.
+    // A local testnet with one operator gets no warning. The testnet keeps all keys in one
+    // directory, so a spare key would be lost together with the operator's key.
     let is_local = context.global.endpoint.is_empty() && Context::local_network().is_some();
     if spare == Some(0) && !(is_local && trust.genesis().operators.len() == 1) {
         context.output.note(NO_SPARE_KEY);
@@ -144,7 +145,7 @@ fn document(endpoint: &str, answer: &Result<v1::Status, String>) -> Value {
 }
 
 /// The version of the rules that the ledger follows. If the node knows a newer one, the text names
-/// both, such as `1 of 2`. The rules of an application follow after a comma.
+/// both versions, such as `1 of 2`. The version of an application's rules follows after a comma.
 fn rules(status: &v1::Status) -> String {
     let text = |rules: &v1::RulesStatus| match rules.active == rules.known {
         true => rules.active.to_string(),

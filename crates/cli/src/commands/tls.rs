@@ -18,8 +18,8 @@ use std::time::Duration;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// How long an authority is valid. Its users have to replace every copy of ca.pem after this time.
 const AUTHORITY_DAYS: u32 = 20 * 365;
-/// Each node's certificate is valid for these hosts too, since commands on its machine use these
-/// names.
+/// Each node's certificate is valid for these hosts too, since commands on the node's machine use
+/// these names.
 const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
 /// A certificate authority that can issue certificates.
@@ -85,8 +85,8 @@ pub(crate) fn run(context: &Context, command: &Tls) -> Result {
 }
 
 impl Authority {
-    /// Creates an authority. `host` tells it apart from the authorities of other organisations.
-    /// Also returns its key in PEM.
+    /// Creates an authority, and returns it with its private key in PEM. `host` distinguishes this
+    /// authority from those of other organisations.
     fn new(host: &str, now_ms: u64) -> Result<(Self, String)> {
         let key = KeyPair::generate().map_err(|error| failed(&error))?;
         let key_pem = key.serialize_pem();
@@ -114,9 +114,9 @@ impl Authority {
         Ok(Self { pem, issuer })
     }
 
-    /// Issues a node's certificate for `key`. Returns a text with both certificates in PEM, the
-    /// node's before the authority's, and the time at which the node's certificate expires, in
-    /// milliseconds since 1970.
+    /// Issues a node's certificate for `key`. Returns the chain in PEM and the expiry time of the
+    /// node's certificate, in milliseconds since 1970. The chain has the node's certificate first,
+    /// then the authority's.
     fn issue(&self, options: &NodeCertificate, key: &KeyPair, now_ms: u64) -> Result<(String, u64)> {
         let mut hosts = options.hosts.clone();
         hosts.extend(LOCAL_HOSTS.map(str::to_owned));
@@ -125,7 +125,7 @@ impl Authority {
         let mut params = params(&options.hosts[0], &hosts, now_ms, options.days.into())?;
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        // Nodes show their certificates to each other, so they are clients too.
+        // Nodes show their certificates to each other, so each node is also a TLS client.
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         let issued = params.signed_by(key, &self.issuer).map_err(|error| failed(&error))?;
@@ -134,8 +134,8 @@ impl Authority {
     }
 }
 
-/// The parameters of a certificate that is valid for `days` days from now on, and for the day
-/// before, since the clocks of clients may be slow.
+/// The parameters of a certificate that expires in `days` days. The certificate is backdated by one
+/// day, since the clocks of clients may be slow.
 fn params(name: &str, hosts: &[String], now_ms: u64, days: u32) -> Result<CertificateParams> {
     let mut params = CertificateParams::new(hosts).map_err(|error| failed(&error))?;
     params.distinguished_name = DistinguishedName::new();
@@ -169,7 +169,7 @@ fn write_secret(path: &Path, text: &str) -> Result {
     written.map_err(|error| Failure::io(path, &error))
 }
 
-/// Replaces a file atomically, so that a running node never reads half of it.
+/// Replaces a file atomically, so that a running node never reads a half-written file.
 fn replace(path: &Path, text: &str) -> Result {
     let new = path.with_extension("pem.new");
     let written = std::fs::write(&new, text).and_then(|()| std::fs::rename(&new, path));

@@ -123,7 +123,7 @@ async fn read(context: &Context, topic: Vec<u8>, from: u64, limit: Option<u32>, 
     Ok(())
 }
 
-/// The author of an entry. Nodes of earlier versions do not name it.
+/// The author of an entry. Nodes of earlier versions do not report the author.
 fn sender(entry: &v1::TopicEntry) -> Option<PublicKey> {
     entry.sender[..].try_into().ok().map(PublicKey)
 }

@@ -276,8 +276,8 @@ pub(crate) fn operation_text(operation: &Operation) -> String {
     }
 }
 
-/// Cancels a transaction by its session and number. Given only an id, reads both from the
-/// transaction, which this machine must still have.
+/// Cancels a transaction by its session and number. If `target` is a transaction id, reads the
+/// session and number from this machine's copy of the transaction. That copy must still exist.
 async fn cancel(context: &Context, target: &[String]) -> Result {
     let client = context.client(None).await?;
     let (session, number) = match target {

@@ -79,7 +79,7 @@ enum Invalid {
     /// This program does not know the rules by which the ledger executed a block.
     Rules(UnknownRules),
     /// The block files are valid up to this height, but the stored state does not match them, or
-    /// executing them again gives other results. The text says what is wrong.
+    /// executing the blocks again gives different results. The text says what is wrong.
     Beside(Seq, String),
 }
 
@@ -116,8 +116,7 @@ impl From<ChainError> for Invalid {
     }
 }
 
-/// An entry of a block file whose content and signatures are valid. Its place in the chain is
-/// checked later.
+/// A block-file entry with valid content and signatures. Its place in the chain is checked later.
 enum Checked {
     Block(Box<CheckedContents>),
     Certificate(CheckedCertificate),
@@ -146,12 +145,13 @@ fn check(trust: &TrustRoot, entries: &[AtByte<Entry>]) -> Vec<Result<Checked, Ch
 }
 
 /// The order in which workers get entries: two each, in turn. In the files, a certificate usually
-/// follows each block. So each worker gets the same number of blocks, which are most of the work.
+/// follows each block. So each worker gets the same number of blocks. This balances the load, since
+/// checking blocks is most of the work.
 fn turns<T>(workers: &[T]) -> impl Iterator<Item = &T> {
     workers.iter().flat_map(|worker| [worker, worker]).cycle()
 }
 
-/// The failure of a command whose genesis this program cannot use.
+/// The failure for a genesis that this program cannot use.
 pub(super) fn unusable(error: LedgerError) -> Failure {
     Failure::input("the genesis cannot be used", error.to_string())
         .fix("find out why: quorate genesis check FILE")
@@ -202,7 +202,7 @@ impl<'t> Verification<'t> {
     }
 
     /// Checks all block files. One thread reads the files, the workers check the entries, and the
-    /// calling thread links the checked blocks to a chain.
+    /// calling thread links the checked blocks into a chain.
     fn read(&mut self, files: &LedgerFiles, workers: usize, progress: &Progress) -> Result<Tail, Invalid> {
         let disk = RealDisk::open(&files.blocks).map_err(|error| Invalid::File(error.into()))?;
         let trust = self.trust;
@@ -374,7 +374,8 @@ impl<'t> Verification<'t> {
     }
 }
 
-/// A value from the block files, and how many bytes of these files were read up to its end.
+/// A value from the block files, and how many bytes of these files had been read at the end of the
+/// value.
 type AtByte<T> = (T, u64);
 
 /// The loop of a worker: checks entries in batches, until there are no more entries or the

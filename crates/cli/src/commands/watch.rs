@@ -28,8 +28,8 @@ pub(crate) fn senders(block: &VerifiedBlock) -> impl Iterator<Item = PublicKey> 
 }
 
 /// Calls `of` for each block, and `show` for everything that `of` finds, in order. `show` also gets
-/// the names of the block's senders. With `--once`, ends after the first call of `show`; otherwise
-/// follows the ledger until an error.
+/// the names of the block's senders. With `--once`, ends after the first call of `show`. Without
+/// `--once`, follows the ledger until an error occurs.
 pub(crate) async fn blocks<T>(
     context: &Context,
     client: &Client,
@@ -55,7 +55,7 @@ pub(crate) async fn blocks<T>(
 }
 
 /// Waits for what `next` returns. While no gateway can be reached, asks again every second. Nothing
-/// is lost: after the outage, a stream of the client continues where it stopped.
+/// is lost: after the outage, the client's stream continues where it stopped.
 pub(crate) async fn after_outages<T>(
     context: &Context,
     mut next: impl AsyncFnMut() -> Result<T, ClientError>,

@@ -21,12 +21,12 @@ use std::time::{Duration, Instant};
 /// although transactions wait, the ledger counts as blocked.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(800);
 
-/// The phase of findings about the application. Such a finding does not make the exit code an
-/// error, since the ledger works.
+/// The phase of findings about the application. Such a finding does not change the exit code, since
+/// the ledger works.
 const APPLICATION: &str = "application";
 
-/// The step and phase of a slot whose batch a replica lacks. The JSON document says "body"; text
-/// for people says "batch".
+/// The name of the step, and of the phase, in which a replica waits for the batch of a slot. The
+/// JSON document says "body"; text for people says "batch".
 const BATCH: &str = "body";
 
 /// One thing that is wrong, with its cause and what to do.

@@ -18,8 +18,8 @@ struct Process {
     zombie: bool,
 }
 
-/// Reads the content of /proc/PID/stat. The second field is the program's name in parentheses,
-/// which may itself contain spaces and parentheses.
+/// Reads the content of /proc/PID/stat. The second field is the program's name in parentheses. The
+/// name itself may contain spaces and parentheses.
 fn parse(stat: &str) -> Option<Process> {
     let pid = stat.split_once(' ')?.0.parse().ok()?;
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
@@ -48,14 +48,15 @@ fn below(processes: &[Process], root: i32) -> Vec<i32> {
     found.split_off(1)
 }
 
-/// Sends a signal to all descendants of a process, except the processes `spared` and what is below
-/// them. Returns those that this user may not signal.
+/// Sends a signal to all descendants of `root`, except the processes in `spared` and their
+/// descendants. Returns the processes that this user has no permission to signal.
 pub(super) fn signal_below(root: Pid, what: Signal, spared: &[Pid]) -> Vec<Pid> {
     let descendants = below(&without(processes(), spared), root.as_raw()).into_iter().map(Pid::from_raw);
     descendants.filter(|pid| kill(*pid, what) == Err(Errno::EPERM)).collect()
 }
 
-/// Removes processes from the list, so that `below` does not find what is below them either.
+/// Removes `spared` from `processes`, so that `below` finds neither the spared processes nor their
+/// descendants.
 fn without(mut processes: Vec<Process>, spared: &[Pid]) -> Vec<Process> {
     processes.retain(|process| !spared.contains(&Pid::from_raw(process.pid)));
     processes
@@ -74,7 +75,7 @@ pub(super) fn has_children(spared: &[Pid]) -> bool {
     loop {
         match waitpid(ANY_CHILD, Some(WaitPidFlag::WNOHANG)) {
             Err(Errno::ECHILD) => return false,
-            // /proc may hide the processes of other users, but the kernel counts them here.
+            // /proc may hide the processes of other users, but `waitpid` still sees such children.
             Ok(WaitStatus::StillAlive) => {
                 return spared.is_empty() || children().iter().any(|child| !spared.contains(child));
             }
@@ -84,9 +85,9 @@ pub(super) fn has_children(spared: &[Pid]) -> bool {
     }
 }
 
-/// Waits for children that this process has not started itself, so that they do not stay zombies.
-/// The kernel gives orphans to the first process of a container, and to a subreaper. Does not wait
-/// for the child `own`, and never returns.
+/// Reaps children that this process has not started itself, so that they do not stay zombies. The
+/// kernel gives orphans to the first process of a container, and to a subreaper. Does not reap the
+/// child `own`, and never returns.
 pub(crate) async fn reap_orphans(own: Option<Pid>) -> Infallible {
     let Ok(mut ended) = signal(SignalKind::child()) else { return std::future::pending().await };
     loop {

@@ -5,7 +5,7 @@
 use super::{Format, Output, escaped};
 use serde_json::{Value, json};
 
-/// A table, or a JSON document with an array, whose end is not written yet.
+/// A partly written table, or a partly written JSON document with an array.
 pub(crate) struct List<'a> {
     output: Output,
     /// The column names, until the first page is written.
@@ -14,13 +14,15 @@ pub(crate) struct List<'a> {
 }
 
 impl<'a> List<'a> {
-    /// The JSON document gets the fields of `head`, and the entries in the field `name`.
+    /// Starts a list. Its JSON document has the fields of `head`, and holds the entries in the
+    /// field `name`.
     pub(crate) fn new(output: Output, head: Value, name: &'a str, columns: &'a [&'a str]) -> Self {
         let json = JsonList { is_pretty: output.format == Format::Json, head, name, has_entries: false };
         Self { output, columns: Some(columns), json }
     }
 
-    /// Writes entries: their documents if the format is JSON, else their rows.
+    /// Writes `entries`. Converts each entry with `document` if the format is JSON, and with `row`
+    /// in other formats.
     pub(crate) fn page<E>(
         &mut self,
         entries: &[E],
@@ -86,7 +88,7 @@ impl JsonList<'_> {
     }
 
     fn value(&self, value: &Value, depth: usize) -> String {
-        // JSON escapes the line ends in strings, so all others belong to the layout.
+        // JSON escapes the line ends in strings, so all remaining line ends belong to the layout.
         if self.is_pretty { format!("{value:#}").replace('\n', &self.line(depth)) } else { value.to_string() }
     }
 

@@ -31,7 +31,7 @@ pub(crate) enum Request {
     Restart {
         node: usize,
     },
-    /// Applies a rule to these directions of links. Each direction is a pair of sender and
+    /// Applies a rule to the links in `directions`. Each direction is a pair of sender and
     /// receiver.
     Link {
         directions: Vec<(usize, usize)>,
@@ -114,8 +114,9 @@ fn holder(dir: &Path) -> Option<String> {
     text.split_whitespace().next().map(ToOwned::to_owned)
 }
 
-/// Calls `work` with a short path of the testnet's socket, which leads through the open directory.
-/// A socket's path may have at most about 100 bytes, and the path of the directory can be longer.
+/// Calls `work` with a short path to the testnet's socket. A socket's path may have at most about
+/// 100 bytes, and `dir` can be longer. So this function opens `dir` and builds a path through
+/// /proc/self/fd.
 pub(crate) fn with_socket_path<R>(dir: &Path, work: impl FnOnce(&Path) -> R) -> std::io::Result<R> {
     let handle = File::open(dir)?;
     let path = PathBuf::from(format!("/proc/self/fd/{}/control.sock", handle.as_raw_fd()));

@@ -126,7 +126,8 @@ fn bind_pair(address: SocketAddr) -> Result<(TcpListener, UdpSocket, SocketAddr)
     Err(refused("udp", &std::io::ErrorKind::AddrInUse.into()))
 }
 
-/// Marks a directory that `quorate dev` created. `dev` removes no directory without this file.
+/// Marks a directory that `quorate dev` created. `dev` removes a directory only if it contains this
+/// file.
 pub(crate) const DEV_MARKER: &str = "quorate-dev-network";
 
 fn is_fresh(dir: &Path) -> bool {

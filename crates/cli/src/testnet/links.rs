@@ -19,8 +19,8 @@ const PACKET_BYTES: usize = 65_536;
 /// How many source addresses of the connecting replica a link remembers. The replica gets a new
 /// address at each start.
 const DIALLER_LIMIT: usize = 8;
-/// How long a packet may wait for earlier ones on a slow link. If it would wait longer, it is lost,
-/// as if a router's buffer were full.
+/// How long a packet may queue behind earlier packets on a slow link. The link drops a packet that
+/// would wait longer, like a router whose buffer is full.
 const QUEUE_LIMIT: Duration = Duration::from_millis(500);
 /// How often the task of an idle socket checks whether the socket is still needed.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -30,7 +30,8 @@ const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 #[serde(default)]
 pub(crate) struct Rule {
     pub(crate) delay_ms: u64,
-    /// Largest further delay, drawn for each packet. Packets can overtake each other.
+    /// The maximum extra delay. Each packet gets a random extra delay, so packets can overtake each
+    /// other.
     pub(crate) jitter_ms: u64,
     pub(crate) loss_percent: f64,
     pub(crate) duplicate_percent: f64,
@@ -71,7 +72,7 @@ struct Direction {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Lost,
-    /// The packet is sent when the time `after` has passed, once or twice.
+    /// The link sends the packet once or twice, with the delay `after`.
     Passes {
         after: Duration,
         twice: bool,
@@ -152,7 +153,7 @@ impl Links {
         lock(&self.table)
     }
 
-    /// Applies a rule to these directions. Each direction is a pair of sender and receiver.
+    /// Applies `rule` to `directions`. Each direction is a pair of sender and receiver.
     pub(crate) fn set(&self, directions: &[(usize, usize)], rule: Rule) -> Result<(), String> {
         let mut table = self.lock();
         if let Some((from, to)) = directions.iter().find(|pair| !table.directions.contains_key(pair)) {
@@ -203,7 +204,7 @@ struct Line {
 
 impl Line {
     /// Carries packets until the supervisor ends. If the other replica does not run, a socket
-    /// operation fails and the packet is lost; QUIC sends its content again.
+    /// operation fails and the packet is lost; QUIC sends the packet's content again.
     async fn carry(self, socket: Arc<UdpSocket>) {
         let mut diallers: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();
         let mut order = Vec::new();
@@ -239,7 +240,7 @@ impl Line {
     async fn carry_back(self, onward: Arc<UdpSocket>, socket: Arc<UdpSocket>, dialler: SocketAddr) {
         let mut buffer = vec![0; PACKET_BYTES];
         // `carry` holds a second handle of this socket for as long as it remembers the source
-        // address. After that, this loop ends.
+        // address. Once `carry` drops that handle, this loop ends.
         while Arc::strong_count(&onward) > 1 {
             let wait = tokio::time::timeout(IDLE_CHECK_INTERVAL, onward.recv(&mut buffer));
             if let Ok(Ok(bytes)) = wait.await {

@@ -3,8 +3,8 @@
 //!
 //! Each child has its own process group, so Ctrl-C reaches only the supervisor. The kernel kills a
 //! child when the thread that started it ends. The supervisor restarts a replica only when a
-//! command asks for it. It sends signals only to children that it has not yet waited for, since the
-//! pid of such a child cannot belong to another process.
+//! command asks for a restart. The supervisor sends signals only to children that it has not yet
+//! reaped, since the pid of such a child cannot belong to another process.
 
 use crate::clock::millis;
 use crate::failure::{Failure, Result};
@@ -48,7 +48,8 @@ pub(crate) enum Ended {
 /// The replicas of the testnet in one directory.
 pub(crate) struct Supervisor {
     dir: PathBuf,
-    /// The path of this program. A build may replace the file while the testnet runs.
+    /// The path of this program's executable, from which the supervisor starts replicas. If a build
+    /// replaces the file while the testnet runs, replicas that start afterwards run the new build.
     program: PathBuf,
     replicas: Vec<Replica>,
     /// The simulated links between the replicas, with `--links`.
@@ -59,8 +60,8 @@ pub(crate) struct Supervisor {
 
 impl Supervisor {
     /// Locks the directory and starts the replicas in `only`, or all if `only` is empty. With
-    /// `links`, they reach each other over simulated links. Call this on the main thread, since the
-    /// kernel kills the replicas when the thread that started them ends.
+    /// `links`, the replicas reach each other over simulated links. Call this on the main thread,
+    /// since the kernel kills the replicas when the thread that started them ends.
     pub(crate) async fn start(dir: &Path, testnet: &Testnet, only: &[usize], links: bool) -> Result<Self> {
         if let Some(none) = only.iter().find(|index| **index >= testnet.node.len()) {
             return Err(Failure::new(ErrorCode::Usage)
@@ -166,8 +167,8 @@ impl Supervisor {
         ended
     }
 
-    /// Answers one request. Returns whether the supervisor must stop, which `Down` asks for.
-    /// Answers `Down` only when all replicas have stopped.
+    /// Answers one request. Returns `true` if the request is `Down`, which means that the
+    /// supervisor must stop. Answers `Down` only when all replicas have stopped.
     async fn answer(&mut self, stream: UnixStream) -> bool {
         let (read, mut write) = stream.into_split();
         let mut line = String::new();
@@ -226,7 +227,7 @@ impl Supervisor {
         self.known(node)?;
         let replica = &mut self.replicas[node];
         let which: Signal = format!("SIG{name}").parse().map_err(|_| format!("{name} is not a signal"))?;
-        // The supervisor has not yet waited for this child, so no other process can have its pid.
+        // The supervisor has not yet reaped this child, so no other process can have its pid.
         let pid =
             replica.child.as_ref().and_then(Child::id).ok_or_else(|| format!("{} is down", replica.name))?;
         kill(Pid::from_raw(i32::try_from(pid).map_err(|error| error.to_string())?), which)
@@ -280,8 +281,9 @@ impl Supervisor {
     }
 }
 
-/// The program for a replica: the file at `path`, so that a restart after a build is an upgrade. If
-/// the file is missing, the program that this process runs.
+/// The executable from which to start a replica. This is the file at `path`, so restarting a
+/// replica after a build upgrades the replica. If the file is missing, returns the executable that
+/// this process is running.
 fn program_at(path: &Path) -> &Path {
     if path.exists() { path } else { Path::new("/proc/self/exe") }
 }

@@ -20,14 +20,14 @@ const CHANGE_OVERHEAD: usize = 35;
 /// For more clients, it reads the lists of all keys instead.
 const FEW: usize = 8;
 
-/// What the ledger knows about a key that is to become a client's.
+/// What the ledger knows about the key of a new client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Known {
     /// A client with this name has the key.
     Client(String),
     /// This proposal, which waits for approvals, adds a client with the key.
     Proposed(TransactionId),
-    /// The key can never become a client's. The text says why.
+    /// No client can ever register the key. The text says why.
     Never(String),
 }
 
@@ -78,8 +78,9 @@ fn unfinished(failure: Failure, done: usize, total: usize) -> Failure {
     }
 }
 
-/// Leaves out the clients that the ledger has already, or that a waiting proposal adds. Returns the
-/// other clients, and one such proposal, if there is any.
+/// Filters out the clients that are already registered, or that a pending proposal adds. Returns
+/// the remaining clients. If pending proposals add any of `clients`, also returns the id of one of
+/// those proposals.
 fn sort(
     clients: Vec<NamedKey>,
     known: &BTreeMap<PublicKey, Known>,
@@ -133,7 +134,7 @@ fn nothing_to_do(
     Ok(())
 }
 
-/// Finds out which of these keys the ledger knows already.
+/// Finds out which keys of `clients` the ledger knows already.
 async fn known(council: &Council, clients: &[NamedKey]) -> Result<BTreeMap<PublicKey, Known>> {
     let access = council.client.access();
     let mut known = BTreeMap::new();
@@ -151,8 +152,8 @@ async fn known(council: &Council, clients: &[NamedKey]) -> Result<BTreeMap<Publi
         return Ok(known);
     }
     for former in access.former_clients("").await? {
-        // On an open ledger, operators can freeze a key that no client has registered. This key
-        // has a record without a name. A client can still register it.
+        // On an open ledger, operators can freeze a key that no client has registered. Such a key
+        // has a record without a name, and can still be registered for a client.
         if !former.name.is_empty() || former.record.as_ref().is_some_and(|record| record.removed) {
             known.insert(former.key, Known::Never(format!("client {} had it", word(&former.name))));
         }
@@ -189,8 +190,8 @@ fn by_rights(rights: &KeyRights) -> Option<Known> {
     rights.operator_record.is_some().then(|| Known::Never(format!("it was the key of operator {name}")))
 }
 
-/// Divides clients into parts that fit into one transaction each. `most` is the ledger's limit on a
-/// transaction, in bytes.
+/// Splits `clients` into chunks that each fit into one transaction. `most` is the ledger's maximum
+/// transaction size in bytes.
 fn chunks(clients: &[NamedKey], most: usize) -> Vec<&[NamedKey]> {
     let rules = rules::newest().access.expect("the newest rules allow changes of clients");
     let (mut chunks, mut begin, mut bytes) = (Vec::new(), 0, TRANSACTION_OVERHEAD);

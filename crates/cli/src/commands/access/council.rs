@@ -1,5 +1,5 @@
-//! Helps the commands of an operator: finds out before a change whether the ledger allows it, and
-//! afterwards who else must approve it.
+//! Code that the operator commands share. Before proposing a change, it checks whether the ledger
+//! allows the change. Afterwards, it finds out who else must approve.
 
 use super::{outcome, settle, words};
 use crate::commands::member::{as_operator, submit_call};
@@ -20,14 +20,15 @@ pub(super) struct Council {
     pub(super) operators: Vec<OperatorKey>,
 }
 
-/// The first version of the rules with changes of clients and operators.
+/// The first version of the rules that allows changes to clients and operators.
 fn first_rules() -> u32 {
     (rules::FIRST..)
         .find(|version| rules::rules(*version).is_none_or(|rules| rules.access.is_some()))
         .unwrap_or(0)
 }
 
-/// Refuses a change on a ledger with older rules, which would execute it without effect.
+/// Fails if version `active` of the rules is too old for changes to clients and operators. The
+/// ledger would execute such a change, but the change would have no effect.
 pub(super) fn need_rules(active: u32) -> Result {
     let first = first_rules();
     if active >= first {
@@ -65,7 +66,7 @@ impl Council {
         Ok(Self { context: context.clone(), client, settings, operators })
     }
 
-    /// Proposes one change, and tells what became of it.
+    /// Proposes one change, and prints the outcome.
     pub(super) async fn decide(&self, change: AccessChange) -> Result {
         self.decide_all(vec![change]).await
     }
@@ -94,7 +95,8 @@ impl Council {
         submit_call(&self.context, self.client.access().propose(changes)).await
     }
 
-    /// How many persons have approved a proposal that still waits; `None` if it has taken effect.
+    /// Returns how many persons have approved `proposal`, and when the proposal expires. Returns
+    /// `None` if the proposal has taken effect.
     pub(super) async fn approvals(
         &self,
         proposal: TransactionId,
@@ -104,9 +106,9 @@ impl Council {
         Ok(pending.map(|pending| (persons_of(&self.operators, &pending.approvals), pending.until.0)))
     }
 
-    /// Tells whether a change has taken effect, or what the other operators must do. A long list of
-    /// changes has several proposals, and `done` is the outcome of the last one. `more` has further
-    /// fields for the JSON document.
+    /// Prints whether a change has taken effect, or what the other operators must do. A long list
+    /// of changes is split into several proposals, and `done` is the outcome of the last one.
+    /// `more` has further fields for the JSON document.
     pub(super) async fn report(
         &self,
         proposals: &[TransactionId],
@@ -145,7 +147,7 @@ impl Council {
     }
 }
 
-/// Refuses a change that waits for approvals already.
+/// The failure for a change that was proposed already and still waits for approvals.
 pub(super) fn proposed_already(what: impl Into<String>, proposal: TransactionId) -> Failure {
     Failure::new(ErrorCode::ChangeRefused)
         .what(what)
@@ -153,7 +155,7 @@ pub(super) fn proposed_already(what: impl Into<String>, proposal: TransactionId)
         .fix(format!("let each of them run: quorate operator approve {proposal} --key FILE"))
 }
 
-/// How many persons have these keys. Keys of former operators do not count.
+/// How many different persons own `keys`. Keys of former operators do not count.
 pub(super) fn persons_of(operators: &[OperatorKey], keys: &[PublicKey]) -> usize {
     let present = operators.iter().filter(|operator| keys.contains(&operator.key));
     present.map(|operator| operator.person).collect::<BTreeSet<_>>().len()

@@ -11,7 +11,7 @@ use std::path::Path;
 
 /// How the text of every public key begins.
 const KEY_BEGINS: &str = "qpk1";
-/// What the first line may call the columns.
+/// The column headings that the first line of a file may contain.
 const HEADINGS: [&str; 6] = ["name", "client", "key", "public key", "public", "public_key"];
 
 /// Reads a file with a client on each line: its name and its key, in any order, with a comma, a
@@ -27,8 +27,8 @@ pub(super) fn read(path: &Path) -> Result<Vec<NamedKey>> {
     })
 }
 
-/// Returns the number of the first bad line, and what is wrong with it. Number 0 stands for the whole
-/// text.
+/// Parses the clients in `text`. An error contains the number of the first bad line, and says what
+/// is wrong with that line. Line number 0 stands for the whole text.
 fn parse(text: &str) -> Result<Vec<NamedKey>, (usize, String)> {
     let (mut clients, mut places) = (Vec::new(), BTreeMap::<PublicKey, usize>::new());
     let lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim_matches(is_empty).is_empty());
@@ -58,8 +58,8 @@ fn is_heading(line: &str) -> bool {
 
 fn client(line: &str) -> Result<NamedKey, String> {
     let is_key = |field: &String| field.to_ascii_lowercase().starts_with(KEY_BEGINS);
-    // A name may contain a comma or semicolon if another character separates the fields of its
-    // file.
+    // A name may contain a comma or semicolon if the file uses a different character as its
+    // separator.
     let found = [',', ';', '\t'].iter().map(|separator| fields(line, *separator)).find_map(|fields| {
         let at = fields.iter().position(is_key).filter(|_| fields.len() > 1)?;
         Some((fields, at))
@@ -92,8 +92,9 @@ pub(super) fn check_name(name: &str) -> Result<(), String> {
     }
 }
 
-/// The fields of a line without white space around them. A field in quotes can contain the
-/// separator, and each quote within the field is written twice. Leaves out empty fields at the end.
+/// Splits `line` into fields, and trims the white space around each field. A field in quotes can
+/// contain the separator, and each quote within the field is written twice. Leaves out empty fields
+/// at the end.
 fn fields(line: &str, separator: char) -> Vec<String> {
     let (mut fields, mut field, mut is_quoted) = (Vec::new(), String::new(), false);
     let mut rest = line.chars().peekable();

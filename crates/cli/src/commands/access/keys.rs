@@ -1,5 +1,5 @@
-//! Finds the keys that arguments name: by their text, by the name of a client or operator, or in a
-//! file.
+//! Resolves arguments to public keys. An argument is the key itself, the name of a client or
+//! operator, or the path of a file with the key.
 
 use crate::context::Context;
 use crate::failure::{Failure, Result};
@@ -12,9 +12,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use x509_parser::pem::parse_x509_pem;
 
-/// The largest file with a single key.
+/// The maximum size of a file that holds a single key.
 const MAX_KEY_FILE_BYTES: u64 = 64 * 1024;
-/// An Ed25519 public key in the format of X.509, as OpenSSL writes it: these bytes, then the key.
+/// The bytes that precede an Ed25519 public key in the X.509 format that OpenSSL writes.
 const SPKI_BEGINS: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
 
 /// The public key that an argument gives: as text, or in a file.
@@ -29,7 +29,8 @@ pub(super) fn public_key(context: &Context, text: &str) -> Result<PublicKey> {
     }
 }
 
-/// The public key in a file: the output of `quorate key show`, a key file, or a public key of OpenSSL.
+/// Reads the public key from a file. The file may hold the output of `quorate key show`, a private
+/// key, or a public key that OpenSSL wrote.
 fn in_file(context: &Context, path: &Path) -> Result<PublicKey> {
     let text = text_files::read_at_most(path, MAX_KEY_FILE_BYTES);
     let text = text.map_err(|error| text_files::refused(path, &error))?;
@@ -44,7 +45,7 @@ fn in_file(context: &Context, path: &Path) -> Result<PublicKey> {
     })
 }
 
-/// The public key in the text of a file, in our own form or in that of OpenSSL.
+/// Parses the public key in `text`, which may be in Quorate's format or in OpenSSL's.
 fn public_key_in(text: &str) -> Option<PublicKey> {
     let of_openssl = || {
         let (_, pem) = parse_x509_pem(text.as_bytes()).ok()?;
@@ -72,7 +73,7 @@ pub(super) async fn client(context: &Context, client: &Client, text: &str) -> Re
     }
 }
 
-/// The newest of these keys; `None` unless all of them are of one client.
+/// The newest of `keys`; `None` unless all of them belong to the same client.
 fn of_one_client(keys: &[(PublicKey, Option<KeyRecord>)]) -> Option<PublicKey> {
     let first =
         |(key, record): &(PublicKey, Option<KeyRecord>)| record.as_ref().map_or(*key, |record| record.first);

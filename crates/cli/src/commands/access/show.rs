@@ -29,8 +29,8 @@ pub(super) async fn clients(context: &Context, former: bool) -> Result {
             "ends": record.and_then(|record| record.ends).map(|ends| time(ends.0)),
         })
     };
-    // A ledger can have very many clients. To save memory, this builds either the document or the
-    // rows.
+    // A ledger can have very many clients. To save memory, build either the JSON document or the
+    // table rows, never both.
     let (mut document, mut rows) = (Value::Null, Vec::new());
     if context.output.is_json() {
         document = json!({

@@ -7,10 +7,11 @@ use quorate_client::{ClientKey, KeyRights};
 use quorate_crypto::public_key_to_text;
 use quorate_types::{AccessChange, KeyRecord, LedgerTime, NamedKey, PublicKey, RegistryMode};
 
-/// How many changes of one proposal a text describes. The JSON document has all of them.
+/// The text output describes at most this many changes of one proposal. The JSON document lists all
+/// changes.
 const MAX_TOLD: usize = 3;
 
-/// The keys in these changes that come without the name of their owner.
+/// The keys that `changes` mention without naming their owners.
 pub(super) fn keys_in(changes: &[AccessChange]) -> impl Iterator<Item = PublicKey> {
     changes.iter().filter_map(|change| match change {
         AccessChange::RemoveClient(key)
@@ -88,7 +89,7 @@ pub(super) fn changes(all: &[AccessChange], names: &KeyNames) -> String {
     told.join("; ")
 }
 
-/// What became of a client's key, in one word and in a few words.
+/// The state of a client's key, both as a single word and as a short phrase.
 pub(super) struct Standing {
     pub(super) state: &'static str,
     pub(super) text: String,
@@ -98,7 +99,8 @@ fn standing(state: &'static str, text: impl Into<String>) -> Standing {
     Standing { state, text: text.into() }
 }
 
-/// What the record of a key says; `None` if the key is as it was when it was registered.
+/// The state of a key according to `record`; `None` if the key is in the same state as at its
+/// registration.
 fn of_record(record: &KeyRecord, now: LedgerTime) -> Option<Standing> {
     let block = record.changed;
     if record.removed {

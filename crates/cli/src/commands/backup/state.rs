@@ -1,5 +1,5 @@
-//! The state of the last checkpoint, which a backup needs so that nodes can be restored from it. No
-//! more than a few parts of the state are in memory at a time.
+//! Adds the state of the last checkpoint to a backup. Without this state, no node can be restored
+//! from the backup. Only a few parts of the state are in memory at a time.
 
 use crate::commands::verify;
 use crate::commands::verify::files::LedgerFiles;
@@ -52,13 +52,12 @@ pub(super) enum ProvenState {
     WithoutProof,
     /// The files of a node that does not run.
     File(StateReader, Box<StateProof>),
-    /// The client APIs of nodes. The list of the parts is checked already.
+    /// The client APIs of nodes. The list of the state's parts has already been verified.
     Gateways(Box<Client>, Box<StateParts>),
 }
 
 /// The highest certified block that the members' client APIs report; zero if none answers. The
-/// files of the node that is backed up do not show this height, since the node may be behind or may
-/// not run.
+/// local files may not show this height, since their node may be behind or stopped.
 pub(super) async fn confirmed(context: &Context, config: &FileConfig, ledger: LedgerId) -> Seq {
     let Ok(near) = context.near(config, true) else { return Seq::ZERO };
     let Ok(client) = near.client(None).await else { return Seq::ZERO };
@@ -108,8 +107,8 @@ impl ProvenState {
                 .fix("name such a key: --key FILE"));
         }
         let client = context.client(None).await?;
-        // The members may have changed after this command read the node's handovers. So a
-        // certificate is also valid if it is by later members that the client knows.
+        // The members may have changed after this command read the node's handovers. So also accept
+        // a certificate from the members of a later epoch that the client knows.
         let later = client.trust();
         let is_proven = |parts: &StateParts| {
             let certificate = &parts.certificate;
@@ -141,8 +140,9 @@ impl ProvenState {
         }
     }
 
-    /// Checks the state, and stores it in the backup, unless the backup has this or a later one.
-    /// Returns `false` if the gateways have meanwhile replaced this state by a newer one.
+    /// Checks the state and stores it in `backup`, unless `backup` already has the same state or a
+    /// later one. Returns `false` if the gateways have meanwhile replaced this state with a newer
+    /// one.
     pub(super) async fn store(
         self,
         backup: &mut Backup,
@@ -185,7 +185,7 @@ fn repaired(files: &LedgerFiles, folder: &Path) -> Result<OpenedState> {
     Ok(open_state_file(&copy).map_err(BackupError::from)?)
 }
 
-/// Checks that the members signed this block, and that the backup has the same one.
+/// Checks that the members signed `header`, and that `backup` has the same block.
 fn check_block(
     (header, certificate): (&Header, &BlockCertificate),
     (backup, trust): (&Backup, &TrustRoot),
@@ -226,7 +226,8 @@ fn copy(
     Ok(())
 }
 
-/// Fetches the state from gateways, part by part. Returns `false` if they have removed it.
+/// Fetches the state from gateways, part by part. Returns `false` if the gateways have removed this
+/// state.
 async fn fetch(
     client: &Client,
     StateParts { header, certificate, parts }: StateParts,

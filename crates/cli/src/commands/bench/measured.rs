@@ -10,8 +10,8 @@ use std::time::Instant;
 
 /// The measurements of all clients together.
 pub(super) struct Measured {
-    /// Latencies in microseconds. In an open loop they count from the moment at which a transaction
-    /// was due, even if it was sent later.
+    /// Latencies in microseconds. In an open loop a latency counts from the moment at which the
+    /// transaction was due, even if the transaction was sent later.
     pub(super) latencies: Mutex<Histogram<u64>>,
     pub(super) committed: AtomicU64,
     /// Number of transactions that did not commit, by reason.
@@ -39,8 +39,8 @@ impl Measured {
         self.others.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts a transaction that was due at `due` and ends now. Leaves it out unless both times lie
-    /// between `from` and `until`.
+    /// Counts a transaction that was due at `due` and ends now. Ignores the transaction if it was
+    /// due or ends outside the period from `self.from` to `self.until`.
     pub(super) fn record(&self, due: Instant, done: Result<(), Option<ErrorCode>>) {
         let now = Instant::now();
         if due < self.from || now > self.until {

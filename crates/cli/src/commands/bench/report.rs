@@ -1,4 +1,4 @@
-//! The results of `quorate tx bench`, as a document and in words.
+//! The results of `quorate tx bench`, as a JSON document and in words.
 
 use super::floor::Floor;
 use super::measured::Measured;
@@ -24,7 +24,7 @@ pub(super) struct Replicas {
 }
 
 impl Replicas {
-    /// CPU time in seconds that all replicas together used while the clients were measured.
+    /// CPU time in seconds that all replicas together used during the measurement.
     fn cpu_seconds(&self) -> f64 {
         let used = |end: &v1::Status| {
             let start = self.before.iter().find(|start| start.pid == end.pid)?;
@@ -34,7 +34,7 @@ impl Replicas {
         self.after.iter().filter_map(used).fold(0.0, |sum, more| sum + f64::max(more, 0.0))
     }
 
-    /// Number of blocks that were executed while the clients were measured.
+    /// Number of blocks that were executed during the measurement.
     fn blocks(&self) -> u64 {
         let newest = |all: &[v1::Status]| all.iter().map(|status| status.executed).max().unwrap_or(0);
         // If no replica answers any more, `after` is empty, and the result is 0.

@@ -27,7 +27,7 @@ fn one_slow_clock_does_not_make_the_ledger_look_ahead() {
     assert_eq!(compare(&[]), Clocks::default());
 }
 
-/// The statuses of replicas whose clocks are ahead of the right time by these numbers of
+/// One replica status for each value in `ahead_ms`. The replica's clock is fast by that many
 /// milliseconds.
 fn reports(ahead_ms: &[i64]) -> Vec<v1::Status> {
     let report = |(member, ahead): (u32, &i64)| v1::Status {

@@ -11,7 +11,7 @@ use quorate_types::{Genesis, LedgerTime, RegistryMode};
 const CREATED_TOLERANCE_MS: u64 = 10_000;
 
 /// Finds mistakes in a genesis. `now_ms` is the time by this machine's clock, and `applications`
-/// are those that this program contains.
+/// lists the applications that this program contains.
 pub(super) fn warnings(genesis: &Genesis, now_ms: u64, applications: &[String]) -> Vec<String> {
     let mut found: Vec<String> = missing_people(genesis).into_iter().chain(addresses(genesis)).collect();
     // The genesis of an old ledger may give its keys empty names.

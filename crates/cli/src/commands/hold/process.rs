@@ -14,7 +14,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-/// Environment variable that lists the holders of the locks under which a command runs.
+/// Environment variable that lists the holder of each lock under which a command runs.
 const HOLDERS: &str = "QUORATE_LOCK_HOLDERS";
 
 /// The command, and the processes that it started.
@@ -24,7 +24,8 @@ pub(super) struct Process {
     /// Whether the command has a process group of its own. For job control on a terminal, the
     /// command must be in the group of this process.
     own_group: bool,
-    /// Other children of this process, such as those of a shell that became this process by `exec`.
+    /// The children that this process had before it started the guard. For example, a shell that
+    /// starts this program with `exec` passes its children on.
     others: Vec<Pid>,
 }
 
@@ -65,8 +66,8 @@ impl Process {
         Ok(status)
     }
 
-    /// Sends a signal to the command. If the signal asks processes to end, those that the command
-    /// started get it too.
+    /// Sends a signal to the command. If the signal asks processes to end, the command's
+    /// descendants get the signal too.
     pub(super) fn send(&self, what: Signal) {
         // An error means that the command has just ended.
         let _ = self.pid().map(|guard| kill(guard, what));
@@ -80,7 +81,7 @@ impl Process {
     }
 
     /// Passes on a signal that this process received. On a terminal, signals such as Ctrl-C go to
-    /// the whole process group, so the command already has them.
+    /// the whole process group, so the command has already received them.
     pub(super) fn pass_on(&self, what: Signal) {
         let of_terminal = [Signal::SIGINT, Signal::SIGQUIT, Signal::SIGHUP, Signal::SIGWINCH].contains(&what);
         if self.own_group || !of_terminal {
@@ -115,8 +116,8 @@ fn lists(holders: &str, lease: &Lease) -> bool {
     holders.split(',').any(|holder| holder == hex::encode(lease.holder))
 }
 
-/// Whether this process itself runs under this lease. If it waited for this lease to end, it would
-/// wait for ever.
+/// Whether this process is itself part of a command that runs under `lease`. Such a process would
+/// wait for ever for `lease` to end.
 pub(super) fn runs_under(lease: &Lease) -> bool {
     lists(&holders(), lease)
 }

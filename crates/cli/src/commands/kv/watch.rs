@@ -21,8 +21,8 @@ use tokio::io::AsyncWriteExt;
 
 /// The variable with the new value.
 const VALUE: &str = "QUORATE_WATCH_VALUE";
-/// The largest size of an environment variable on Linux: that of its name, the `=`, its value and a
-/// zero byte together.
+/// The maximum size of an environment variable on Linux. The size includes the name, the `=`, the
+/// value and a zero byte.
 const MAX_VARIABLE_BYTES: usize = 128 * 1024;
 
 /// What happens with each change.
@@ -75,7 +75,7 @@ fn event_of(change: &Change) -> &'static str {
     }
 }
 
-/// The revision that the change made; `None` for an expiry, which is no transaction.
+/// The revision that `change` created; `None` for an expiry, since no transaction causes an expiry.
 fn revision_of(height: u64, change: &Change) -> Option<String> {
     (!change.is_expiry()).then(|| revision(height, change.index))
 }
@@ -124,8 +124,8 @@ fn misfit(key: &[u8], value: &[u8]) -> Option<&'static str> {
 }
 
 /// Runs the command for one change, and waits until it ends. If this process ends first, so does
-/// the command. If the command cannot get the change, prints a note and skips the change. If this
-/// were an error, every new `kv watch` from the same block would fail at the same change.
+/// the command. If `change` cannot be passed to the command, prints a note and skips the change.
+/// Failing instead would make every new `kv watch` from the same block fail at the same change.
 async fn run_for(context: &Context, form: Form<'_>, height: u64, change: &Change) -> Result {
     let Some(program) = form.command.first() else { return Ok(()) };
     let value = change.value.as_deref().unwrap_or_default();
@@ -161,7 +161,7 @@ async fn run_for(context: &Context, form: Form<'_>, height: u64, change: &Change
         Ok(status) => {
             context.output.note(format!("{program} ended with {status} for {}", shown(&change.key)))
         }
-        // All variables and arguments together have a limit too.
+        // The kernel also limits the total size of all variables and arguments.
         Err(error) if error.kind() == ErrorKind::ArgumentListTooLong => {
             skip("the command's environment variables and arguments are too long together")
         }
@@ -170,7 +170,7 @@ async fn run_for(context: &Context, form: Form<'_>, height: u64, change: &Change
     Ok(())
 }
 
-/// Runs a command with this standard input. The command need not read it.
+/// Runs `command` with `input` on its standard input. The command need not read the input.
 async fn with_input(command: &mut tokio::process::Command, input: &[u8]) -> std::io::Result<ExitStatus> {
     let mut child = command.stdin(Stdio::piped()).spawn()?;
     let pipe = child.stdin.take();

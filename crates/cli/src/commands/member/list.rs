@@ -8,8 +8,8 @@ use quorate_crypto::public_key_to_text;
 use quorate_types::{Change, ErrorCode, MemberSet, Pending, PublicKey, Quorums, Seat, Seq, TransactionId};
 use serde_json::{Value, json};
 
-/// The members and proposals as one gateway reports them. Nothing proves them, but a wrong report
-/// does no harm: the ledger checks every change again.
+/// The members and proposals as one gateway reports them. The report has no proof, but a wrong
+/// report does no harm: the ledger checks every change again.
 pub(super) struct KnownMembers {
     pub(super) epoch: u64,
     pub(super) height: Seq,
@@ -56,7 +56,7 @@ impl KnownMembers {
     }
 }
 
-/// Says in words how large a quorum of `n` members is, of which `faults` may be faulty.
+/// Says in words how large a quorum is if there are `n` members and `faults` of them may be faulty.
 pub(super) fn arithmetic(n: usize, faults: u16) -> String {
     let n = u16::try_from(n).unwrap_or(u16::MAX);
     Quorums::declared(n, faults).map_or_else(|error| error.to_string(), |quorums| quorums.explain())

@@ -1,5 +1,5 @@
-//! READY: a node's signed statement that it follows the ledger. A change that brings a new member,
-//! new keys or a new store takes effect only with a READY of the node that it concerns (G3).
+//! READY: a node's signed statement that it follows the ledger. A change that adds a member, new
+//! keys or a new store takes effect only with a READY from the affected node (G3).
 
 use super::list::KnownMembers;
 use crate::failure::{Failure, Result};
@@ -11,8 +11,9 @@ use std::time::{Duration, Instant};
 /// The pause before a node is asked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
 
-/// The READY of a node that is not a member yet. It names the newest certified block that this
-/// command has checked, since the node fetches the state only once it is a member.
+/// The READY of a node that is not a member yet. Such a node has no height to report, since it
+/// fetches the state only once it is a member. So the READY names the newest certified block that
+/// this command has checked.
 pub(super) async fn at_newest_block(client: &Client, vote: &Ed25519Signer, store: StoreId) -> Result<Ready> {
     let block = client.block(0).await?;
     let height = match &block.certificate {
@@ -22,11 +23,11 @@ pub(super) async fn at_newest_block(client: &Client, vote: &Ed25519Signer, store
     Ok(sign(client, vote, store, height))
 }
 
-/// The READY of a member's node, which must run. It names the height that the node itself reports,
-/// since only the node knows how far it follows the ledger.
+/// The READY of a member's node. The node must be running. The READY names the height that the node
+/// reports, since only the node knows how far it has caught up.
 ///
-/// The node may have just started and still fetch blocks, or answer slowly since its machine is
-/// busy. So this function asks again until `wait` has passed.
+/// The node may still be fetching blocks after its start, or may answer slowly on a busy machine.
+/// So this function asks again until `wait` has passed.
 pub(super) async fn at_height_of_node(
     client: &Client,
     vote: &Ed25519Signer,
@@ -71,8 +72,8 @@ fn sign(client: &Client, vote: &Ed25519Signer, store: StoreId, height: Seq) -> R
     Ready { signature, ..ready }
 }
 
-/// The READY that the joining node has signed, if its client API is among the gateways. If that
-/// gateway does not answer, this function asks again until `wait` has passed.
+/// Fetches the signed READY from the joining node, if that node's client API is among the gateways.
+/// If that gateway does not answer, this function asks again until `wait` has passed.
 pub(super) async fn from_gateways(client: &Client, joiner: &Joiner, wait: Duration) -> Option<Ready> {
     let start = Instant::now();
     let is_gateway =

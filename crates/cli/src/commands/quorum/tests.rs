@@ -12,8 +12,8 @@ fn members(n: u8) -> Members {
         .unwrap()
 }
 
-/// The status of a replica that reports two results for the block at `height`, or none if `sides`
-/// is empty. Each side lists the members with the same result.
+/// The status of a replica that reports two results for the block at `height`. Each side lists the
+/// members with the same result. If `sides` is empty, the replica reports no disagreement.
 fn status(height: u64, sides: &[&[u32]]) -> v1::Status {
     let sides: Vec<v1::Side> = sides.iter().map(|side| v1::Side { members: side.to_vec() }).collect();
     let two_results = (!sides.is_empty()).then_some(v1::TwoResults { height, sides });
@@ -55,7 +55,7 @@ fn a_member_that_does_not_answer_votes_if_others_are_connected_to_it() {
     let voters = Voters::connected([&alice].into_iter(), &nowhere);
     assert_eq!((voters.present(), voters.view), (4, Some((0, 3))));
     assert_eq!(voters.verdict(&members(4).quorums()).0, 0);
-    // In a local testnet, a replica that does not answer does not run.
+    // In a local testnet, a replica that does not answer is down.
     let local = ["alice", "bob", "carol"].map(str::to_owned).into();
     let voters = Voters::connected([&alice].into_iter(), &local);
     assert_eq!(voters.heard, BTreeSet::from(["dave"]));

@@ -1,5 +1,5 @@
 //! `quorate testnet chaos`: clients send transactions and reads while replicas are killed, paused
-//! and cut off. Then checks all answers, and the ledgers of all replicas.
+//! and cut off. The command then checks all answers, and the ledgers of all replicas.
 
 mod checks;
 mod disturbance;
@@ -97,8 +97,8 @@ fn random_seed() -> Result<u64> {
     Ok(u64::from_le_bytes(seed) >> 32)
 }
 
-/// Runs the clients while it disturbs the replicas. Returns when the clients have stopped and all
-/// replicas have recovered.
+/// Runs the clients and disturbs the replicas at the same time. Returns when the clients have
+/// stopped and all replicas have recovered.
 async fn disturb(
     context: &Context,
     dir: &Path,

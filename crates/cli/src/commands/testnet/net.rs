@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::time::Duration;
 
-/// Directions of links. Each is the index of the sender and that of the receiver.
+/// Directions of links. Each direction is a pair of the sender's index and the receiver's index.
 pub(crate) type Directions = Vec<(usize, usize)>;
 
 /// Fails if the testnet was started without `--links`.

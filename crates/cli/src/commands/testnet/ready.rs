@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Waits as [`ready`] does, and then raises the ledger to the newest rules that all replicas know.
-/// If a replica does not run, the ledger keeps its rules, which is no error.
+/// If a replica is down, the ledger keeps its rules, and this function still succeeds.
 pub(crate) async fn ready_with_newest_rules(dir: &Path, limit: Duration) -> Result<Client> {
     let client = ready(dir, limit).await?;
     match raise_to_newest(&client, &operator_keys(dir)?).await {
@@ -23,7 +23,7 @@ pub(crate) async fn ready_with_newest_rules(dir: &Path, limit: Duration) -> Resu
 }
 
 /// Waits until the testnet has committed an empty transaction and its receipt is verified. Returns
-/// the client that submitted it.
+/// the client that submitted the transaction.
 pub(crate) async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
     let testnet = Testnet::load(dir)?;
     let deadline = Instant::now() + limit;

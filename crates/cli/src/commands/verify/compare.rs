@@ -24,7 +24,7 @@ use std::path::Path;
 pub(super) fn run(context: &Context, a: &Path, b: &Path) -> Result {
     let sides = [LedgerFiles::find(a)?, LedgerFiles::find(b)?];
     // One side may know members of later epochs that the other side does not know yet. So the trust
-    // root takes the handovers of both.
+    // root takes the handovers of both sides.
     let trust = sides[1].follow(sides[0].follow(context.trust()?)?)?;
     let height = compare_blocks(&sides, &trust)?;
     let state = compare_states(&sides)?;
@@ -45,8 +45,8 @@ fn compare_blocks(sides: &[LedgerFiles; 2], trust: &TrustRoot) -> Result<Seq> {
         let (left, left_reader) = Side::open(scope, &sides[0], trust)?;
         let (right, right_reader) = Side::open(scope, &sides[1], trust)?;
         let found = blocks::compare(left, right, trust);
-        // A reader stops at a damaged entry as it does at the end of the ledger. Only its result
-        // tells the two apart.
+        // A reader thread stops sending at a damaged entry, just as it does at the end of the
+        // ledger. Only the thread's result shows why it stopped.
         for (files, reader) in sides.iter().zip([left_reader, right_reader]) {
             let read = reader.join().expect("reading does not panic");
             read.map_err(|error| {

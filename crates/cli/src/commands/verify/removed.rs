@@ -29,7 +29,8 @@ impl Removed {
     }
 }
 
-/// The keys of removed clients in a machine's state, in the order in which they were removed.
+/// The keys of removed clients in a machine's state, in the order in which the clients were
+/// removed.
 pub(super) fn in_machine(machine: &Machine) -> Vec<Removed> {
     let state = machine.state();
     let records = state.of_kind(&StateKey::KEY_RECORDS, &[]).filter_map(|(key, value)| of_record(key, value));
@@ -50,7 +51,7 @@ pub(super) fn in_file(state: &StateReader) -> Result<Vec<Removed>, StateError> {
     Ok(sorted(found))
 }
 
-/// The client with this key, if its record says that it was removed.
+/// The client with `key`, if `record` says that the client was removed.
 fn of_record(key: &[u8], record: &[u8]) -> Option<Removed> {
     let record = KeyRecord::from_bytes(record).ok().filter(|record| record.removed)?;
     Some(Removed { key: PublicKey(key.try_into().ok()?), name: record.name, block: record.changed.get() })

@@ -9,7 +9,7 @@ use quorate_types::{Digest, Header, Seq};
 
 /// The result of reading a state file.
 pub(crate) struct FoundState {
-    /// Says to which block the state belongs, or why there is none.
+    /// Says to which block the state belongs, or why there is no state.
     pub(super) text: String,
     pub(super) summary: Option<Summary>,
 }
@@ -18,7 +18,7 @@ pub(crate) struct FoundState {
 pub(super) struct Summary {
     pub(super) height: Seq,
     header_hash: Digest,
-    /// The root that the stored keys and values give.
+    /// The state root, computed from the stored keys and values.
     root: Digest,
     pub(super) removed: Vec<Removed>,
 }
@@ -44,7 +44,7 @@ impl Summary {
         Ok(Self { height, header_hash, root, removed: removed::in_file(state)? })
     }
 
-    /// Whether this is the state after the block with this header.
+    /// Whether `self` is the state after the block with `header`.
     pub(super) fn matches(&self, header: &Header) -> bool {
         (self.header_hash, self.root) == (header_hash(header), header.state_root)
     }

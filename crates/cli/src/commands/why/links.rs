@@ -29,7 +29,7 @@ impl Snapshot<'_> {
         findings
     }
 
-    /// Findings about members whose keys two nodes use.
+    /// Findings about members whose keys are in use on two nodes.
     pub(super) fn of_rivals(&self) -> Vec<Finding> {
         let mut findings: BTreeMap<usize, Finding> = BTreeMap::new();
         for (status, peer) in self.rivals() {
@@ -46,7 +46,8 @@ impl Snapshot<'_> {
         findings.into_values().collect()
     }
 
-    /// Each replica that sees two nodes with the keys of one member, and its report about them.
+    /// Each replica that sees two nodes with the keys of one member, paired with its report about
+    /// that member.
     fn rivals(&self) -> impl Iterator<Item = (&v1::Status, &v1::PeerStatus)> {
         let peers = self.statuses().flat_map(|status| status.peers.iter().map(move |peer| (status, peer)));
         peers.filter(|(_, peer)| !peer.rivals.is_empty())
@@ -64,7 +65,8 @@ impl Snapshot<'_> {
         )
     }
 
-    /// `a` is the member with the lower index, which opens the connection.
+    /// The finding that members `a` and `b` are not connected. `a` has the lower index, so `a`
+    /// opens the connection.
     fn disconnected(&self, a: usize, b: usize) -> Finding {
         let (name, other) = (self.names[a], self.names[b]);
         let why = self.why_unreachable(|from, to| (from, to) == (a, b));
@@ -76,9 +78,9 @@ impl Snapshot<'_> {
         finding(a, "link", cause, action)
     }
 
-    /// Finds the first two members for which `concerns` is true and of which one cannot connect to
-    /// the other, and says why. The text continues a sentence; it is empty if there are no such
-    /// members.
+    /// Says why one member cannot connect to another. Describes the first such pair for which
+    /// `concerns` returns true. The returned text continues a sentence, and is empty if there is no
+    /// such pair.
     pub(super) fn why_unreachable(&self, concerns: impl Fn(usize, usize) -> bool) -> String {
         for status in self.statuses() {
             let from = index(status.member);

@@ -50,8 +50,8 @@ impl Snapshot<'_> {
         }
     }
 
-    /// The finding that the votes of some members are lost. `None` if enough other members are left
-    /// to admit the new data directories of these members (L2).
+    /// The finding that some members have lost their stored votes. `None` if the remaining members
+    /// form a quorum, which can admit the new data directories (L2).
     pub(super) fn of_lost_votes(&self) -> Option<Finding> {
         let has_lost = |status: &&v1::Status| {
             status.state == "learner" && !status.why.starts_with(quorate_node::VOTES_FROM)
@@ -74,7 +74,8 @@ impl Snapshot<'_> {
         })
     }
 
-    /// Finds out whether a member that does not answer is down, or only its client API.
+    /// For a member that does not answer, finds out whether the whole node is down or only its
+    /// client API.
     fn of_silent(&self, member: usize) -> Option<Finding> {
         let name = self.names[member];
         if let Some((cause, action)) = self.stopped.get(name) {

@@ -24,18 +24,17 @@ pub(super) enum Commits {
 pub(super) struct Snapshot<'n> {
     pub(super) names: Vec<&'n str>,
     pub(super) quorum: usize,
-    /// How many blocks above the stable checkpoint can be executed before the members have signed
-    /// the next checkpoint.
+    /// How many blocks a replica can execute beyond the stable checkpoint before it must wait for
+    /// the members to sign the next checkpoint.
     pub(super) window: u64,
     /// `Err` with the reason if a member did not answer, `None` if it was not asked.
     pub(super) answers: Vec<Option<Result<v1::Waits, String>>>,
     /// The block for which replicas computed different results.
     pub(super) two_results: Option<TwoResults<'n>>,
-    /// The lowest block that was executed but not certified, if this was so in the previous
-    /// snapshot already.
+    /// The lowest block that is executed but not certified, both in this snapshot and in the
+    /// previous one.
     pub(super) uncertified: Option<u64>,
-    /// For each replica of a local testnet that does not run, by its name: the cause, and what to
-    /// do.
+    /// Maps the name of each stopped replica of a local testnet to the cause and the remedy.
     pub(super) stopped: BTreeMap<String, (String, String)>,
 }
 
@@ -57,8 +56,8 @@ impl<'n> Snapshot<'n> {
                 Err(why) => failed.push(format!("{endpoint}: {why}")),
             }
         }
-        // If a gateway does not answer, its member is unknown. So each member without an answer
-        // gets the reasons of all failed gateways.
+        // If a gateway does not answer, this command cannot tell which member runs it. So each
+        // member without an answer gets the reasons of all failed gateways.
         if all_asked {
             let why = failed.join("; ");
             for answer in answers.iter_mut().filter(|answer| answer.is_none()) {
@@ -131,8 +130,8 @@ impl<'n> Snapshot<'n> {
         }
     }
 
-    /// The lowest block without a certificate, if it was executed before the earlier snapshot
-    /// `before`, and if no block was certified between the snapshots.
+    /// The lowest block without a certificate. Returns `None` if that block was not yet executed in
+    /// the earlier snapshot `before`, or if any block was certified between the snapshots.
     pub(super) fn uncertified_since(&self, before: &Self) -> Option<u64> {
         let certified = |snapshot: &Self| snapshot.statuses().map(|status| status.certified).max();
         let last = certified(self).filter(|last| Some(*last) == certified(before))?;

@@ -1,4 +1,4 @@
-//! Finds out why replicas of a local testnet do not run, from their supervisor and their logs.
+//! Uses the supervisor and the logs of a local testnet to find out why replicas are down.
 
 use crate::context::Context;
 use crate::testnet::Testnet;
@@ -6,8 +6,8 @@ use crate::testnet::control::{self, NodeState, Request};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// For each replica that does not run, by its name: the cause, and what to do. Empty if the command
-/// does not talk to a local testnet.
+/// Maps the name of each stopped replica to the cause and the remedy. Empty if the command does not
+/// talk to a local testnet.
 pub(super) fn in_testnet(context: &Context) -> BTreeMap<String, (String, String)> {
     let dir = Context::local_network().filter(|_| context.global.endpoint.is_empty());
     let asked = dir.and_then(|dir| Some((control::ask(&dir, &Request::Status).ok()?, dir)));
@@ -35,8 +35,8 @@ fn down(dir: &Path, index: usize, node: &NodeState) -> (String, String) {
     (format!("{} does not run: {}{error}", node.name, node.ended), action)
 }
 
-/// The last error in the last 20 lines of a log, as one line, and the text after its `fix:`, if
-/// there is one.
+/// Finds the last error in the last 20 lines of `log`. Returns the error as one line, and the text
+/// after `fix:` if the error has such a text.
 fn last_error(log: &Path) -> Option<(String, Option<String>)> {
     const LINE_LIMIT: usize = 20;
     let text = std::fs::read_to_string(log).ok()?;

@@ -158,8 +158,8 @@ fn a_silent_primary_is_named_with_the_replicas_that_suspect_it() {
     assert!(finding.action.contains("in 300 ms"), "{}", finding.action);
 }
 
-/// A replica also suspects a view in which it must not vote after a restart, or which a member has
-/// left. Such suspicions do not mean that the primary is at fault.
+/// A replica also suspects a view if a restart forbids the replica to vote in that view, or if a
+/// member has left the view. Such suspicions do not mean that the primary is at fault.
 #[test]
 fn a_suspicion_of_the_view_does_not_blame_the_primary() {
     let mut snapshot = healthy();
@@ -296,8 +296,8 @@ fn a_member_that_was_not_asked_does_not_count_as_down() {
     assert_eq!(snapshot.found(Commits::Idle), [found("node2", "down")]);
 }
 
-/// On a slow network, a member can leave a view just before the others activate it. It then waits
-/// alone in the next view.
+/// On a slow network, a member can leave a view just before the others activate that view. The
+/// member then waits alone in the next view.
 #[test]
 fn a_member_that_left_a_view_alone_is_named() {
     let mut snapshot = healthy();
@@ -369,9 +369,9 @@ fn a_block_with_two_results_is_the_first_finding_and_names_the_versions() {
     assert_eq!(snapshot.only(Commits::Blocked).cause, format!("{expected}{versions}"));
 }
 
-/// Of four replicas, one is down and one computes other results. The two with equal results are too
-/// few for a certificate. The third is alone with its result, so the block does not count as one
-/// with two results (K5).
+/// Of four replicas, one is down and one computes different results. The two with equal results are
+/// too few for a certificate. The third is alone with its result, so the block does not count as
+/// one with two results (K5).
 #[test]
 fn a_block_that_stays_uncertified_is_found_though_blocks_are_executed() {
     let stands = |executed: u64, by: &[u32]| {

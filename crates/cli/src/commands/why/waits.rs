@@ -4,7 +4,7 @@ use super::snapshot::{Snapshot, index, indexes};
 use super::{BATCH, Finding};
 use quorate_client::v1;
 
-/// The steps for which a slot waits, in their order, by the names that replicas report.
+/// The steps that a slot goes through, in order. Replicas use these names in their reports.
 const STEPS: [&str; 5] = ["proposal", BATCH, "prepares", "commits", "execution"];
 
 /// Reasons to suspect a view although its primary may be correct: too few members can vote in the
@@ -119,8 +119,8 @@ impl Snapshot<'_> {
         }
         let left = time_left(waits, "request").or_else(|| time_left(waits, "order"));
         let next = left.map_or(String::new(), |left| format!("; {from} will suspect {name} in {left} ms"));
-        // V1: once this many members suspect the primary, another replica becomes primary. Without
-        // them, no quorum is left.
+        // V1: once this many members suspect the primary, another replica becomes primary. The
+        // remaining members are too few for a quorum.
         let blocking = self.names.len().saturating_sub(self.quorum) + 1;
         let action = format!(
             "look at the log and the links of {name}; another replica becomes primary once the number of \
@@ -130,7 +130,7 @@ impl Snapshot<'_> {
     }
 
     /// The members that did not sign the next checkpoint, if the window is full. Until a quorum
-    /// signs it, no further block can be executed.
+    /// signs that checkpoint, no further block can be executed.
     pub(super) fn of_checkpoint(&self) -> Option<Finding> {
         let (member, wait) =
             self.answered().find_map(|(member, waits)| Some((member, waits.checkpoint.as_ref()?)))?;

@@ -33,8 +33,8 @@ impl Run<'_> {
         let (blocks, versions) = ledger::read(&Testnet::node_dir(self.dir, 0), self.trust)?;
         self.history.nothing_is_lost(&blocks).map_err(wrong)?;
         holds.push(format!("every acknowledged transaction is in the ledger of {} blocks", blocks.len()));
-        // Reads are compared with all values that a key ever had. That needs all blocks, so a
-        // pruned ledger skips this check.
+        // Reads are compared with all values that a key ever had. This comparison needs all blocks,
+        // so skip it if the ledger was pruned.
         let pruned = blocks.first_key_value().is_some_and(|(first, _)| first.get() > 1);
         if !pruned {
             reads::check_against_ledger(self.reads, &versions, &self.history.acknowledged).map_err(wrong)?;
@@ -71,8 +71,8 @@ impl Run<'_> {
         Ok(holds)
     }
 
-    /// Verifies the files of each replica, and compares them with those of the first one. Runs
-    /// `quorate verify` for this, as a user would.
+    /// Verifies the files of each replica, and compares them with the files of the first replica.
+    /// Runs `quorate verify` for this, as a user would.
     fn check_ledgers(&self, pruned: bool) -> Result<String> {
         let node = |index: usize| Testnet::node_dir(self.dir, index).display().to_string();
         for index in 0..self.testnet.node.len() {
@@ -90,8 +90,8 @@ impl Run<'_> {
 
     /// Runs `quorate verify` with these arguments.
     fn verify(&self, arguments: &[&str]) -> Result {
-        // A build may have replaced the file of this program meanwhile. This path always leads to
-        // the program that runs.
+        // A build may have replaced the file of this program meanwhile. /proc/self/exe always
+        // refers to the running program.
         let mut command = std::process::Command::new("/proc/self/exe");
         command.args(["-q", "--genesis"]).arg(self.dir.join("genesis.toml")).arg("verify").args(arguments);
         let output = command.output().map_err(|error| Failure::io(self.dir, &error))?;

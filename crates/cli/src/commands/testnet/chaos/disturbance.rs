@@ -1,4 +1,5 @@
-//! Disturbances: what a chaos run does to a replica, and the evidence that this had an effect.
+//! Disturbances: what a chaos run does to a replica, and the evidence that a disturbance had an
+//! effect.
 
 use crate::testnet::control::{Reply, Request};
 use crate::testnet::links::{Counts, Rule};
@@ -12,7 +13,7 @@ pub(super) enum Kind {
     Frozen,
     /// No packets pass between the replica and the others.
     Alone,
-    /// The replica receives no packets, but sends them.
+    /// The replica receives no packets, but can still send.
     Deaf,
     /// The replica receives packets, but those that it sends are lost.
     Mute,
@@ -117,8 +118,9 @@ impl Disturbance {
         }
     }
 
-    /// Compares the supervisor's status before the disturbance with that at its end. Returns the
-    /// evidence in words, and whether the disturbance had an effect.
+    /// Compares two statuses from the supervisor: `before` was taken before the disturbance, and
+    /// `during` at its end. Returns the evidence in words, and whether the disturbance had an
+    /// effect.
     pub(super) fn effect(&self, before: &Reply, during: &Reply) -> (String, bool) {
         let state = during.nodes.get(self.node).map(|node| node.state.clone()).unwrap_or_default();
         match self.kind {
@@ -139,7 +141,7 @@ impl Disturbance {
         }
     }
 
-    /// By how much a counter of the disturbed links has grown between the two replies.
+    /// How much `counter` grew on the disturbed links between `before` and `during`.
     fn grown(&self, before: &Reply, during: &Reply, counter: fn(&Counts) -> u64) -> u64 {
         let sum = |reply: &Reply| -> u64 {
             let affected = reply.links.iter().filter(|link| self.directions.contains(&(link.from, link.to)));

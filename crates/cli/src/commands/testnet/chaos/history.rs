@@ -66,7 +66,7 @@ impl Workers {
         self.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Stops each client after its current transaction, and returns what they saw.
+    /// Stops each client after its current transaction, and returns what the clients saw.
     pub(super) async fn stop(&self) -> History {
         self.stop.store(true, Ordering::Relaxed);
         let tasks = std::mem::take(&mut *self.tasks.lock().unwrap_or_else(PoisonError::into_inner));
@@ -188,7 +188,7 @@ impl History {
         Ok(())
     }
 
-    /// Checks that the block of every receipt is in the ledger, unless it was pruned.
+    /// Checks that the ledger contains the block of every receipt. Skips pruned blocks.
     pub(super) fn nothing_is_lost(&self, blocks: &BTreeMap<Seq, Digest>) -> Result<(), String> {
         let first = blocks.first_key_value().map(|(first, _)| *first);
         // Blocks below the first stored one were pruned.

@@ -1,4 +1,5 @@
-//! Reads what a replica stored during a chaos run. The clients' answers are checked against this.
+//! Reads what a replica stored during a chaos run. The clients' answers are checked against the
+//! stored blocks.
 
 use crate::failure::{Failure, Result};
 use quorate_client::{Operation, Operations};
@@ -31,7 +32,7 @@ pub(super) struct Acknowledged {
 pub(super) struct Versions(pub(super) BTreeMap<Vec<u8>, BTreeMap<Position, Option<Vec<u8>>>>);
 
 impl Versions {
-    /// Adds what a block wrote. Knows only the writes that the clients of a chaos run send: `Put`
+    /// Adds what a block wrote. Handles only the writes that the clients of a chaos run send: `Put`
     /// and `Delete`.
     fn add(&mut self, stored: &StoredBlock) {
         let Some(batch) = &stored.block.batch else { return };

@@ -1,5 +1,5 @@
-//! The clients that read during a chaos run, with each consistency and through each replica, and
-//! the checks of their answers (X1 to X3).
+//! The clients that read during a chaos run, and the checks of their answers (X1 to X3). The
+//! clients use every consistency and read through every replica.
 
 use super::ledger::{Acknowledged, Position, Versions};
 use super::register::{Access, Seen};
@@ -19,11 +19,11 @@ use std::time::{Duration, Instant};
 const READ_LIMIT: Duration = Duration::from_secs(5);
 /// Pause of a reader between two reads.
 const READ_PAUSE: Duration = Duration::from_millis(50);
-/// The largest age of a state that [`Promise::Fresh`] reads accept.
+/// The maximum age of the state that a [`Promise::Fresh`] read accepts.
 const MAX_AGE: Duration = Duration::from_secs(1);
 /// How much older than [`MAX_AGE`] the state of a [`Promise::Fresh`] read may be. The time of a
-/// block comes from the primary's clock, which may differ from the reader's, and the block commits
-/// some time after that.
+/// block comes from the primary's clock, which may differ from the reader's. Also, a block commits
+/// a while after the primary has set its time.
 const AGE_TOLERANCE: Duration = Duration::from_secs(1);
 
 /// What the ledger promises about the answer to a read.
@@ -119,8 +119,8 @@ impl Reader {
         while !stop.load(Ordering::Relaxed) {
             let key = key(&mut self.random);
             let asked = self.begin.elapsed();
-            // A read without an answer is not recorded, since a replica may refuse what it cannot
-            // promise.
+            // A read without an answer is not recorded, since a replica may refuse a read whose
+            // guarantee it cannot meet.
             if let Some((promise, height, found)) = self.ask(&key).await {
                 let answered = self.begin.elapsed();
                 let read = Read { by: self.only, promise, asked, answered, key, height, found };
@@ -140,8 +140,7 @@ impl Reader {
         }
         let keys = [StateKey::Kv(key)];
         let (promise, read) = if self.only.is_some() {
-            // Half of these reads accept only a state as new as the newest that any reader has
-            // seen.
+            // Half of these reads demand at least the highest height that any reader has seen.
             let seen = {
                 let reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
                 reads.iter().map(|read| read.height).max().filter(|_| self.random.bool()).unwrap_or_default()
@@ -160,8 +159,8 @@ impl Reader {
     }
 }
 
-/// Checks that every read returned the value in the ledger at the block that the answer names, and
-/// that this block was as new as promised.
+/// Checks each read against the block that its answer names. The value must equal the ledger's
+/// value at that block, and the block must be as new as promised.
 pub(super) fn check_against_ledger(
     reads: &[Read],
     versions: &Versions,
@@ -182,8 +181,8 @@ pub(super) fn check_against_ledger(
     check_age(reads, acknowledged)
 }
 
-/// Says how many reads of each consistency were answered. Fails if there is a consistency without
-/// any.
+/// Says how many reads of each consistency were answered. Fails if some consistency has no answered
+/// read.
 pub(super) fn count_by_promise(reads: &[Read]) -> Result<String, String> {
     let count = |kind: fn(&Promise) -> bool| reads.iter().filter(|read| kind(&read.promise)).count();
     let counts = [
@@ -209,8 +208,8 @@ pub(super) fn current(reads: &[Read]) -> impl Iterator<Item = Seen> {
     })
 }
 
-/// Checks that the primary, replica `node`, answered reads while it was cut off. Otherwise the run
-/// has not tested such answers.
+/// Checks that the primary, replica `node`, answered reads while it was cut off. If it answered
+/// none, the run has not tested the answers of a cut-off primary.
 pub(super) fn cut_off_answered(
     reads: &[Read],
     node: usize,
@@ -226,9 +225,9 @@ pub(super) fn cut_off_answered(
     }
 }
 
-/// Checks the age of answers. Before a current read began, clients had answers to transactions and
-/// to other current reads. The read must include the highest block of these answers. A fresh read
-/// may leave out blocks that are newer than [`MAX_AGE`] plus [`AGE_TOLERANCE`].
+/// Checks the age of answers. A current read must include every block that clients had seen before
+/// the read began, in answers to transactions or to other current reads. A fresh read may leave out
+/// blocks that are newer than [`MAX_AGE`] plus [`AGE_TOLERANCE`].
 fn check_age(reads: &[Read], acknowledged: &[Acknowledged]) -> Result<(), String> {
     let current = || reads.iter().filter(|read| read.promise == Promise::Current);
     let mut answers: Vec<(Duration, Seq)> =

@@ -1,6 +1,7 @@
 //! Checks that the clients' reads and writes of each key are linearizable (Herlihy and Wing, 1990),
 //! with the algorithm of Lowe, "Testing for linearizability", 2017. Uses only the clients' clocks
-//! and the values that they read and wrote. So wrong receipts or blocks cannot hide a wrong answer.
+//! and the values that the clients read and wrote. So wrong receipts or blocks cannot hide a wrong
+//! answer.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
@@ -57,7 +58,7 @@ fn key_is_linearizable<'h>(history: &[&'h Seen]) -> Result<(), &'h Seen> {
         .filter_map(|one| if let Access::Read(found) = &one.access { Some(found) } else { None })
         .collect();
     // Each value is written only once. So if a write has no answer and no client read its value,
-    // nothing shows that the write took effect, and it can be left out.
+    // nothing shows that the write took effect, and the search can ignore the write.
     let counts = |one: &Seen| match &one.access {
         Access::Write(value) => one.answered.is_some() || read.contains(value),
         Access::Read(_) => one.answered.is_some(),

@@ -16,7 +16,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// How long all replicas may take to recover after a round, and to reach the same height after the
-/// last one.
+/// last round.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(90);
 /// How often replicas are asked for their status while they recover.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -65,8 +65,8 @@ impl Chaos<'_> {
             let first = events.is_empty();
             let (mut disturbances, lasts) = self.draw(&mut random, schedule.faults, first);
             if first {
-                // The first round cuts off the primary. Until the primary notices this, it may
-                // answer reads. Even these answers must keep the guarantee of the read.
+                // The first round cuts off the primary. Until the primary notices that it is cut
+                // off, it may answer reads. Even these answers must keep the guarantee of the read.
                 let primary = self.primary().await.unwrap_or_default();
                 let count = self.testnet.node.len();
                 disturbances = vec![Disturbance::of(Kind::Alone, primary, count, &mut random)];
@@ -80,7 +80,7 @@ impl Chaos<'_> {
         Ok(events)
     }
 
-    /// Draws which replicas a round disturbs, how, and for how long.
+    /// Chooses at random which replicas a round disturbs, how, and for how long.
     fn draw(&self, random: &mut fastrand::Rng, faults: usize, first: bool) -> (Vec<Disturbance>, Duration) {
         let count = self.testnet.node.len();
         let mut victims: Vec<usize> = (0..count).collect();
@@ -107,8 +107,8 @@ impl Chaos<'_> {
         let at = begin.elapsed();
         tokio::time::sleep(lasts).await;
         if first {
-            // This round tests the answers of the cut-off primary, so it waits for one. The primary
-            // refuses some reads, since they need a newer state than it has.
+            // This round tests the answers of the cut-off primary, so wait until the primary has
+            // answered a read. The primary refuses reads that need a newer state than its own.
             self.readers.answered(disturbances[0].node, at).await;
         }
         let lasts = begin.elapsed() - at;
@@ -147,7 +147,7 @@ impl Chaos<'_> {
         Ok(())
     }
 
-    /// The status of every replica; `None` if one does not answer, or does not vote.
+    /// The status of every replica; `None` if any replica does not answer, or does not vote.
     async fn statuses(&self) -> Option<Vec<v1::Status>> {
         let answers = self.client.status().await;
         let all: Option<Vec<v1::Status>> = answers.into_iter().map(|(_, answer)| answer.ok()).collect();

@@ -14,15 +14,16 @@ use std::cmp::Ordering;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::{Scope, ScopedJoinHandle};
 
-/// Number of entries that each side's reader may be ahead of the comparison.
+/// How many entries each side's reader may read ahead of the comparison.
 const QUEUE_ENTRIES: usize = 256;
 
 /// One of the two ledgers, read block by block.
 pub(super) struct Side {
     entries: Receiver<Entry>,
-    /// If old blocks were removed, the header of the last removed one, which `next` returns first.
+    /// The header of the last pruned block, if old blocks were pruned. `next` returns this header
+    /// first.
     removed: Option<Header>,
-    /// The certificate of the last removed block.
+    /// The certificate of the last pruned block.
     certificate: Option<BlockCertificate>,
     /// The height of the last block that `next` returned; zero before the first.
     height: Seq,
@@ -30,7 +31,7 @@ pub(super) struct Side {
 
 /// What is left of a block in one ledger.
 enum Known {
-    /// Only the header, since the block was removed.
+    /// Only the header, since the block was pruned.
     Header(Header),
     Stored(StoredBlock),
 }
@@ -63,8 +64,8 @@ impl Known {
 }
 
 impl Side {
-    /// Starts a thread that reads the blocks of a ledger. Its result says whether it reached the
-    /// end.
+    /// Starts a thread that reads the blocks of a ledger. The thread's result says whether the
+    /// thread reached the end of the ledger.
     pub(super) fn open<'scope, 'env>(
         scope: &'scope Scope<'scope, 'env>,
         files: &'env LedgerFiles,
@@ -78,8 +79,8 @@ impl Side {
         Ok((Self { entries, removed, certificate, height: Seq::ZERO }, reader))
     }
 
-    /// Returns the next block. If old blocks were removed, the first call returns the header of the
-    /// last removed block.
+    /// Returns the next block. If old blocks were pruned, the first call returns the header of the
+    /// last pruned block.
     fn next(&mut self) -> Option<Known> {
         let stored = || {
             self.entries.iter().find_map(|entry| match entry {
@@ -92,9 +93,10 @@ impl Side {
         Some(next)
     }
 
-    /// Finds the first certificate that proves `header`: that of the same block, or that of a later
-    /// block that links back to it (M8). `header` must be that of the block that `next` returned
-    /// last. Do not call `next` afterwards, since this function reads further entries.
+    /// Finds the first certificate that proves `header`. The certificate is for the same block, or
+    /// for a later block that links back to `header` (M8). `header` must belong to the block that
+    /// `next` returned last. Do not call `next` afterwards, since this function reads further
+    /// entries.
     fn signed(&mut self, header: &Header, trust: &TrustRoot) -> SignedHeader {
         let hash = header_hash(header);
         // The hash of this header, and those of the later headers that link back to it.
@@ -142,7 +144,7 @@ pub(super) fn compare(mut left: Side, mut right: Side, trust: &TrustRoot) -> Com
     while let (Some(one), Some(other)) = (&a, &b) {
         let height = one.header().height;
         match height.cmp(&other.header().height) {
-            // One side may have removed more old blocks, so skip those that only the other side
+            // One side may have pruned more old blocks. Skip the blocks that only the other side
             // has.
             Ordering::Less => a = left.next(),
             Ordering::Greater => b = right.next(),
@@ -162,7 +164,7 @@ pub(super) fn compare(mut left: Side, mut right: Side, trust: &TrustRoot) -> Com
     }
 }
 
-/// How two blocks of the same height differ; `None` if they are equal. If one side has removed the
+/// How two blocks of the same height differ; `None` if they are equal. If one side has pruned the
 /// block, only the headers are compared.
 fn difference(
     (left, a): (&mut Side, &Known),

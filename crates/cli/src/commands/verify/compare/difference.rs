@@ -23,7 +23,7 @@ pub(super) enum Cause {
     Headers([SignedHeader; 2]),
     /// The headers are equal, but not the transactions or results. So a file was damaged or
     /// changed. For each side, the value says what does not match the header; `None` if everything
-    /// does.
+    /// matches.
     Contents([Option<Fault>; 2]),
 }
 
@@ -123,8 +123,8 @@ impl Difference {
     }
 }
 
-/// Says what differs first in two blocks: a transaction, else a result, else the time of the batch
-/// or the header.
+/// Describes the first difference between two blocks. Compares the transactions first, then the
+/// results, then the times of the batches, and finally the headers.
 pub(super) fn first_difference(a: &StoredBlock, b: &StoredBlock) -> String {
     let (left, right) = (transactions(a), transactions(b));
     let name = |place: usize| left.get(place).or(right.get(place)).map_or(String::new(), name_of);
@@ -149,8 +149,8 @@ fn first_place<T: PartialEq>(left: &[T], right: &[T]) -> Option<usize> {
     (0..left.len().max(right.len())).find(|place| left.get(*place) != right.get(*place))
 }
 
-/// The id of a transaction. If it is for the built-in application, also the keys, topics and leases
-/// of its operations.
+/// Names a transaction by its id. For a transaction of the built-in application, also names the
+/// keys, topics and leases that its operations use.
 fn name_of(signed: &SignedTransaction) -> String {
     let operations = signed.transaction.operations().unwrap_or_default();
     let names = operations.0.iter().map(|operation| match operation {
