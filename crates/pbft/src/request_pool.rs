@@ -435,6 +435,10 @@ impl RequestPool {
         ready.map(|order| self.requests[order].transaction.signed().clone()).collect()
     }
 
+    pub(crate) fn contains(&self, id: &TransactionId) -> bool {
+        self.by_id.contains_key(id)
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.requests.len()
     }

@@ -4,9 +4,14 @@ use crate::outbox::Outbox;
 use crate::replica::Replica;
 use crate::verdict::Verdict;
 use quorate_crypto::{HashedTransaction, Signer, Verified};
-use quorate_types::{LedgerTime, Message, Monotonic, Now, ReplicaId, Seq};
+use quorate_types::{LedgerTime, Message, Monotonic, Now, ReplicaId, Seq, SignedTransaction, TransactionId};
 
 impl<S: Signer> Replica<S> {
+    /// Whether the request pool holds the transaction `id`.
+    pub fn has_request(&self, id: &TransactionId) -> bool {
+        self.pool.contains(id)
+    }
+
     /// C2: takes in requests that clients submitted to this replica.
     pub(crate) fn on_requests(
         &mut self,
@@ -29,7 +34,7 @@ impl<S: Signer> Replica<S> {
 
     /// C2: forwards new requests at once: to the primary, or to all members while this replica
     /// suspects the primary or is between two views.
-    fn forward_at_once(&mut self, transactions: Vec<quorate_types::SignedTransaction>, out: &mut Outbox) {
+    fn forward_at_once(&mut self, transactions: Vec<SignedTransaction>, out: &mut Outbox) {
         if transactions.is_empty() {
             return;
         }

@@ -5,7 +5,7 @@ use super::{Host, Output};
 use crate::action::{Action, Answer, Refusal};
 use quorate_crypto::{HashedTransaction, Signer, Verified};
 use quorate_ledger::{AdmissionControl, ExecutedBlock};
-use quorate_pbft::{Execution, Ignored, Input, Phase, Verdict};
+use quorate_pbft::{Execution, Input, Phase, Verdict};
 use quorate_types::probes::hit;
 use quorate_types::{
     BlockCertificate, ErrorCode, Now, PublicKey, Seq, TransactionId, TransactionResult, VoidReason, limits,
@@ -39,23 +39,27 @@ impl<S: Signer> Host<S> {
         self.request(now, requests, output);
     }
 
-    /// C5: hands requests to the core, as one input if the pool has room for all. Clients whose
-    /// requests do not fit get `Busy`, and try again later.
+    /// C5: hands requests to the core: together while the pool has few requests, else one by one.
     fn request(&mut self, now: Now, requests: Vec<Verified<HashedTransaction>>, output: &mut Output) {
-        let full = |verdict: &Verdict| *verdict == Verdict::Ignored(Ignored::PoolFull);
-        let status = self.status;
-        let roomy = status.pool_bytes < limits::POOL_BYTES / 2
-            && status.pool_requests + requests.len() < limits::POOL_REQUESTS_PER_SENDER;
-        if roomy {
-            if !requests.is_empty() {
-                self.input(now, Input::Requests(requests), output);
-            }
+        let roomy = self.status.pool_bytes < limits::POOL_BYTES / 2
+            && self.status.pool_requests + requests.len() < limits::POOL_REQUESTS_PER_SENDER;
+        if !roomy {
+            requests.into_iter().for_each(|request| self.offer(now, vec![request], output));
+        } else if !requests.is_empty() {
+            self.offer(now, requests, output);
+        }
+    }
+
+    /// Passes `requests` to the core as one input. If a request exceeds a quota of the pool, its
+    /// client gets `Busy`, and tries again later.
+    fn offer(&mut self, now: Now, requests: Vec<Verified<HashedTransaction>>, output: &mut Output) {
+        let ids: Vec<TransactionId> = requests.iter().map(|request| request.id()).collect();
+        self.input(now, Input::Requests(requests), output);
+        if output.verdict == Some(Verdict::Accepted) {
             return;
         }
-        for request in requests {
-            let id = request.id();
-            self.input(now, Input::Requests(vec![request]), output);
-            if output.verdict.as_ref().is_some_and(full) {
+        for id in ids {
+            if !self.replica.has_request(&id) {
                 let refusal = Refusal { code: ErrorCode::Busy, retry_after_ms: 100 };
                 self.answer(&id, &Answer::Refused(refusal), output);
             }

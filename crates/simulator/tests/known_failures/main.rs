@@ -4,6 +4,7 @@ mod attacks;
 mod censored;
 mod epochs;
 mod expiry;
+mod large_requests;
 mod memory;
 mod recovery;
 mod removed_keys;

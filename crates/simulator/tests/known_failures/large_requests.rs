@@ -1,0 +1,22 @@
+//! A client submits many large transactions to a backup at once.
+
+use crate::world::{World, id, small};
+use quorate_engine::Answer;
+use quorate_types::{ErrorCode, Operation, Operations};
+
+/// Submits `count` transactions of 250 KB to member 2. Returns the token of the first answer.
+fn submit(world: &mut World, count: u64) -> u64 {
+    let put = Operations(vec![Operation::Put { key: b"large".to_vec(), value: vec![7; 250_000] }]);
+    let signed = (0..count).map(|number| world.cluster.transaction(0, (9, number), 60_000, &put)).collect();
+    world.cluster.submit_together(id(2), signed)
+}
+
+/// Sixteen such transactions fit into the 4 MiB that one sender may have in the pool.
+#[test]
+fn c5_each_request_beyond_the_quota_of_its_sender_gets_busy() {
+    let mut world = World::new(4, small(), 1);
+    let first = submit(&mut world, 18);
+    let is_busy = |answer: &Answer| matches!(answer, Answer::Refused(why) if why.code == ErrorCode::Busy);
+    let busy = world.cluster.answers.iter().filter(|(_, answer)| is_busy(answer));
+    assert_eq!(busy.map(|(token, _)| token - first).collect::<Vec<_>>(), [16, 17]);
+}
