@@ -38,9 +38,9 @@ impl Caps {
         let view_change = 2 * STATEMENT_BYTES + certificate + window * certificate;
         let new_view = STATEMENT_BYTES + n * 34 + window * (32 + 64) + strong * (LENGTH_BYTES + view_change);
         let transactions = parameters.block_max_transactions as usize;
-        // The encoding also has the lengths of lists, which `block_max_bytes` does not count. These
-        // lengths take at most 128 bytes for each transaction.
-        let batch = parameters.block_max_bytes as usize + transactions * 128 + STATEMENT_BYTES;
+        let batch = parameters.block_max_bytes as usize
+            + transactions * limits::TRANSACTION_ENCODING_BYTES
+            + STATEMENT_BYTES;
         let small_frame = (batch
             + 2 * certificate
             + 2 * STATEMENT_BYTES

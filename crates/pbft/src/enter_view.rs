@@ -200,9 +200,8 @@ impl<S: Signer> Replica<S> {
         }
         if !self.is_primary() {
             const MAX_FORWARDED: usize = 512;
-            let waiting = self.pool.ready_transactions(MAX_FORWARDED);
-            if !waiting.is_empty() {
-                out.send(self.primary(), Message::Forward(waiting));
+            for forward in self.forwards(self.pool.ready_transactions(MAX_FORWARDED)) {
+                out.send(self.primary(), forward);
             }
         }
         self.replay_buffered(now, out);

@@ -4,7 +4,9 @@ use crate::outbox::Outbox;
 use crate::replica::Replica;
 use crate::verdict::Verdict;
 use quorate_crypto::{HashedTransaction, Signer, Verified};
-use quorate_types::{LedgerTime, Message, Monotonic, Now, ReplicaId, Seq, SignedTransaction, TransactionId};
+use quorate_types::{
+    LedgerTime, Message, Monotonic, Now, ReplicaId, Seq, SignedTransaction, TransactionId, limits,
+};
 
 impl<S: Signer> Replica<S> {
     /// Whether the request pool holds the transaction `id`.
@@ -35,14 +37,32 @@ impl<S: Signer> Replica<S> {
     /// C2: forwards new requests at once: to the primary, or to all members while this replica
     /// suspects the primary or is between two views.
     fn forward_at_once(&mut self, transactions: Vec<SignedTransaction>, out: &mut Outbox) {
-        if transactions.is_empty() {
-            return;
+        for forward in self.forwards(transactions) {
+            if !self.view.is_active() || self.doubts_primary() {
+                out.broadcast(forward);
+            } else if self.primary() != self.me() {
+                out.send(self.primary(), forward);
+            }
         }
-        if !self.view.is_active() || self.doubts_primary() {
-            out.broadcast(Message::Forward(transactions));
-        } else if self.primary() != self.me() {
-            out.send(self.primary(), Message::Forward(transactions));
+    }
+
+    /// Divides `transactions` among FORWARDs that are no larger than a batch. A peer would close the
+    /// connection if it got a larger message (M4).
+    pub(crate) fn forwards(&self, transactions: Vec<SignedTransaction>) -> Vec<Message> {
+        let mut groups: Vec<Vec<SignedTransaction>> = Vec::new();
+        let mut room = 0;
+        for transaction in transactions {
+            let bytes = transaction.size() + limits::TRANSACTION_ENCODING_BYTES;
+            match groups.last_mut().filter(|_| bytes <= room) {
+                Some(group) => group.push(transaction),
+                None => {
+                    groups.push(vec![transaction]);
+                    room = self.config.parameters.block_max_bytes as usize;
+                }
+            }
+            room = room.saturating_sub(bytes);
         }
+        groups.into_iter().map(Message::Forward).collect()
     }
 
     /// C2: takes in requests that a peer forwards. If the peer is not the primary, this replica
@@ -86,9 +106,9 @@ impl<S: Signer> Replica<S> {
     /// earlier.
     pub(crate) fn forward_older(&mut self, until: Monotonic, now: Now, out: &mut Outbox) {
         const MAX_FORWARDED: usize = 256;
-        let forward = self.pool.forward_overdue(until, now.monotonic, MAX_FORWARDED);
-        if !forward.is_empty() {
-            out.broadcast(Message::Forward(forward));
+        let overdue = self.pool.forward_overdue(until, now.monotonic, MAX_FORWARDED);
+        for forward in self.forwards(overdue) {
+            out.broadcast(forward);
         }
     }
 

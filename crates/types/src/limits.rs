@@ -37,6 +37,8 @@ pub const MAX_LINKS: u64 = LINK_WINDOWS as u64 * MAX_WINDOW;
 /// The most bytes of one transaction with its signature. A batch of the largest size has room for
 /// four such transactions.
 pub const MAX_TRANSACTION_BYTES: u32 = 256 * 1024;
+/// The encoding of a message adds at most this many bytes to each transaction, for length fields.
+pub const TRANSACTION_ENCODING_BYTES: usize = 128;
 /// The most transactions of one batch. This bounds the work for one proposal.
 pub const MAX_BATCH_TRANSACTIONS: u32 = 2_000;
 /// The most bytes of one batch. This bounds the time for which one proposal occupies a connection.
