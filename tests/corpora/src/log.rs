@@ -21,7 +21,7 @@ const SEGMENT_BYTES: usize = 2_048;
 /// A position in the log: segment and offset.
 type Position = (u64, usize);
 
-/// A frame of a log file, as docs/formats.md describes it. Its claim says up to which position the
+/// A frame of a log file, as docs/formats.md describes it. Its mark (`claim`) says up to which position the
 /// log was synced when the frame was written.
 struct Frame {
     at: Position,
@@ -116,7 +116,7 @@ fn unpack(packed: u64) -> Position {
     (packed >> 36, usize::try_from(packed & ((1 << 36) - 1)).expect("36 bits must fit into usize"))
 }
 
-/// The frame at an offset of a segment, if it is complete: length ‖ claim ‖ payload ‖ checksum.
+/// The frame at an offset of a segment, if it is complete: length ‖ mark ‖ payload ‖ checksum.
 fn frame_at(bytes: &[u8], segment: u64, offset: usize) -> Option<Frame> {
     let head = bytes.get(offset..offset + 12)?;
     let length = u32::from_be_bytes(head[..4].try_into().ok()?) as usize;
