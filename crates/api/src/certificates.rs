@@ -1,5 +1,4 @@
-//! Reads certificates in the formats in which people save them, and verifies the certificates of
-//! nodes.
+//! Reads certificate files in the common formats, and verifies the certificates of nodes.
 
 use quorate_types::text_file::{self, TextFileError};
 use rustls::client::WebPkiServerVerifier;
@@ -13,7 +12,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use std::sync::Arc;
 
-/// Reads the certificates of a file: PEM, or a single certificate in DER.
+/// Parses `file`, which holds either PEM certificates or a single DER certificate.
 ///
 /// # Errors
 /// Says why there is no certificate, without naming the file.
@@ -46,7 +45,7 @@ pub fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
     })
 }
 
-/// Decodes the text of a PEM file, which an editor may have saved as UTF-16 or with a byte-order
+/// Decodes a PEM file as text. An editor may have saved the file as UTF-16 or with a byte-order
 /// mark.
 fn pem(file: &[u8]) -> Result<String, String> {
     match text_file::from_bytes(file.to_vec()) {
@@ -91,9 +90,8 @@ pub fn identity(file: &[u8]) -> Result<String, String> {
     pem(file)
 }
 
-/// The reason why clients would refuse a node's certificate, no matter which authorities they
-/// trust. The certificate is the first one in `chain`, and the clients connect to `host`. This
-/// function does not check whether the certificate has expired.
+/// Returns why clients that connect to `host` would refuse the first certificate in `chain`, no
+/// matter which authorities they trust. Does not check whether the certificate has expired.
 pub fn refusal(chain: &[CertificateDer<'_>], host: Option<&str>, now: UnixTime) -> Option<String> {
     use CertificateError::{Expired, ExpiredContext, UnknownIssuer};
     let own = chain.first()?;
@@ -112,8 +110,8 @@ pub fn refusal(chain: &[CertificateDer<'_>], host: Option<&str>, now: UnixTime) 
         algorithms.all,
     );
     match signed {
-        // The issuer can be unknown here, since the file need not have the certificate of the
-        // authority.
+        // An unknown issuer is not an error, because `chain` need not include the issuer's
+        // certificate.
         Ok(()) | Err(Error::InvalidCertificate(UnknownIssuer | Expired | ExpiredContext { .. })) => {}
         Err(error) => return Some(reason(&error)),
     }

@@ -9,11 +9,10 @@ use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
 /// The port of the client API if an address names no port.
 const DEFAULT_PORT: u16 = 7238;
 
-/// The content of certificate files. Only connections to `https` addresses use them.
+/// The contents of a client's certificate files. Only `https` connections use them.
 #[derive(Clone, Debug, Default)]
 pub struct Tls {
-    /// Certificates of authorities or single nodes that the client trusts: any number in PEM, or
-    /// one in DER.
+    /// The CA or node certificates that the client trusts: any number in PEM, or one in DER.
     pub trusted: Option<Vec<u8>>,
     /// The client's own certificate and private key, in PEM. The client shows the certificate to
     /// nodes that ask for one.
@@ -84,7 +83,7 @@ pub fn endpoint(address: &str, tls: &Tls) -> Result<(String, Endpoint), Endpoint
     Ok((url.clone(), endpoint.map_err(|error| refused(causes(&error)))?))
 }
 
-/// The URL of an address. An address without a scheme means a client API without TLS.
+/// Converts `address` to a URL. The scheme defaults to `http`.
 fn url(address: &str) -> String {
     if address.contains("://") || address.is_empty() {
         return address.to_owned();
@@ -100,8 +99,8 @@ fn has_port(address: &str) -> bool {
     address.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'))
 }
 
-/// The text of an error and of all its causes. Without its causes, an error of tonic's transport
-/// does not say what failed.
+/// Formats `error` together with all its causes, because a tonic transport error alone does not say
+/// what failed.
 pub fn causes(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

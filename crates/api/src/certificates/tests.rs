@@ -1,8 +1,7 @@
 use super::*;
 use std::time::Duration;
 
-/// A certificate for 127.0.0.1 that is marked as the certificate of an authority. `openssl req
-/// -x509` makes such certificates.
+/// A CA certificate for 127.0.0.1, like those that `openssl req -x509` creates.
 const AUTHORITY: &str = "-----BEGIN CERTIFICATE-----\n\
 MIIBgTCCASigAwIBAgIUNIepWH/KgZdIOclPGptN3XzeK1MwCgYIKoZIzj0EAwIw\n\
 DTELMAkGA1UEAwwCY2EwIBcNMjYxMjIwMjIyNDA1WhgPMjEyNjExMjYyMjI0MDVa\n\
@@ -14,7 +13,7 @@ DwYDVR0RBAgwBocEfwAAATAKBggqhkjOPQQDAgNHADBEAiAt+UZGzFcelHrtkgiB\n\
 CGdYWNVXRJNZvkHliQX++Hts0wIgQ+TdzVq8kua1pf0Yj0awb7kCj+TiYaDz5OlU\n\
 k3JbhtA=\n\
 -----END CERTIFICATE-----\n";
-/// A certificate without extensions, as `openssl x509 -req` makes it.
+/// A certificate without extensions, like those that `openssl x509 -req` creates.
 const VERSION_1: &str = "-----BEGIN CERTIFICATE-----\n\
 MIIBGTCBvwIUYwawogCKjcwteKrJk85CKj9DOYQwCgYIKoZIzj0EAwIwDjEMMAoG\n\
 A1UEAwwDb2xkMCAXDTI2MTIyMDIyMjQwNVoYDzIxMjYxMTI2MjIyNDA1WjAOMQww\n\
