@@ -1,14 +1,14 @@
 //! Sets `QUORATE_COMMIT`, which `quorate version` prints. Its value is the git commit of the
-//! sources in a release build, and "unknown" in other builds. Warns if `RUSTFLAGS` makes signatures
-//! slow.
+//! sources in a release build, and "unknown" in other builds. Warns if `RUSTFLAGS` slows down
+//! signature verification.
 
 use std::path::Path;
 use std::process::Command;
 
-/// The `cfg` setting that selects the backend that curve25519-dalek uses to check signatures.
+/// The `cfg` setting that selects the curve25519-dalek backend for signature verification.
 const CURVE_BACKEND: &str = "curve25519_dalek_backend";
 
-/// What a git command prints. `None` if there is no git, or no repository.
+/// Runs git with `arguments` and returns its output, or `None` if git or the repository is missing.
 fn git(arguments: &[&str]) -> Option<String> {
     let output = Command::new("git").args(arguments).output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?.trim().to_owned();
@@ -17,8 +17,8 @@ fn git(arguments: &[&str]) -> Option<String> {
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
-    // Only release builds name the commit. Otherwise, each commit would make Cargo build the
-    // program again during development.
+    // Only release builds embed the commit id, so that committing does not trigger a rebuild during
+    // development.
     let is_release = std::env::var("PROFILE").is_ok_and(|profile| profile == "release");
     let commit = if is_release { head() } else { None };
     println!("cargo:rustc-env=QUORATE_COMMIT={}", commit.as_deref().unwrap_or("unknown"));

@@ -87,7 +87,7 @@ pub(crate) struct Global {
     pub(crate) node_tls: NodeTls,
     #[arg(skip)]
     pub(crate) key_use: KeyUse,
-    /// Whether the user named the passphrase file as an option, and not as an environment variable.
+    /// Whether the passphrase file was given on the command line rather than in the environment.
     #[arg(skip)]
     pub(crate) has_passphrase_option: bool,
     /// Certificate and private key of this client (PEM), for gateways that require a client
@@ -140,13 +140,14 @@ impl Global {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a ledger on this machine, by default with four replicas, and delete it when you stop
+    /// Run a temporary ledger on this machine, by default with four replicas; stopping the command
+    /// deletes the ledger
     #[command(
         after_help = "Examples:\n  quorate dev\n  quorate dev -n 7\n  quorate dev -- quorate kv put hello \
                       world"
     )]
     Dev(Dev),
-    /// Run a ledger on this machine, stop and continue it, and make its replicas and links fail
+    /// Run a ledger on this machine, stop and resume it, and make its replicas and links fail
     #[command(subcommand, alias = "testnets")]
     Testnet(Testnet),
     /// Submit, look up, cancel and measure transactions
@@ -180,8 +181,7 @@ pub(crate) enum Command {
                       every holder) and QUORATE_LEASE_TTL_MS."
     )]
     Lock(Hold),
-    /// Run a command on one machine of several; if this machine fails, another machine runs the
-    /// command
+    /// Run a command on one of several machines; if that machine fails, another takes over
     #[command(after_help = "On each machine:\n  quorate elect scheduler --restart -- ./scheduler --port \
                             9000\n\nFor exit codes and environment variables, see: quorate lock --help")]
     Elect(Elect),
@@ -247,7 +247,7 @@ pub(crate) enum Command {
     /// Set up, run and recover one replica
     #[command(subcommand, alias = "nodes")]
     Node(Node),
-    /// Show whether the ledger can commit, and the state of every replica
+    /// Show the state of every replica, and whether the ledger can commit
     #[command(after_help = "Exit codes: 0 normal, 10 works but tolerates no further fault, 7 no quorum")]
     Status,
     /// Check that a replica accepts transactions; with --deep, that the ledger commits and its
@@ -309,7 +309,7 @@ pub(crate) struct Dev {
     /// Application that executes the transactions
     #[arg(long, value_name = "NAME", default_value = "kv", value_parser = application)]
     pub(crate) app: String,
-    /// Write the path of the network's directory to this file once the network is ready
+    /// Once the network is ready, write the path of its directory to this file
     #[arg(long, value_name = "FILE")]
     pub(crate) ready_file: Option<PathBuf>,
     /// Command to run once the network is ready; when the command ends, the network stops
@@ -373,8 +373,8 @@ pub(crate) struct Verify {
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum VerifyWhat {
-    /// Find the first block, transaction and key in which two ledgers differ, and which side the
-    /// members signed
+    /// Find the first block, transaction and key in which two ledgers differ, and show which of the
+    /// two versions the members signed
     Compare {
         /// Directory of a node, its data directory, or a directory of block files
         a: PathBuf,

@@ -1,7 +1,7 @@
 //! Decides which ledger a command talks to. The first choice is the ledger that the options or
-//! environment variables name. The second is the testnet with the nearest testnet.toml, in this
-//! directory or above it. The third is a running dev network. If there is no such ledger, the error
-//! names all three choices.
+//! environment variables name. The second is the testnet with the nearest testnet.toml, in the
+//! working directory or above it. The third is a running dev network. If there is no such ledger,
+//! the error names all three choices.
 
 use crate::args::{Global, KeyUse, NodeFile};
 use crate::commands::verify::files::LedgerFiles;
@@ -26,9 +26,9 @@ pub(crate) struct Context {
     pub(crate) output: Output,
 }
 
-/// This program's directory for files of one kind, such as caches. The result is inside the
-/// directory that the environment variable `name`, such as XDG_CACHE_HOME, points to. If the
-/// variable holds no absolute path, the result is inside `fallback` in the home directory.
+/// Returns this program's subdirectory of an XDG base directory. The base comes from the
+/// environment variable `name`, such as XDG_CACHE_HOME. If the variable holds no absolute path, the
+/// base is `fallback` under the home directory.
 fn user_dir(name: &str, fallback: &str) -> Option<PathBuf> {
     let set = std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let home = || std::env::home_dir().map(|home| home.join(fallback));
@@ -67,8 +67,8 @@ impl Context {
         nearest_testnet().or_else(running_dev)
     }
 
-    /// The gateways to talk to. The list is empty if the client must find them in the genesis file
-    /// that the options name.
+    /// The gateways to talk to. An empty list tells the client to take the addresses from the
+    /// `--genesis` file.
     pub(crate) fn endpoints(&self) -> Result<Vec<String>> {
         if !self.global.endpoint.is_empty() {
             return Ok(self.global.endpoint.clone());
@@ -81,8 +81,8 @@ impl Context {
         }
     }
 
-    /// Reads the genesis: the file that the options name, or else that of the local testnet. Fails
-    /// if there is neither.
+    /// Reads the genesis file given by `--genesis`, or else the local testnet's genesis. Fails if
+    /// there is neither.
     pub(crate) fn trust(&self) -> Result<TrustRoot> {
         let path = match &self.global.genesis {
             Some(name) => PathBuf::from(name),
@@ -102,7 +102,7 @@ impl Context {
         }
     }
 
-    /// Reads the key that signs: that of `--key`, or else the client key of the local testnet.
+    /// Reads the signing key from `--key`, falling back to the client key of the local testnet.
     pub(crate) fn own_key(&self) -> Result<Ed25519Signer> {
         let path = self.key_path().ok_or_else(|| {
             Failure::new(ErrorCode::BadKey)
@@ -113,11 +113,12 @@ impl Context {
         self.read_key(&path)
     }
 
-    /// A context for the ledger of a node. In a testnet's directory, this is a copy of `self`,
-    /// since commands use the testnet by default. Elsewhere, the node's configuration supplies the
-    /// genesis and the gateways, unless options name them. The context uses the gateways that the
-    /// node asks, and also the node itself if `is_member` is true. The node alone is not enough,
-    /// since it accepts no transactions while it does not vote.
+    /// Returns a context for the ledger of the node that `config` describes. In a testnet's
+    /// directory, the result is a copy of `self`, since commands use the testnet by default.
+    /// Elsewhere, the node's configuration supplies the genesis and the gateways, unless options
+    /// name them. The context uses the gateways that the node asks, and also the node itself if
+    /// `is_member` is true. The node alone is not enough, since it accepts no transactions while it
+    /// does not vote.
     pub(crate) fn near(&self, config: &FileConfig, is_member: bool) -> Result<Self> {
         let mut context = self.clone();
         if nearest_testnet().is_some() {
@@ -182,12 +183,12 @@ impl Context {
         Ok(client)
     }
 
-    /// Adds to `builder` the TLS files that the options name, or else the TLS files of the node on
-    /// this machine.
+    /// Configures `builder` with the TLS files from the options, or else with those of the local
+    /// node.
     fn with_tls(&self, mut builder: Builder) -> Result<Builder> {
         let node = &self.global.node_tls;
         let refused = |path: &Path, error, needed| match error {
-            // A file that this user may not read has its own error code.
+            // A permission error has its own error code.
             ClientError::Io(_, error) => Failure::io(path, &error),
             error => {
                 Failure::from(error).why(needed).fix("name another file, or create one: quorate tls new")
@@ -206,8 +207,8 @@ impl Context {
         } else if let Some((certificate, key)) = &node.identity
             && let (Ok(certificate), Ok(key)) = (std::fs::read(certificate), std::fs::read(key))
         {
-            // Only some gateways ask for a client certificate. So a user who may not read the
-            // node's key still gets a client, without a certificate.
+            // Only some gateways ask for a client certificate. So if the user may not read the
+            // node's key, connect without a certificate.
             builder = builder.tls_identity([certificate, b"\n".to_vec(), key].concat());
         }
         Ok(builder)
@@ -230,8 +231,8 @@ impl Context {
         }
     }
 
-    /// Lets the next command continue the session. If that is impossible, warns as soon as the
-    /// client signs a transaction.
+    /// Makes the client persist its session for the next command. If the session cannot be saved, a
+    /// warning appears as soon as the client signs a transaction.
     fn with_session(&self, builder: Builder) -> Builder {
         let output = self.output;
         let Some(dir) = state_dir() else {
@@ -281,7 +282,7 @@ impl Context {
     }
 }
 
-/// Reads a ledger id; `None` if the text is something else, such as a file name.
+/// Parses `text` as a ledger id. Returns `None` for anything else, such as a file name.
 fn hash(text: &str) -> Option<LedgerId> {
     (text.len() == 64).then(|| text.parse().ok()).flatten()
 }

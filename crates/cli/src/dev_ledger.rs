@@ -30,13 +30,13 @@ pub enum DevError {
     NotReady(String),
 }
 
-/// Four replicas on loopback for a test. They keep their files in a temporary directory, and end
+/// Four replicas on loopback for a test. They keep their files in a temporary directory, and stop
 /// when this value is dropped. Any key may send transactions.
 ///
 /// To test single payloads with a state and a time of your choice, use [`crate::TestLedger`].
 ///
-/// Without optimisation, replicas need a second to check the signatures of a transaction. These
-/// lines in the `Cargo.toml` of your workspace make tests ten times as fast:
+/// Without optimisation, replicas need a second to check the signatures of a transaction. To make
+/// tests ten times as fast, add the following lines to your workspace's `Cargo.toml`:
 ///
 /// ```toml
 /// [profile.dev.package]
@@ -83,7 +83,7 @@ pub struct DevLedger {
 }
 
 impl DevLedger {
-    /// Starts a ledger for the application with the name `application`: `kv`, or one of
+    /// Starts a ledger that runs `application`, which is either `kv` or the name of one of
     /// `applications`. Waits until the ledger commits transactions and follows the newest rules of
     /// this program and of the application.
     ///
@@ -100,8 +100,8 @@ impl DevLedger {
         quorate_ledger::add_applications(applications);
         for _ in 1..TRIES {
             match Self::start_once(application) {
-                // Another process took one of the ports after this function had chosen the ports.
-                // The next try chooses other ports.
+                // Another process took one of the chosen ports in the meantime. Retry with new
+                // ports.
                 Err(DevError::Node(error)) if error.code() == ErrorCode::PortInUse => {}
                 started => return started,
             }
@@ -133,7 +133,7 @@ impl DevLedger {
             .collect::<Result<_, _>>()?;
         let (stop, stopped) = watch::channel(false);
         let (results, started) = mpsc::channel();
-        // Each replica sends one result when it has started. One more result says that the ledger
+        // Expect one result from each replica when it has started, and one more when the ledger
         // commits.
         let count = configs.len() + 1;
         let files_in = directory.path().to_owned();
@@ -155,7 +155,7 @@ impl DevLedger {
         &self.endpoints
     }
 
-    /// The path of the genesis file. Clients check answers against it.
+    /// The path of the genesis file. Clients check answers against this file.
     pub fn genesis(&self) -> PathBuf {
         self.directory.path().join("genesis.toml")
     }

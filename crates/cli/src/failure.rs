@@ -10,7 +10,7 @@ use quorate_types::ErrorCode;
 use serde_json::json;
 use std::net::SocketAddr;
 
-/// Why a command failed. Texts that are not set come from the table of error codes.
+/// Why a command failed. Any message that is not set falls back to the default for the error code.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) code: ErrorCode,
@@ -27,7 +27,7 @@ pub(crate) struct Failure {
 pub(crate) type Result<T = (), E = Failure> = std::result::Result<T, E>;
 
 impl Failure {
-    /// A failure with the texts of the error code.
+    /// Creates a failure with the default messages for `code`.
     pub(crate) fn new(code: ErrorCode) -> Self {
         Self { code, what: None, why: None, fix: Vec::new(), txid: None, exit: None }
     }
@@ -61,7 +61,7 @@ impl Failure {
         self.why.as_ref() == Some(&why.to_string())
     }
 
-    /// A file or directory that cannot be read or written.
+    /// Creates the failure for an I/O error on `path`.
     pub(crate) fn io(path: &std::path::Path, error: &std::io::Error) -> Self {
         match error.kind() {
             std::io::ErrorKind::PermissionDenied => Self::new(ErrorCode::Permissions)
@@ -83,7 +83,8 @@ impl Failure {
         }
     }
 
-    /// A socket that cannot listen. `protocol` is `tcp` or `udp`.
+    /// Creates the failure for a socket that cannot listen on `address`. `protocol` is `tcp` or
+    /// `udp`.
     pub(crate) fn listen(protocol: &str, address: SocketAddr, error: &std::io::Error) -> Self {
         let failure = Self::new(ErrorCode::PortInUse);
         let failure =
@@ -100,21 +101,21 @@ impl Failure {
         }
     }
 
-    /// The same failure with another error code. Texts that are not set then come from the new
-    /// code.
+    /// Replaces the error code with `code`. Messages that are not set then fall back to the
+    /// defaults for `code`.
     #[must_use]
     pub(crate) fn recoded(mut self, code: ErrorCode) -> Self {
         self.code = code;
         self
     }
 
-    /// Wrong input: an argument, or the content of a file.
+    /// Creates the failure for an invalid argument or invalid file contents.
     pub(crate) fn input(what: impl Into<String>, why: impl Into<String>) -> Self {
         Self::new(ErrorCode::BadInput).what(what).why(why)
     }
 
-    /// Overrides the exit code that belongs to the error code. `quorate lock` needs the override,
-    /// since that command gives exit codes its own meanings.
+    /// Overrides the default exit code. `quorate lock` needs the override because it defines its
+    /// own exit codes.
     #[must_use]
     pub(crate) fn exiting(mut self, exit: u8) -> Self {
         self.exit = Some(exit);
@@ -275,7 +276,7 @@ fn unreachable_fix(why: &str) -> &'static str {
     )
 }
 
-/// Which process listens on a port, if /proc shows it.
+/// Describes the process that listens on `port`, if /proc reveals that process.
 fn holder(protocol: &str, port: u16) -> String {
     let found = crate::process::holder_of_port(protocol, port);
     found.unwrap_or_else(|| "another process listens on it".to_owned())

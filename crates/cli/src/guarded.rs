@@ -31,7 +31,7 @@ const SELF: &str = "/proc/self/exe";
 const GRACE: Duration = Duration::from_secs(5);
 /// The first and the longest pause between two SIGKILLs.
 const KILL_PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_secs(1));
-/// A process that still runs this long after SIGKILL is reported.
+/// How long a process may survive SIGKILL before it is reported to the user.
 const KILL_LIMIT: Duration = Duration::from_secs(2);
 
 /// What happens to the processes that the command leaves behind when it ends.
@@ -65,7 +65,7 @@ pub(crate) fn code(status: ExitStatus) -> u8 {
     u8::try_from(status.code().or(signal).unwrap_or(1)).unwrap_or(1)
 }
 
-/// The file of the program that a shell would run for this name.
+/// Finds the executable that a shell would run for `name`.
 pub(crate) fn find_program(name: &str) -> Option<PathBuf> {
     if name.contains('/') {
         return Path::new(name).exists().then(|| name.into());
@@ -116,7 +116,7 @@ fn io(error: impl std::fmt::Display) -> Failure {
     Failure::new(ErrorCode::Io).what(error.to_string())
 }
 
-/// Sends SIGKILL to all descendants of `guard`. When they have ended, the guard ends too.
+/// Sends SIGKILL to all descendants of `guard`. The guard then exits once they are gone.
 pub(crate) fn kill_below(guard: Pid) {
     tree::signal_below(guard, Signal::SIGKILL, &[]);
     let _ = kill(guard, Signal::SIGCONT);
@@ -132,8 +132,8 @@ async fn watch_over(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
     // `quorate lock` gives its guard a process group of its own, except on a terminal.
     let own_group = i32::try_from(parent).is_ok_and(|pid| getpgid(Some(Pid::from_raw(pid))) != Ok(getpgrp()));
     set_child_subreaper(true).map_err(io)?;
-    // This signal wakes the loop below when the parent ends. Any signal that this process catches
-    // would do.
+    // The parent-death signal wakes the loop below when the parent ends. Any signal that this
+    // process catches would do.
     set_pdeathsig(Signal::SIGTERM).map_err(io)?;
     // If the parent ignores a signal, as it does under `nohup`, a command in the parent's process
     // group must ignore the signal too. The command inherits ignored signals only if it starts
@@ -212,8 +212,8 @@ pub(crate) async fn end_rest(grace: Duration, spared: &[Pid]) {
     }
 }
 
-/// Says which process still runs. Writes in a thread of its own, since a stopped terminal or a full
-/// pipe must not keep the guard from its work.
+/// Reports that `pid` is still running. Writes from a separate thread, so that a stopped terminal
+/// or a full pipe cannot block the guard.
 fn report(pid: Pid, why: &'static str) {
     std::thread::spawn(move || {
         let name = std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();

@@ -1,4 +1,5 @@
-//! The names of clients, operators and members, for outputs that show their keys.
+//! Looks up the names of clients, operators and members, so that commands can show names next to
+//! keys.
 
 use crate::names::word;
 use crate::output::Output;
@@ -10,11 +11,11 @@ use std::time::{Duration, Instant};
 
 /// How long gateways may take to send names. After this time, commands show the keys without names.
 const LIMIT: Duration = Duration::from_secs(2);
-/// A key without a name can get a name later. So a command that follows the ledger asks for the
-/// missing name again after this time.
+/// How long a command that follows the ledger waits before it looks up an unnamed key again. The
+/// key may have been given a name in the meantime.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The names of some keys, as the ledger registers them.
+/// The names under which some keys are registered in the ledger.
 #[derive(Debug, Default)]
 pub(crate) struct KeyNames {
     names: BTreeMap<PublicKey, String>,
@@ -23,21 +24,21 @@ pub(crate) struct KeyNames {
 }
 
 impl KeyNames {
-    /// Asks for the names of these keys.
+    /// Asks the gateways for the names of `keys`.
     pub(crate) async fn of(client: &Client, keys: impl IntoIterator<Item = PublicKey>) -> Self {
         let mut names = Self::default();
         names.add(client, keys).await;
         names
     }
 
-    /// The names that the genesis has, for commands that ask no gateway.
+    /// Looks up the names of `keys` in the genesis, for commands that contact no gateway.
     pub(crate) fn in_genesis(trust: &TrustRoot, keys: impl IntoIterator<Item = PublicKey>) -> Self {
         let names = keys.into_iter().filter_map(|key| Some((key, trust.name_of(&key)?.to_owned())));
         Self { names: names.collect(), unnamed: BTreeMap::new() }
     }
 
-    /// Asks for the names of further keys, with one request for many keys. If no gateway answers,
-    /// these keys have no names.
+    /// Looks up the names of `keys` in batches, and adds them to `self`. If no gateway answers, the
+    /// keys stay unnamed.
     pub(crate) async fn add(&mut self, client: &Client, keys: impl IntoIterator<Item = PublicKey>) {
         let was_asked =
             |key: &PublicKey| self.unnamed.get(key).is_some_and(|asked| asked.elapsed() < RETRY_INTERVAL);
@@ -58,7 +59,7 @@ impl KeyNames {
         self.names.get(key).map(String::as_str)
     }
 
-    /// The key, and its name if it has one.
+    /// Formats `key` together with its name, if it has one.
     pub(crate) fn beside(&self, key: &PublicKey) -> String {
         match self.get(key) {
             Some(name) => format!("{}  {}", public_key_to_text(key), word(name)),
@@ -66,7 +67,7 @@ impl KeyNames {
         }
     }
 
-    /// The name, or else the key.
+    /// Returns the name of `key`, or the key itself if it has no name.
     pub(crate) fn author(&self, key: &PublicKey) -> String {
         self.get(key).map_or_else(|| public_key_to_text(key), word)
     }
@@ -78,7 +79,7 @@ impl KeyNames {
         sender.map_or_else(String::new, |sender| format!("\tby {}", self.author(sender)))
     }
 
-    /// Adds the fields `sender` and `sender_name` to a JSON document.
+    /// Adds the fields `sender` and `sender_name` to `document`.
     pub(crate) fn add_sender(&self, document: &mut Value, sender: &PublicKey) {
         document["sender"] = json!(public_key_to_text(sender));
         document["sender_name"] = json!(self.get(sender));

@@ -57,7 +57,7 @@ pub use dev_ledger::{DevError, DevLedger};
 use failure::Result;
 use guarded::Rest;
 /// The allocator of the program `quorate`. A replica under load would spend a tenth of its time in
-/// the system's allocator. Your program uses this allocator if its `main.rs` contains
+/// the system's allocator. Your own program uses `MiMalloc` if its `main.rs` contains
 /// `#[global_allocator] static ALLOCATOR: quorate::MiMalloc = quorate::MiMalloc;`.
 pub use mimalloc::MiMalloc;
 use output::Output;
@@ -67,8 +67,8 @@ pub use quorate_types::{FailReason, LedgerTime, PublicKey, Seq, TransactionId};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-/// Runs the command line. Ledgers can use `applications` as well as the built-in `kv`: `dev --app
-/// NAME` and `testnet new --app NAME` create a ledger for the application of this name.
+/// Runs the command line. Ledgers can use `applications` as well as the built-in `kv`:
+/// `dev --app NAME` and `testnet new --app NAME` create a ledger that runs the application `NAME`.
 pub fn main_with(applications: Vec<Arc<dyn Application>>) -> ExitCode {
     quorate_ledger::add_applications(applications);
     panics::install_report();

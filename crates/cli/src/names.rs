@@ -27,7 +27,7 @@ pub(crate) fn check_new(name: &str) -> Result {
     })
 }
 
-/// Several names in one line.
+/// Formats `names` on one line.
 pub(crate) fn words<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
     names.into_iter().map(word).collect::<Vec<_>>().join(", ")
 }

@@ -48,7 +48,7 @@ pub(crate) enum Access {
     },
     /// Replace your own client key
     ///
-    /// The present key (--key) signs the change, and can send transactions for another hour. A
+    /// The current key (--key) signs the change, and can send transactions for another hour. A
     /// client can replace its key once an hour.
     #[command(
         after_help = "Example:\n  quorate key new --out next.pem\n  quorate client rotate --to next.pem \
@@ -58,7 +58,7 @@ pub(crate) enum Access {
         /// File with the next private key
         #[arg(long, value_name = "FILE")]
         to: PathBuf,
-        /// Revoke the present key at once
+        /// Revoke the current key at once
         #[arg(long)]
         at_once: bool,
     },
@@ -90,8 +90,8 @@ pub(crate) enum Operators {
         /// Public key of the operator, as `quorate key show` prints it, or a file with the key
         #[arg(value_name = "KEY")]
         public: String,
-        /// Make the new key a spare key of this operator, given by name or key. All keys of one
-        /// operator together count as one approval
+        /// Add the key as a spare for an existing operator, given by name or key. An operator's
+        /// keys together count as one approval
         #[arg(long, value_name = "OPERATOR")]
         spare_of: Option<String>,
     },
@@ -128,8 +128,8 @@ pub(crate) struct Settings {
     /// How long members wait for a primary before they replace it
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) view_timeout: Option<Duration>,
-    /// Each failed attempt to replace the primary doubles the time of --view-timeout, up to this
-    /// limit
+    /// Upper limit of the view timeout, which starts at --view-timeout and doubles after each
+    /// failed attempt to replace the primary
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) view_timeout_max: Option<Duration>,
 }

@@ -1,4 +1,4 @@
-//! Reads the arguments, and the environment variables that stand for some of them.
+//! Parses the command line and the environment variables that can replace some options.
 
 use super::Cli;
 use clap::builder::Resettable;
@@ -8,7 +8,7 @@ use clap::{Arg, Command, CommandFactory, FromArgMatches};
 use quorate_node::config::{nearest, variables};
 use std::ffi::OsString;
 
-/// The beginning of the names of this program's variables.
+/// The prefix of this program's environment variables.
 const PREFIX: &str = "QUORATE_";
 /// Variables that `lock`, `elect` and `kv watch` set for the commands that they run.
 const GIVEN: [&str; 9] = [
@@ -93,8 +93,7 @@ fn of_options(command: &Command, found: &mut Vec<String>) {
 /// Returns a warning for each environment variable that looks misspelt: it has no effect, but this
 /// program reads a variable with a similar name.
 pub(crate) fn misspelt_variables() -> Vec<String> {
-    // Reads no value as text, since a variable of another program may have a value that is not
-    // UTF-8.
+    // Do not decode the values: another program's variable may not be valid UTF-8.
     let set = std::env::vars_os().filter(|(_, value)| !value.is_empty());
     misspelt(set.filter_map(|(name, _)| name.into_string().ok()))
 }

@@ -16,8 +16,8 @@ pub(crate) struct History {
     /// Largest number of writes to show
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) limit: u32,
-    /// Show only writes before this place: a revision such as 17.3, or a height; for a topic, the
-    /// index of an entry
+    /// Show only writes before this revision (such as 17.3) or height; for a topic, before this
+    /// entry index
     #[arg(long, value_name = "WRITE")]
     pub(crate) before: Option<Place>,
     /// Read no block below this height

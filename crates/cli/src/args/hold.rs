@@ -29,8 +29,8 @@ pub(crate) struct Elect {
     #[command(flatten)]
     pub(crate) hold: Hold,
     /// Stand for election again when the lease is lost or the command ends by itself. If the
-    /// command fails in less than 10 s, wait before the next election: longer each time, up to a
-    /// minute
+    /// command fails within 10 s, quorate first waits for a delay that grows with each failure, up
+    /// to a minute
     #[arg(long)]
     pub(crate) restart: bool,
 }

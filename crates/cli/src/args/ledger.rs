@@ -65,9 +65,9 @@ pub(crate) enum Tx {
     },
     /// Prevent a transaction from taking effect
     ///
-    /// The command submits an empty transaction with the same session and number. The ledger
-    /// executes only one of the two transactions: the one that it orders first. If the original
-    /// transaction comes first, the command fails and names the block of the original.
+    /// The command submits an empty transaction with the same session and number as the original.
+    /// The ledger executes only one of the two transactions: the one that it orders first. If the
+    /// original transaction comes first, the command fails and names the block of the original.
     Cancel {
         /// Id of a transaction that this machine submitted, or the SESSION and NUMBER of a
         /// transaction
@@ -146,8 +146,8 @@ pub(crate) enum Kv {
         /// Fail if the key is already set
         #[arg(long)]
         if_absent: bool,
-        /// Remove the key after this much ledger time. On an idle ledger, the key can stay up to
-        /// 25% longer than this time
+        /// Remove the key after this much ledger time. On an idle ledger, removal can take up to
+        /// 25% longer
         #[arg(long, value_name = "TIME", value_parser = duration)]
         ttl: Option<Duration>,
         /// Fail unless the lock NAME is still held with this fencing token
@@ -160,9 +160,9 @@ pub(crate) enum Kv {
     ///
     /// By default, the read is a transaction, ordered with all writes and proven by a receipt.
     ///
-    /// To a file or a pipe, the command writes exactly the bytes of the value, without an added
-    /// line end. On a terminal, a line end follows the value, and a value that is not text appears
-    /// in hex.
+    /// If stdout is a file or a pipe, the command writes exactly the bytes of the value, without
+    /// adding a newline. On a terminal, a newline follows the value, and a value that is not text
+    /// appears in hex.
     Get {
         /// Key
         name: OsString,
@@ -234,7 +234,7 @@ pub(crate) enum Kv {
         /// Key
         #[arg(required_unless_present = "prefix", conflicts_with = "prefix")]
         name: Option<OsString>,
-        /// Watch all keys that begin with this
+        /// Watch all keys with this prefix
         #[arg(long)]
         prefix: Option<OsString>,
         #[command(flatten)]
@@ -251,7 +251,7 @@ pub(crate) enum Kv {
     },
     /// List keys in order, as one replica reports them, without a proof
     List {
-        /// List only keys that begin with this
+        /// List only keys with this prefix
         #[arg(default_value = "")]
         prefix: OsString,
         /// List only keys that come after this one, in byte order
@@ -309,7 +309,7 @@ pub(crate) enum Topic {
     },
     /// List topics, as one replica reports them, without a proof
     List {
-        /// List only topics that begin with this
+        /// List only topics with this prefix
         #[arg(default_value = "")]
         prefix: OsString,
         /// List only topics that come after this one, in byte order
@@ -351,8 +351,8 @@ pub(crate) enum Block {
 pub(crate) enum Lease {
     /// End the lock of any client. Only operators can do this
     ///
-    /// The holder can keep working until it notices that it has lost the lock. In the meantime, a
-    /// resource refuses the holder's writes only if it checks the fencing token.
+    /// The holder can keep working until it notices that it has lost the lock. In the meantime,
+    /// only resources that check the fencing token refuse the holder's writes.
     End {
         /// Name of the lock
         name: String,

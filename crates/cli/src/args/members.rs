@@ -1,4 +1,4 @@
-//! The arguments of `quorate key`, `genesis`, `node`, `member` and `backup`: what operators use.
+//! The arguments of the operator commands `quorate key`, `genesis`, `node`, `member` and `backup`.
 
 use super::values::{NewLedger, duration};
 use clap::{Args, Subcommand};
@@ -71,7 +71,7 @@ pub(crate) struct NewGenesis {
     pub(crate) operators: Vec<String>,
     #[command(flatten)]
     pub(crate) ledger: NewLedger,
-    /// The client APIs use TLS: write their addresses with https:// into the genesis
+    /// Write https:// addresses into the genesis, for client APIs that use TLS
     #[arg(long)]
     pub(crate) https: bool,
     /// File for the genesis
@@ -170,7 +170,7 @@ pub(crate) enum Member {
         #[arg(long)]
         faults: Option<u16>,
     },
-    /// Print a new member's signed statement that it follows the ledger
+    /// Print the signed statement in which a new member confirms that it follows the ledger
     ///
     /// The last operator who approves the new member needs this statement: member approve --ready.
     Ready {

@@ -17,8 +17,8 @@ pub(crate) enum Rules {
                       second.pem > second.txt"
     )]
     Approve {
-        /// Approval that another operator printed, or a file that holds it. This command then
-        /// approves the same raise
+        /// Approval that another operator printed, or a file that holds it. The new approval is
+        /// then for the same version change
         approval: Option<String>,
         #[command(flatten)]
         raising: Raising,

@@ -32,7 +32,7 @@ pub(crate) enum Testnet {
         /// Directory of the testnet
         #[arg(long, default_value = ".")]
         dir: PathBuf,
-        /// Number of lines of each replica
+        /// Number of lines to print for each replica
         #[arg(short, long, default_value_t = 20)]
         lines: usize,
     },
@@ -54,9 +54,9 @@ pub(crate) enum Testnet {
     Restart(OneNode),
     /// Freeze a replica with SIGSTOP
     Pause(OneNode),
-    /// Continue a paused replica with SIGCONT
+    /// Resume a paused replica with SIGCONT
     Resume(OneNode),
-    /// Delay, lose, duplicate or slow down the packets that a replica sends
+    /// Delay, drop, duplicate or slow down the packets that a replica sends
     #[command(
         after_help = "The testnet must have been started with --links. Each call replaces the earlier \
                       settings of these links."
@@ -74,10 +74,10 @@ pub(crate) enum Testnet {
         /// Further random delay of each packet, at most this long
         #[arg(long, value_parser = duration, default_value = "0ms", value_name = "TIME")]
         jitter: Duration,
-        /// Share of the packets to lose
+        /// Percentage of packets to drop
         #[arg(long, value_parser = percent, default_value = "0%", value_name = "PERCENT")]
         loss: f64,
-        /// Share of the packets to send twice
+        /// Percentage of packets to send twice
         #[arg(long, value_parser = percent, default_value = "0%", value_name = "PERCENT")]
         duplicate: f64,
         /// Largest number of bytes per second; 0 means no limit

@@ -12,7 +12,7 @@ pub(crate) enum Tls {
                             ca.pem. Keep ca-key.pem secret: whoever has it can issue certificates."
     )]
     New(NodeCertificate),
-    /// Create or renew the certificate of a node, with an authority that `tls new` made
+    /// Create or renew a node's certificate, using the certificate authority from `tls new`
     #[command(
         after_help = "Example:\n  quorate tls add --host 10.0.0.2,bob.example.com --out bob\n\nIf the \
                       directory of --out has a tls-key.pem, the new certificate is for this key. A \
@@ -44,7 +44,7 @@ fn host(text: &str) -> Result<String, String> {
         let allowed = |character: char| character.is_ascii_alphanumeric() || "-_".contains(character);
         (1..=63).contains(&label.len()) && label.chars().all(allowed)
     };
-    // A name whose last part is a number would be a mistyped IP address.
+    // Reject a name whose last label is a number: it is a mistyped IP address.
     let is_name = text.len() <= 253
         && text.split('.').all(is_label)
         && text.rsplit('.').next().is_some_and(|last| last.parse::<u64>().is_err());

@@ -26,7 +26,7 @@ pub(super) fn percent(text: &str) -> Result<f64, String> {
     }
 }
 
-/// Reads the number of a replica, written as `1` or `node1`.
+/// Parses a replica id, written as `1` or `node1`.
 pub(crate) fn replica(text: &str) -> Result<usize, String> {
     let number = text.trim().strip_prefix("node").unwrap_or(text.trim());
     number.parse().map_err(|_| format!("{text:?} is not a replica; use 0, 1, ... or node0, node1, ..."))

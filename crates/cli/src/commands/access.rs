@@ -178,7 +178,7 @@ pub(crate) fn rights_text(rights: &KeyRights) -> String {
     )
 }
 
-/// Describes in a JSON document what a key may do.
+/// Builds the JSON document that describes what a key may do.
 pub(crate) fn rights_document(schema: &str, rights: &KeyRights) -> Value {
     let record = rights.record.as_ref();
     let key = |key: PublicKey| public_key_to_text(&key);
@@ -192,7 +192,7 @@ pub(crate) fn rights_document(schema: &str, rights: &KeyRights) -> Value {
     })
 }
 
-/// The fields of a JSON document about a change: whether it has taken effect or waits for approvals.
+/// Builds the JSON fields that say whether `proposal` has taken effect or still needs approvals.
 fn outcome(
     schema: &str,
     (proposal, done): (TransactionId, &ProvenOutcome),

@@ -21,13 +21,13 @@ use state::{ProvenState, Unproven};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How long to wait for this node to catch up. The node has caught up when it has stored all blocks
-/// that were confirmed when the command began, and their certificates.
+/// How long to wait for this node to catch up. The node has caught up when it has stored the blocks
+/// and certificates that were confirmed when the command began.
 const CONFIRMED_LIMIT: Duration = Duration::from_secs(10);
-/// How long to wait until this node has stored all blocks up to the state that the backup will
-/// contain. The state may come from another node, which can be ahead of this one.
+/// How long to wait until this node has stored all blocks up to the checkpoint whose state the
+/// backup will contain. The state may come from another node, which can be ahead of this one.
 const BLOCKS_LIMIT: Duration = Duration::from_secs(30);
-/// Pause before this command reads the node's files again, to find new blocks.
+/// The interval at which the command polls the node's files for new blocks.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 impl From<BackupError> for Failure {

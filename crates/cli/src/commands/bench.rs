@@ -22,12 +22,13 @@ use std::time::{Duration, Instant};
 /// With `--rate`, the largest number of transactions that are in flight at a time. With more
 /// transactions, this process would be the bottleneck, not the ledger.
 const OPEN_LOOP_IN_FLIGHT: usize = 1_000;
-/// Number of clients that share a session. A session has room for 1,024 transactions in flight.
+/// How many clients share one session. A session has room for 1,024 transactions in flight.
 const CLIENTS_PER_SESSION: usize = 64;
 /// With `--reads`, the number of keys that the clients read.
 const READ_KEYS: u64 = 64;
 
-/// One client of the benchmark. It writes only keys or topics that begin with its prefix.
+/// One client of the benchmark. It writes only keys or topics whose names begin with its own
+/// prefix.
 struct Load {
     client: Client,
     prefix: String,
@@ -102,7 +103,7 @@ fn fits(client: &Client, options: &Bench) -> Result {
     may_sign(client.trust().genesis().registry, options.keys)
 }
 
-/// Fails if `keys` is more than 1, unless the ledger lets every key write.
+/// Fails if several signing keys are requested and `registry` does not let every key write.
 fn may_sign(registry: RegistryMode, keys: usize) -> Result {
     if keys == 1 || registry == RegistryMode::Open {
         return Ok(());
@@ -172,8 +173,8 @@ fn loads(context: &Context, client: &Client, options: &Bench) -> Result<Vec<Load
     } else {
         (0..options.keys).map(|_| Ed25519Signer::generate()).collect()
     };
-    // The ledger limits the number of sessions of each sender, and keeps an idle session for a day.
-    // If each client had its own session, a few runs would reach the limit.
+    // The ledger limits how many sessions each sender can have, and keeps an idle session for a
+    // day. If each client had its own session, a few runs would reach the limit.
     let sessions = keys.len().max(options.clients.div_ceil(CLIENTS_PER_SESSION));
     let signing = |index: usize| client.signing_as(keys[index % keys.len()].clone(), Session::random());
     let signing: Vec<Client> = (0..sessions).map(signing).collect();
@@ -188,7 +189,7 @@ fn loads(context: &Context, client: &Client, options: &Bench) -> Result<Vec<Load
     Ok((0..options.clients).map(load).collect())
 }
 
-/// Each client sends its next transaction when the last one has ended.
+/// Runs a closed loop: each client sends its next transaction when its previous one has finished.
 async fn closed_loop(loads: Vec<Load>, measured: &Arc<Measured>) {
     let clients = loads.into_iter().map(|load| {
         let measured = measured.clone();

@@ -89,7 +89,7 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
     Ok(())
 }
 
-/// The height from which the user can list further blocks; `None` if there are none. If the user
+/// Returns the first height of the next page, or `None` if there are no more blocks. If the user
 /// chose the first height (`begins_there`), the list continues with later blocks. A list of the
 /// newest blocks continues with earlier blocks.
 fn further(from: u64, begins_there: bool, limit: u64, newest: u64) -> Option<u64> {

@@ -20,7 +20,7 @@ pub(crate) fn has_keys(client: &Client) -> Result {
     .fix("read its state: quorate app get KEY"))
 }
 
-/// Refuses an empty name. `what` is the kind of the name, such as `key`.
+/// Fails if `name` is empty. `what` says what is being named, such as `key`.
 pub(crate) fn named(what: &str, name: &[u8]) -> Result {
     if !name.is_empty() {
         return Ok(());

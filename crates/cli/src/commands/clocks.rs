@@ -6,7 +6,7 @@ use quorate_types::Parameters;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The ledger's time may be ahead of correct clocks by up to this many times `max-clock-skew`.
+/// How far the ledger's time may run ahead of correct clocks, as a multiple of `max-clock-skew`.
 const LEDGER_SKEWS: u64 = 4;
 
 /// What is wrong with the clocks of a ledger.
@@ -59,7 +59,8 @@ impl Clocks {
         }
     }
 
-    /// Says that the ledger's time is ahead, and what follows from that.
+    /// If the ledger's time is ahead, returns a sentence that says so and explains the
+    /// consequences.
     pub(crate) fn ledger_text(&self) -> Option<String> {
         self.ledger_ahead_ms.map(|ahead| {
             format!(
@@ -96,7 +97,7 @@ fn median(mut values: Vec<u64>) -> Option<u64> {
     values.get(values.len() / 2).copied()
 }
 
-/// A difference between clocks, such as `2h 3s`. Milliseconds are shown only below ten seconds.
+/// Formats a clock difference, such as `2h 3s`. Milliseconds are shown only below ten seconds.
 pub(crate) fn span(milliseconds: u64) -> String {
     let shown = if milliseconds < 10_000 { milliseconds } else { milliseconds / 1_000 * 1_000 };
     humantime::format_duration(Duration::from_millis(shown)).to_string()

@@ -1,4 +1,4 @@
-//! `quorate dev`: runs a network of replicas, and removes its files when it stops.
+//! `quorate dev`: runs a temporary network of replicas, and deletes its files on exit.
 
 use crate::args::Dev;
 use crate::commands::testnet::ready::ready_with_newest_rules;
@@ -17,11 +17,11 @@ use std::time::{Duration, Instant};
 
 /// How long the new network may take to commit its first transaction.
 const READY_LIMIT: Duration = Duration::from_secs(30);
-/// If a directory is younger than this, its network may still be starting and have no supervisor
-/// yet. Older directories without a supervisor are removed.
+/// The age at which a directory without a supervisor counts as stale and is removed. A younger
+/// directory may belong to a network that is still starting.
 const START_LIMIT: Duration = Duration::from_secs(2);
 
-/// Runs until Ctrl-C, or until the given command ends. Returns the exit code.
+/// Runs until Ctrl-C, or until `options.command` ends. Returns the exit code.
 pub(crate) fn run(context: &Context, options: &Dev) -> Result<u8> {
     let start = Instant::now();
     let cache = cache_dir()?;
@@ -58,7 +58,7 @@ fn run_in(context: &Context, options: &Dev, dir: &Path, start: Instant) -> Resul
     })
 }
 
-/// Waits until the ledger is ready, then runs the given command, or waits for ever.
+/// Waits until the ledger is ready, then runs `options.command`. Without a command, waits for ever.
 async fn session(
     context: &Context,
     options: &Dev,

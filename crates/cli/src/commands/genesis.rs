@@ -89,7 +89,7 @@ fn refuse_slips(genesis: &Genesis) -> Result {
     }
 }
 
-/// Public keys with the names that the genesis gives them, such as `client0`.
+/// Parses `keys`, and names each key after `kind` and its index, such as `client0`.
 fn named_keys(kind: &str, keys: &[String]) -> Result<Vec<NamedKey>> {
     let mut seen = BTreeSet::new();
     if let Some(twice) = keys.iter().find(|key| !seen.insert(*key)) {
@@ -294,7 +294,8 @@ mod tests {
         genesis
     }
 
-    /// Members compare this text, so a name must not be able to add lines to it.
+    /// Members compare the printed genesis with each other, so a name must not be able to inject
+    /// lines into the output.
     #[test]
     fn the_text_shows_what_members_agree_on() {
         let trust = TrustRoot::from_genesis(example()).unwrap();

@@ -21,9 +21,9 @@ struct Commit {
 /// How many replicas have the same block at one height.
 struct Agreement {
     height: u64,
-    /// Replicas whose block is the one that a quorum signed.
+    /// How many replicas have the block that a quorum signed.
     replicas: usize,
-    /// Replicas that answered.
+    /// How many replicas answered.
     of: usize,
 }
 
@@ -90,9 +90,9 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     Ok(if healthy { 0 } else { NO_QUORUM_EXIT })
 }
 
-/// If the voting replicas are too few for a quorum, returns a sentence that says how many vote. A
-/// replica may accept transactions even without a quorum: it knows which members it reaches, but
-/// not which of them vote.
+/// If too few replicas vote to form a quorum, returns a sentence that says how many do. A replica
+/// may accept transactions even without a quorum: it knows which members it reaches, but not which
+/// of them vote.
 fn no_quorum(
     answers: &[(String, Result<v1::Status, String>)],
     local: &BTreeSet<String>,
@@ -103,8 +103,8 @@ fn no_quorum(
     (exit == NO_QUORUM_EXIT).then_some(verdict)
 }
 
-/// Whether a replica accepts transactions, by the same rule as its `/readyz`. Replicas of older
-/// versions never fill `not_ready`, so only their state counts.
+/// Whether a replica accepts transactions, by the same rule as its `/readyz`. Older node versions
+/// never set `not_ready`, so for them the reported state alone decides.
 fn is_ready(answer: &Result<v1::Status, String>) -> bool {
     answer.as_ref().is_ok_and(|status| status.state == "normal" && status.not_ready.is_empty())
 }
@@ -170,7 +170,7 @@ fn not_committed(outcome: Outcome, no_quorum: Option<&str>) -> Failure {
 }
 
 /// Compares the replicas' blocks at the highest height that all of them have certified. A replica
-/// that has removed this block does not count. Returns `None` if no block is certified.
+/// that has pruned that block does not count. Returns `None` if no block is certified.
 async fn compare_blocks(
     client: &Client,
     answers: &[(String, Result<v1::Status, String>)],

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 /// How long a gateway may take to find the certificate of an old block.
 const RECEIPT_WAIT: Duration = Duration::from_secs(2);
-/// If the command finds no further write for this long, it tells the user that it searches older
-/// blocks.
+/// How long the command searches for the next write before it tells the user that it is scanning
+/// older blocks.
 const NOTE_AFTER: Duration = Duration::from_secs(5);
 const COLUMNS: [&str; 6] = ["WRITE", "TIME", "HOW", "NAME", "KEY", "VALUE"];
 
@@ -180,7 +180,7 @@ fn line(write: &PastWrite, names: &KeyNames) -> String {
     format!("{}\t{}\t{}\t{name}\t{key}\t{value}", place(write), time(write.time.0), write.kind)
 }
 
-/// Saves the receipt of the transaction that made a write. Returns the path of the file.
+/// Saves the receipt for `write` in `directory`, and returns the path of the file.
 async fn save_receipt(client: &Client, write: &PastWrite, directory: &Path) -> Result<String> {
     let missing = |why: String| {
         Failure::new(ErrorCode::NotFound)
@@ -197,7 +197,7 @@ async fn save_receipt(client: &Client, write: &PastWrite, directory: &Path) -> R
     Ok(path.display().to_string())
 }
 
-/// The failure of a command that stopped early. `last` is the last write that the command has
+/// Builds the error for a command that stopped early. `last` is the last write that the command has
 /// shown.
 fn stopped(error: ClientError, last: Option<&PastWrite>, subject: &[u8]) -> Failure {
     let failure = Failure::from(error);

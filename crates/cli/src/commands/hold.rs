@@ -37,18 +37,18 @@ const GIVE_BACK_LIMIT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Pause before this process renews a lease that was granted too late to start the command.
 const LATE_GRANT_PAUSE: Duration = Duration::from_millis(100);
-/// Time between two SIGKILLs to a command that does not end.
+/// The interval at which SIGKILL is resent while the command keeps running.
 const KILL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long this process waits at most for a note to be written.
+/// The timeout for writing a note to stderr.
 const NOTE_LIMIT: Duration = Duration::from_millis(100);
 
-/// What this process has done to end its command.
+/// What this process has done to stop its command.
 enum Stop {
     NotAsked,
     /// The lease was not renewed in time, so the command got SIGTERM. It gets SIGKILL when the
     /// lease ends.
     Asked,
-    /// The command got SIGKILL. If it still runs at this time, it gets SIGKILL again.
+    /// The command got SIGKILL. If it still runs at the given instant, it gets SIGKILL again.
     Killed(Instant),
 }
 
@@ -57,7 +57,7 @@ struct End {
     /// The command's own exit code; `None` if this process stopped the command because the lease
     /// was lost.
     code: Option<u8>,
-    /// Whether a signal has asked this process to end.
+    /// Whether a signal has asked this process to exit.
     signalled: bool,
 }
 
@@ -84,8 +84,8 @@ async fn terms(context: &Context, hold: &Hold, restart: bool) -> Result<u8> {
         let held = tokio::select! {
             held = acquire(context, hold, grace, &candidate) => held,
             number = end_signal(&mut signals) => {
-                // The ledger may still grant the last request. Give that lease back, or other
-                // processes would have to wait until it ends.
+                // The ledger may still grant the request that is in flight. Release that lease, so
+                // that other processes need not wait for it to expire.
                 give_back(&candidate).await;
                 return Ok(128 + number);
             }
@@ -179,7 +179,7 @@ async fn give_back(candidate: &Candidate) {
     let _ = tokio::time::timeout(GIVE_BACK_LIMIT, candidate.give_back()).await;
 }
 
-/// Waits for the lease. Returns it only if it lasts long enough to start the command.
+/// Waits until this process holds a lease with enough time left to start the command.
 async fn acquire(
     context: &Context,
     hold: &Hold,
@@ -194,8 +194,8 @@ async fn acquire(
                 return Ok(held);
             }
             Ok(Taken::Held(_)) => {
-                // The answer came late, this machine was frozen, or its clock differs from the
-                // ledger's. The next request renews the lease.
+                // The lease is already nearly over: the answer came late, this machine was frozen,
+                // or its clock differs from the ledger's. The next request renews the lease.
                 let late =
                     "was granted, but by the clock of this machine the lease is nearly over; asking again";
                 note(context, format!("waiting  {} {late}", hold.name));
@@ -238,7 +238,7 @@ async fn acquire(
     }
 }
 
-/// Whether the same request may succeed later.
+/// Whether a request that failed with `code` may succeed if it is retried.
 fn is_temporary(code: ErrorCode) -> bool {
     use ErrorCode as E;
     matches!(
@@ -253,12 +253,12 @@ fn is_temporary(code: ErrorCode) -> bool {
     )
 }
 
-/// Whether `signal` counts as a request to end.
+/// Whether `signal` counts as a request to exit.
 fn ends(signal: Signal) -> bool {
     !matches!(signal, Signal::SIGUSR1 | Signal::SIGUSR2 | Signal::SIGWINCH)
 }
 
-/// Waits for a signal that asks this process to end, and returns its number.
+/// Waits for a signal that asks this process to exit, and returns its number.
 async fn end_signal(signals: &mut mpsc::Receiver<Signal>) -> u8 {
     loop {
         match signals.recv().await {
@@ -269,8 +269,8 @@ async fn end_signal(signals: &mut mpsc::Receiver<Signal>) -> u8 {
     }
 }
 
-/// Runs the command while the lease is renewed. If a renewal fails, the command gets SIGTERM early
-/// enough to end before the lease does.
+/// Runs the command and keeps renewing the lease. If a renewal fails, the command gets SIGTERM
+/// early enough to exit before the lease expires.
 async fn run_command(
     context: &Context,
     hold: &Hold,
@@ -284,8 +284,8 @@ async fn run_command(
         Process::start(hold, &held).map_err(|error| io("the command cannot be started", error))?;
     note(context, format!("held     {} (fence {})", hold.name, held.fence()));
     let mut lease = candidate.keep(held);
-    // SIGHUP asks some programs to end, and others to read their configuration again. If the
-    // command ends within `grace` after a SIGHUP, the SIGHUP counts as a request to end.
+    // Some programs exit on SIGHUP, while others reload their configuration. A SIGHUP counts as a
+    // request to exit only if the command exits within `grace` of receiving it.
     let (mut signalled, mut hung_up) = (false, None::<Instant>);
     let mut stop = Stop::NotAsked;
     let status = loop {
@@ -335,7 +335,7 @@ pub(crate) async fn show(context: &Context, name: &str, receipt: Option<&Path>) 
         write_proof(&client, &key, &read, path)?;
     }
     // An idle ledger makes no block when a lease ends, so the latest state can still contain that
-    // lease. This machine's clock decides whether a lease has ended.
+    // lease. So use this machine's clock to decide whether the lease has ended.
     let Some(lease) = read.lease(0).filter(|lease| lease.expires.0 > wall_ms()) else {
         return Err(Failure::new(ErrorCode::NotFound)
             .what(format!("no process holds the lock {name:?}"))

@@ -82,7 +82,7 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
     }
 }
 
-/// The key that a command writes or watches.
+/// Validates `name` as a key to write or watch.
 fn key(name: OsString) -> Result<Vec<u8>> {
     let key = name.into_vec();
     named("key", &key).map(|()| key)
@@ -197,8 +197,8 @@ async fn get_local(context: &Context, name: &[u8]) -> Result {
     Ok(())
 }
 
-/// Prints a value. The JSON document also has the consistency and the proof of the read. `height`
-/// and `block_time` describe the block whose state was read, and go into the document too.
+/// Prints the value in `found`. The JSON output also includes `consistency` and `proof`, and the
+/// `height` and `block_time` of the block whose state was read.
 fn print_value(
     context: &Context,
     name: &[u8],
@@ -239,7 +239,8 @@ async fn list(
         }
     };
     let ask = async |query: Query| match (client.read_local(query.clone()).await, query) {
-        // Earlier versions of the node do not know this query. They list keys only with values.
+        // Older node versions do not support `KvKeys`, so fall back to `KvList`, which also returns
+        // the values.
         (Err(ClientError::Unreachable(_)), Query::KvKeys(KvKeys { prefix, after, limit })) => {
             Ok(client.read_local(Query::KvList(KvList { prefix, after, limit })).await?)
         }

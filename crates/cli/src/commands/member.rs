@@ -58,8 +58,8 @@ async fn client(context: &Context) -> Result<Client> {
     as_operator(context).client(None).await
 }
 
-/// Returns a copy of `context` that signs as an operator. It uses the key that the options name, or
-/// else the operator key of the local testnet.
+/// Returns a copy of `context` that signs as an operator. The copy uses the key from the
+/// command-line options, or else the operator key of the local testnet.
 pub(crate) fn as_operator(context: &Context) -> Context {
     let mut context = context.clone();
     let near =
@@ -81,8 +81,8 @@ async fn submit(context: &Context, client: &Client, call: &Governance) -> Result
     })
 }
 
-/// Waits for a transaction of the ledger's own application. If the ledger refuses the transaction,
-/// the failure says why.
+/// Awaits `submitted`, a transaction for the ledger's built-in application. If the ledger refuses
+/// the transaction, the failure says why.
 pub(crate) async fn submit_call(
     context: &Context,
     submitted: impl Future<Output = std::result::Result<Outcome, ClientError>>,
@@ -115,7 +115,7 @@ async fn propose(
     report(context, client, "quorate.member.propose.v1", (done.verified.id, &done), &words, &after).await
 }
 
-/// Prints either that a change waits for approvals, or the block at which the change takes effect.
+/// Prints the block at which a change takes effect, or says that the change still needs approvals.
 async fn report(
     context: &Context,
     client: &Client,
@@ -206,7 +206,7 @@ fn joiner(
     joiner
 }
 
-/// Refuses addresses at which nobody would find the new member.
+/// Fails if the new member would be unreachable at the addresses in `joining`.
 fn check_address(client: &Client, known: &KnownMembers, joining: &Joining) -> Result {
     let Joining { peer, api, replace, .. } = joining;
     for (option, address, fault) in [("--peer", peer, peer_fault(peer)), ("--api", api, api_fault(api))] {
@@ -225,7 +225,7 @@ fn check_address(client: &Client, known: &KnownMembers, joining: &Joining) -> Re
     }
 }
 
-/// Changes the addresses at which others look for a member.
+/// Changes the peer address or the client API address of `member`.
 async fn address(context: &Context, member: String, (peer, api): (Option<String>, Option<String>)) -> Result {
     let faults = [
         ("--peer", &peer, peer.as_deref().and_then(peer_fault)),
@@ -271,7 +271,7 @@ async fn add(context: &Context, config: &FileConfig, joining: Joining) -> Result
     propose(context, &client, &known, change, Some(ready)).await
 }
 
-/// The member to which the vote key in a node's directory belongs.
+/// Finds the member whose vote key is in the node's directory.
 fn own_seat<'k>(config: &FileConfig, known: &'k KnownMembers) -> Result<&'k Seat> {
     let keys = quorate_node::Keys::load(config)?.vote_keys();
     let seat = keys.iter().find_map(|key| known.seat(&key.public_key()));
@@ -330,7 +330,7 @@ async fn print_ready(context: &Context, config: &FileConfig) -> Result {
 }
 
 /// Asks the members to admit the new data directory of a member that lost its disk (L2). The node
-/// must run with this directory and follow the ledger.
+/// must be running on the new directory and following the ledger.
 pub(crate) async fn recover(context: &Context, config: &FileConfig) -> Result {
     let client = client(context).await?;
     let known = KnownMembers::ask(&client).await?;

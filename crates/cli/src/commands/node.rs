@@ -31,8 +31,8 @@ pub(crate) fn init(context: &Context, file: &NodeFile, join: bool) -> Result {
     Ok(())
 }
 
-/// Replaces a lost disk in two steps (L2). The first run creates a data directory, with which the
-/// node must not vote yet. The second run asks the members to admit this directory.
+/// Replaces a lost disk in two steps (L2). The first run creates a data directory, but the node
+/// must not vote yet. The second run asks the members to admit the new directory.
 pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
     let config = load_config(file)?;
     let dir = config.node.dir.display().to_string();
@@ -91,7 +91,7 @@ pub(crate) fn run(
     })
 }
 
-/// Shows the status of the node that has this configuration file.
+/// Shows the status of the node that `file` configures.
 pub(crate) async fn status(context: &Context, file: &NodeFile) -> Result {
     let config = load_config(file)?;
     let mut context = context.clone();

@@ -23,7 +23,7 @@ pub(crate) struct Committed {
 }
 
 /// Signs and submits operations, and waits for their outcome. Writes the receipt if `--receipt`
-/// names a file. Returns every outcome but `Committed` as a failure.
+/// names a file. Fails unless the outcome is `Committed`.
 pub(crate) async fn write(context: &Context, write: &Write, operations: Operations) -> Result<Committed> {
     let client = context.client(Some(write.valid_for)).await?;
     has_keys(&client)?;
@@ -62,8 +62,7 @@ pub(crate) async fn with_sender(client: &Client, failure: Failure) -> Failure {
         .fix(format!("see what the key may do: quorate client show {}", public_key_to_text(&sender)))
 }
 
-/// Writes the proof of an outcome to `path`, and returns every outcome but `Committed` as a
-/// failure.
+/// Writes the proof of `outcome` to `path`, then fails unless `outcome` is `Committed`.
 pub(crate) fn settled(path: Option<&Path>, outcome: Outcome) -> Result<ProvenOutcome> {
     let saved = save_proof(path, &outcome);
     match (committed(outcome), saved) {
@@ -73,8 +72,8 @@ pub(crate) fn settled(path: Option<&Path>, outcome: Outcome) -> Result<ProvenOut
     }
 }
 
-/// Writes the proof of an outcome to `path`. Writes nothing if there is no path, or the outcome has
-/// no proof.
+/// Writes the proof of `outcome` to `path`. Does nothing if `path` is `None` or `outcome` has no
+/// proof.
 pub(crate) fn save_proof(path: Option<&Path>, outcome: &Outcome) -> Result {
     let (Some(path), Some(text)) = (path, outcome.to_file()) else { return Ok(()) };
     std::fs::write(path, text).map_err(|error| match outcome {
@@ -242,13 +241,13 @@ pub(crate) fn lease_document(lease: &Lease) -> Value {
     })
 }
 
-/// The revision of a value: the height of the block in which it was written, and the index of the
-/// transaction in this block.
+/// Formats the revision of a value that was written by transaction `index` of the block at
+/// `height`.
 pub(crate) fn revision(height: u64, index: u32) -> String {
     format!("{height}.{index}")
 }
 
-/// The one-line answer to a write.
+/// Formats the one-line summary of a committed write.
 pub(crate) fn line(committed: &Committed) -> String {
     let verified = &committed.done.verified;
     format!(
@@ -297,8 +296,8 @@ pub(crate) fn to_hex(signed: &SignedTransaction) -> String {
     hex::encode([&signed.transaction.signed_bytes()[..], &signed.signature.0[..]].concat())
 }
 
-/// Sends this machine's copy of an earlier transaction again, and waits for its outcome. The ledger
-/// executes it at most once.
+/// Resends `signed`, the local copy of an earlier transaction, and waits for the outcome. The
+/// ledger executes the transaction at most once.
 pub(crate) async fn resubmit(
     context: &Context,
     client: &Client,

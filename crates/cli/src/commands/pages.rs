@@ -1,4 +1,4 @@
-//! Reads lists that are too long for one answer of a gateway.
+//! Paginates lists that do not fit into a single gateway response.
 
 use crate::context::Context;
 use crate::failure::{Failure, Result};
@@ -10,10 +10,10 @@ use quorate_types::ErrorCode;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-/// If a later page comes from another gateway, that gateway may be behind. This is how long it may
-/// take to reach the height of the first page.
+/// How long to wait for a lagging gateway to reach the height of the first page. Later pages can
+/// come from a different gateway than the first.
 const BEHIND_LIMIT: Duration = Duration::from_secs(5);
-/// Pause before the next request, if the state of the gateway is too old.
+/// The delay before a request is retried because the gateway was behind.
 const BEHIND_PAUSE: Duration = Duration::from_millis(50);
 
 /// The largest number of entries that one request asks for. Gateways send fewer if an answer has no
@@ -27,7 +27,7 @@ type Entries<E> = fn(&mut ReadLocalResponse) -> &mut Vec<E>;
 pub(crate) struct Pages<E, Q, A> {
     /// The gateway that sent the first page.
     pub(crate) endpoint: String,
-    /// The height of the first page's state. Later pages may come from later states.
+    /// The height at which the first page was read. Later pages may be read at greater heights.
     pub(crate) height: u64,
     /// The last entry that [`Pages::next`] has returned.
     pub(crate) last: Option<E>,
@@ -137,7 +137,7 @@ pub(crate) fn end(context: &Context, list: Option<List<'_>>, option: &str, next:
 }
 
 /// Tells the user how to get the remaining entries of a truncated list, both in `document` and in a
-/// note. To continue the list, the user passes `next` to the option `option`.
+/// note. To continue the list, the user passes `next` as the value of `option`.
 pub(crate) fn tell_rest(
     context: &Context,
     document: &mut Value,
@@ -164,7 +164,8 @@ mod tests {
     use quorate_client::v1::{ReadLocalResponse, TopicEntry};
 
     /// Reads a topic of `length` entries from a gateway that sends at most 400 of them in one
-    /// answer. Returns the number of entries, whether there are more, and the number of requests.
+    /// answer. Returns how many entries were read, whether more remain, and how many requests were
+    /// sent.
     fn list(length: u64, limit: Option<u32>, says_more: bool) -> (usize, bool, usize) {
         let page = |last: Option<&TopicEntry>, limit| {
             Query::TopicRead(TopicRead {

@@ -29,8 +29,9 @@ pub(crate) struct Voters<'s> {
     /// The epoch and view with the most voting replicas. Only replicas that answered are counted.
     /// `None` if none of them is voting.
     pub(crate) view: Option<(u64, u64)>,
-    /// The names of the members that did not answer, although others are connected to them. They
-    /// count as voting, since a client API may be closed to this machine while its replica votes.
+    /// The names of the members that did not answer, but to which other replicas are connected.
+    /// These members count as voting, since a replica can vote even if its client API is
+    /// unreachable from this machine.
     pub(crate) heard: BTreeSet<&'s str>,
     present: usize,
 }
@@ -66,8 +67,8 @@ impl<'s> Voters<'s> {
         Self { view, heard, present }
     }
 
-    /// Like [`Voters::count`], with the connections that the replicas themselves report. `local`
-    /// names the replicas that would answer this machine if they ran.
+    /// Like [`Voters::count`], but uses the connections that the replicas themselves report.
+    /// `local` names the replicas that this machine can reach whenever they are running.
     pub(crate) fn connected(
         statuses: impl Iterator<Item = &'s v1::Status>,
         local: &BTreeSet<String>,
@@ -130,8 +131,8 @@ impl<'n> TwoResults<'n> {
         if reports.len() < members.quorums().weak().min(statuses.len()) {
             return None;
         }
-        // The lowest block is the cause, since later blocks build on it. Of the reports about this
-        // block, the one that names most members is the most complete.
+        // The disagreement began at the lowest reported block, since later blocks build on that
+        // one. Among the reports on that block, pick the one that names the most members.
         let named =
             |results: &v1::TwoResults| results.sides.iter().map(|side| side.members.len()).sum::<usize>();
         let first = reports.into_iter().min_by_key(|results| (results.height, Reverse(named(results))))?;

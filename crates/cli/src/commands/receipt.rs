@@ -30,7 +30,7 @@ pub(crate) fn run(context: &Context, command: &Command) -> Result {
     }
 }
 
-/// The content of a proof file, by what it proves.
+/// The contents of a proof file, with one variant for each kind of proof.
 enum Proof {
     /// The outcome of a transaction.
     Receipt(Receipt),
@@ -46,7 +46,7 @@ enum Proof {
 /// larger.
 const MAX_PROOF_BYTES: u64 = 128 * 1024 * 1024;
 
-/// The fields by which JSON files are told apart.
+/// The fields that distinguish the kinds of JSON proof files.
 #[derive(Default, Deserialize)]
 struct Kind {
     #[serde(default)]
@@ -88,8 +88,7 @@ fn read(path: &Path) -> Result<Proof> {
     proof.map_err(|error| unreadable(path, &error.to_string()))
 }
 
-/// Writes a file that proves the value of `key` in `read`. `key` must be the first key of this
-/// read.
+/// Writes the proof of `key`'s value to `path`. `key` must be the first key in `read`.
 pub(crate) fn write_proof(client: &Client, key: &StateKey<'_>, read: &ProvenRead, path: &Path) -> Result {
     let handovers = client.trust().handovers_to(read.state.certificate.epoch);
     let proof = StateProof { key: key.to_bytes(), state: read.state.clone(), handovers };
@@ -242,8 +241,8 @@ fn verify_key(context: &Context, path: &Path, trust: &TrustRoot, proof: &KeyProo
     Ok(())
 }
 
-/// Shows what a file says about a key. If no genesis is given, and operators have never changed who
-/// may write, this function assumes that the ledger is closed.
+/// Shows what `proof` says about a key. Assumes a closed ledger if no genesis is given and the
+/// operators have never changed the registry mode.
 fn show_key(context: &Context, path: &Path, proof: &KeyProof) -> Result {
     let registry = context.trust().map_or(RegistryMode::Closed, |trust| trust.genesis().registry);
     let rights = KeyRights::read(proof.key, &proof.state, registry);
@@ -278,8 +277,8 @@ fn subject(proof: &StateProof) -> Subject {
     }
 }
 
-/// The proof in one line. Names and values are in quotes, so that a name such as `a = 1` cannot
-/// pass for a key with a value.
+/// Describes `proof` in one line. Names and values are in quotes, so that a name such as `a = 1`
+/// cannot pass for a key with a value.
 fn state_text(proof: &StateProof) -> String {
     let quoted = |bytes: &[u8]| format!("{:?}", shown(bytes));
     let held = match subject(proof) {

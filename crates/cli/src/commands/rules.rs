@@ -159,7 +159,7 @@ fn approval_text(target: RaiseTarget, approval: Approval) -> String {
 /// file that holds it.
 fn read_approval(text: &str) -> Result<Raise> {
     let from_file = text_file::read(text.as_ref(), text_file::MAX_BYTES).ok();
-    // Ignore line breaks: mail programs break lines that are as long as an approval.
+    // Ignore line breaks: mail programs wrap long lines.
     let digits: String = from_file.as_deref().unwrap_or(text).split_whitespace().collect();
     let bytes = hex::decode(digits).ok();
     bytes.and_then(|bytes| Raise::from_payload(&bytes).ok()).ok_or_else(|| {
@@ -244,7 +244,7 @@ async fn raise(context: &Context, approvals: &[String], raising: &Raising) -> Re
 }
 
 /// Connects a client that can ask every member. If some members do not answer `client`, the new
-/// client also gets the client API addresses that the ledger and the genesis list.
+/// client also gets the client API addresses from the ledger and the genesis.
 async fn client_of_all_members(context: &Context, client: &Client) -> Result<Client> {
     if statuses(client).await.len() >= usize::from(client.trust().members().count()) {
         return context.client(None).await;

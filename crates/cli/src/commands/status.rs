@@ -144,7 +144,7 @@ fn document(endpoint: &str, answer: &Result<v1::Status, String>) -> Value {
     }
 }
 
-/// The version of the rules that the ledger follows. If the node knows a newer one, the text names
+/// Formats the active version of the ledger's rules. If the node knows a newer one, the text names
 /// both versions, such as `1 of 2`. The version of an application's rules follows after a comma.
 fn rules(status: &v1::Status) -> String {
     let text = |rules: &v1::RulesStatus| match rules.active == rules.known {
@@ -156,8 +156,8 @@ fn rules(status: &v1::Status) -> String {
     if texts.is_empty() { "1".to_owned() } else { texts.join(", ") }
 }
 
-/// The table's row for one replica. `view` is the epoch and view in which most replicas vote. The
-/// primary of any other view is shown as a backup, even if it still believes that it leads.
+/// Builds the table row for one replica. `view` is the epoch and view in which most replicas vote.
+/// The primary of any other view is shown as a backup, even if it still believes that it leads.
 fn row(endpoint: &str, answer: &Result<v1::Status, String>, view: Option<(u64, u64)>) -> Vec<String> {
     let dash = || "-".to_owned();
     let leads = |status: &v1::Status| {

@@ -65,8 +65,8 @@ fn absolute(dir: &Path) -> Result<PathBuf> {
     std::path::absolute(dir).map_err(|error| Failure::io(dir, &error))
 }
 
-/// Finds the testnet that a command means. If the user named no directory, takes the nearest
-/// testnet in this directory or above it, or else the running dev network.
+/// Finds the testnet that a command should act on. If the user gave no directory, searches the
+/// working directory and its ancestors, then falls back to the running dev network.
 fn resolve(dir: &Path) -> PathBuf {
     if dir == Path::new(".") && !dir.join(Testnet::FILE).exists() {
         Context::local_network().unwrap_or_else(|| dir.to_owned())

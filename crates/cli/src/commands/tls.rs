@@ -16,10 +16,10 @@ use std::path::Path;
 use std::time::Duration;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// How long an authority is valid. Its users have to replace every copy of ca.pem after this time.
+/// How many days a CA certificate is valid. When it expires, users must replace every copy of
+/// ca.pem.
 const AUTHORITY_DAYS: u32 = 20 * 365;
-/// Each node's certificate is valid for these hosts too, since commands on the node's machine use
-/// these names.
+/// The host names that local commands use to reach a node. Every node certificate includes them.
 const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
 /// A certificate authority that can issue certificates.
@@ -39,7 +39,8 @@ pub(crate) fn run(context: &Context, command: &Tls) -> Result {
     let now_ms = wall_ms() / 1_000 * 1_000;
     let mut files = Vec::new();
     let authority = if name == "new" {
-        // Looks for all files first, so that the command either creates all of them or none.
+        // Check first that none of the files exists, so that the command creates either all or
+        // none.
         if let Some(taken) = [&ca_key, &ca, &key, &certificate].into_iter().find(|path| path.exists()) {
             return Err(Failure::from(KeyError::Exists(taken.display().to_string())).fix(
                 "to renew a certificate, or to create one with an existing authority, run: quorate tls \

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
-/// How many topics a node of an earlier version lists at most.
+/// The maximum number of topics that older node versions list.
 const FIRST_TOPICS: u32 = 1_000;
 
 pub(crate) async fn run(context: &Context, command: Topic) -> Result {
@@ -75,7 +75,7 @@ async fn follow(context: &Context, topic: &[u8], watch: Watch, raw: bool) -> Res
     .await
 }
 
-/// The failure of a command that cannot read entries.
+/// Builds the error for a failed read of `topic`.
 fn incomplete(topic: &[u8], error: ClientError) -> Failure {
     match error {
         ClientError::NotFound(why) => Failure::new(ErrorCode::Pruned)
@@ -145,7 +145,8 @@ fn entry_row(entry: &v1::TopicEntry, names: Option<&KeyNames>) -> Vec<String> {
     row
 }
 
-/// Reads a page of topics from a node of an earlier version, which lists only the first topics.
+/// Reads a page of topics from an older node version, which lists only the first `FIRST_TOPICS`
+/// topics.
 async fn first_topics(client: &Client, asked: TopicPage) -> Result<LocalRead> {
     let TopicPage { prefix, after, .. } = asked;
     let list = TopicList { prefix, limit: FIRST_TOPICS };

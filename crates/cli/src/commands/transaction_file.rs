@@ -1,4 +1,4 @@
-//! Reads the file of `tx submit`: `{"operations":[{"put":{"key":"…","value":"…"}}]}`.
+//! Reads the input file of `tx submit`: `{"operations":[{"put":{"key":"…","value":"…"}}]}`.
 
 use crate::failure::{Failure, Result};
 use quorate_client::{Operation, Operations};
@@ -15,7 +15,8 @@ struct File {
 /// Bytes in the file: text, or `{"hex":"…"}` for bytes that are not text.
 struct Bytes(Vec<u8>);
 
-/// A whole number, or its digits as text, since many JSON libraries round numbers above 2^53.
+/// An integer, written as a JSON number or string. Strings are allowed because many JSON libraries
+/// round numbers above 2^53.
 struct Count(u64);
 
 impl<'de> Deserialize<'de> for Bytes {

@@ -78,8 +78,8 @@ enum Invalid {
     File(AuditError),
     /// This program does not know the rules by which the ledger executed a block.
     Rules(UnknownRules),
-    /// The block files are valid up to this height, but the stored state does not match them, or
-    /// executing the blocks again gives different results. The text says what is wrong.
+    /// The block files are valid up to the given height, but the stored state does not match them,
+    /// or executing the blocks again gives different results. The text says what is wrong.
     Beside(Seq, String),
 }
 
@@ -144,9 +144,9 @@ fn check(trust: &TrustRoot, entries: &[AtByte<Entry>]) -> Vec<Result<Checked, Ch
     entries.iter().map(result).collect()
 }
 
-/// The order in which workers get entries: two each, in turn. In the files, a certificate usually
-/// follows each block. So each worker gets the same number of blocks. This balances the load, since
-/// checking blocks is most of the work.
+/// Cycles through `workers`, giving each two consecutive entries. Blocks and certificates usually
+/// alternate in the files, so every worker gets equally many blocks. Checking blocks is most of the
+/// work, so the load stays balanced.
 fn turns<T>(workers: &[T]) -> impl Iterator<Item = &T> {
     workers.iter().flat_map(|worker| [worker, worker]).cycle()
 }
@@ -163,7 +163,8 @@ pub(super) struct Verification<'t> {
     chain: Chain,
     /// With `--replay`, executes every block again.
     machine: Option<Machine>,
-    /// The header of the block to which the stored state belongs. `None` until this block was read.
+    /// The header of the block to which the stored state belongs. `None` until that block has been
+    /// read.
     state_header: Option<Header>,
     state_height: Option<Seq>,
 }
@@ -221,8 +222,8 @@ impl<'t> Verification<'t> {
                     turn.next().is_some_and(|worker| worker.send((entry, read)).is_ok())
                 })
             });
-            // Takes the results in the order in which the reader gave out the entries. So blocks
-            // come in the order of the chain.
+            // Collect the results in the order in which the reader handed out the entries, so that
+            // the blocks arrive in chain order.
             for results in turns(&checked) {
                 let Ok((result, read)) = results.recv() else { break };
                 self.take(result?)?;
@@ -374,8 +375,8 @@ impl<'t> Verification<'t> {
     }
 }
 
-/// A value from the block files, and how many bytes of these files had been read at the end of the
-/// value.
+/// A value from the block files, paired with the total number of bytes read up to and including
+/// that value.
 type AtByte<T> = (T, u64);
 
 /// The loop of a worker: checks entries in batches, until there are no more entries or the

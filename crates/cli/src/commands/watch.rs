@@ -54,8 +54,8 @@ pub(crate) async fn blocks<T>(
     }
 }
 
-/// Waits for what `next` returns. While no gateway can be reached, asks again every second. Nothing
-/// is lost: after the outage, the client's stream continues where it stopped.
+/// Calls `next` and returns its result, retrying every second while no gateway is reachable.
+/// Nothing is lost: after the outage, the client's stream resumes where it stopped.
 pub(crate) async fn after_outages<T>(
     context: &Context,
     mut next: impl AsyncFnMut() -> Result<T, ClientError>,

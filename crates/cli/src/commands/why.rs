@@ -17,12 +17,12 @@ use serde_json::{Value, json};
 use snapshot::{Commits, Snapshot};
 use std::time::{Duration, Instant};
 
-/// Time between the two snapshots that this command compares. If no block is executed in this time
-/// although transactions wait, the ledger counts as blocked.
+/// Time between the two snapshots that this command compares. The ledger counts as blocked if
+/// transactions are pending but no block is executed between the snapshots.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(800);
 
-/// The phase of findings about the application. Such a finding does not change the exit code, since
-/// the ledger works.
+/// The `phase` value for findings about the application. Such a finding does not change the exit
+/// code, since the ledger works.
 const APPLICATION: &str = "application";
 
 /// The name of the step, and of the phase, in which a replica waits for the batch of a slot. The
@@ -71,7 +71,8 @@ pub(crate) async fn run(context: &Context) -> Result<u8> {
     Ok(match (commits, present) {
         (Commits::Blocked, _) => NO_QUORUM_EXIT,
         (_, present) if present < now.quorum => NO_QUORUM_EXIT,
-        // If the application panicked, a transaction failed, but the ledger works.
+        // An application panic fails a transaction but leaves the ledger working, so it does not
+        // affect the exit code.
         _ if findings.iter().any(|finding| finding.phase != APPLICATION) => DEGRADED_EXIT,
         _ => 0,
     })
@@ -88,7 +89,7 @@ fn verdict(commits: Commits, present: usize, quorum: usize) -> String {
 }
 
 impl Snapshot<'_> {
-    /// Everything that is wrong. Looks for missing votes, views and checkpoints only if nothing
+    /// Collects all findings. Looks for missing votes, views and checkpoints only if nothing
     /// commits.
     fn findings(&self, commits: Commits) -> Vec<Finding> {
         let mut findings: Vec<Finding> =

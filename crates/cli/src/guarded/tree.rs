@@ -1,4 +1,4 @@
-//! The processes that a process and its descendants have started, as /proc shows them.
+//! Finds the descendants of a process by reading /proc.
 
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
@@ -14,7 +14,7 @@ const ANY_CHILD: Pid = Pid::from_raw(-1);
 struct Process {
     pid: i32,
     parent: i32,
-    /// Whether the process has ended, and its parent has not waited for it yet.
+    /// Whether the process has exited but has not been reaped yet.
     zombie: bool,
 }
 
@@ -35,7 +35,7 @@ fn processes() -> Vec<Process> {
     stats.filter_map(|stat| parse(&stat)).collect()
 }
 
-/// The descendants of a process, parents before their children.
+/// The descendants of `root`, parents before their children.
 fn below(processes: &[Process], root: i32) -> Vec<i32> {
     let mut found = vec![root];
     let mut next = 0;
@@ -86,8 +86,8 @@ pub(super) fn has_children(spared: &[Pid]) -> bool {
 }
 
 /// Reaps children that this process has not started itself, so that they do not stay zombies. The
-/// kernel gives orphans to the first process of a container, and to a subreaper. Does not reap the
-/// child `own`, and never returns.
+/// kernel reparents orphans to a subreaper or to the first process of a container. Does not reap
+/// the child `own`, and never returns.
 pub(crate) async fn reap_orphans(own: Option<Pid>) -> Infallible {
     let Ok(mut ended) = signal(SignalKind::child()) else { return std::future::pending().await };
     loop {

@@ -1,4 +1,4 @@
-//! `quorate client add`: registers one client, or those of a file.
+//! `quorate client add`: registers one client, or all clients listed in a file.
 
 use super::council::{Council, proposed_already};
 use super::words;
@@ -12,20 +12,20 @@ use quorate_types::{AccessChange, ErrorCode, NamedKey, PublicKey, Refusal, Trans
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// The largest number of bytes that a transaction has besides its changes.
+/// The maximum size of a transaction in bytes, excluding its changes.
 const TRANSACTION_OVERHEAD: usize = 256;
-/// The number of bytes that a new client takes in a transaction, besides its name.
+/// How many bytes each new client adds to a transaction, excluding the client's name.
 const CHANGE_OVERHEAD: usize = 35;
-/// For up to this many new clients, the command asks what the ledger knows about the key of each.
-/// For more clients, it reads the lists of all keys instead.
+/// With at most this many new clients, the command looks up each key separately. With more, it
+/// fetches the full key lists instead.
 const FEW: usize = 8;
 
 /// What the ledger knows about the key of a new client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Known {
-    /// A client with this name has the key.
+    /// The key belongs to the client with the given name.
     Client(String),
-    /// This proposal, which waits for approvals, adds a client with the key.
+    /// The given proposal adds a client with the key, but still needs approvals.
     Proposed(TransactionId),
     /// No client can ever register the key. The text says why.
     Never(String),
@@ -66,7 +66,7 @@ pub(super) async fn run(context: &Context, clients: Vec<NamedKey>) -> Result {
     council.report(&proposals, &done, &text, more).await
 }
 
-/// The failure of a command that has added only some of the clients.
+/// Extends `failure` to say that only `done` of the `total` clients were added or proposed.
 fn unfinished(failure: Failure, done: usize, total: usize) -> Failure {
     let is_full = failure.is_why(Refusal::TooManyOwnProposals);
     let failure = failure.what(format!("only {done} of {total} clients are added or proposed"));

@@ -1,5 +1,5 @@
-//! Code that the operator commands share. Before proposing a change, it checks whether the ledger
-//! allows the change. Afterwards, it finds out who else must approve.
+//! The steps that all operator commands share: checking that the ledger allows a change, proposing
+//! the change, and finding out who else must approve it.
 
 use super::{outcome, settle, words};
 use crate::commands::member::{as_operator, submit_call};
@@ -27,8 +27,8 @@ fn first_rules() -> u32 {
         .unwrap_or(0)
 }
 
-/// Fails if version `active` of the rules is too old for changes to clients and operators. The
-/// ledger would execute such a change, but the change would have no effect.
+/// Fails if the rules version `active` is too old for changes to clients and operators. The ledger
+/// would execute such a change, but the change would have no effect.
 pub(super) fn need_rules(active: u32) -> Result {
     let first = first_rules();
     if active >= first {
@@ -82,7 +82,8 @@ impl Council {
         self.report(&[done.verified.id], &done, &words, json!({})).await
     }
 
-    /// The changes that wait for approvals. There are none if one operator decides alone.
+    /// Returns the proposals that still need approvals. There are none if a single approval is
+    /// enough.
     pub(super) async fn waiting(&self) -> Result<Vec<(TransactionId, Vec<AccessChange>)>> {
         if self.settings.approvals <= 1 {
             return Ok(Vec::new());
@@ -147,7 +148,7 @@ impl Council {
     }
 }
 
-/// The failure for a change that was proposed already and still waits for approvals.
+/// Builds the error for a change that is already pending as `proposal`.
 pub(super) fn proposed_already(what: impl Into<String>, proposal: TransactionId) -> Failure {
     Failure::new(ErrorCode::ChangeRefused)
         .what(what)
@@ -161,7 +162,7 @@ pub(super) fn persons_of(operators: &[OperatorKey], keys: &[PublicKey]) -> usize
     present.map(|operator| operator.person).collect::<BTreeSet<_>>().len()
 }
 
-/// What other operators must do so that a proposal takes effect.
+/// Describes what other operators must do for `proposal` to take effect.
 pub(super) fn what_next(proposal: TransactionId, missing: usize, until: u64) -> String {
     let others =
         if missing == 1 { "another operator runs".to_owned() } else { format!("{missing} others run") };

@@ -1,4 +1,4 @@
-//! Reads files with many clients, as people and spreadsheets save them.
+//! Reads lists of clients, either written by hand or exported from a spreadsheet.
 
 use crate::failure::{Failure, Result};
 use crate::names::word;
@@ -9,13 +9,13 @@ use quorate_types::{NamedKey, PublicKey, limits};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// How the text of every public key begins.
+/// The prefix of every public key in text form.
 const KEY_BEGINS: &str = "qpk1";
 /// The column headings that the first line of a file may contain.
 const HEADINGS: [&str; 6] = ["name", "client", "key", "public key", "public", "public_key"];
 
-/// Reads a file with a client on each line: its name and its key, in any order, with a comma, a
-/// semicolon or a tab between them. Skips empty lines and a line of headings.
+/// Reads a file that lists one client per line. A line has a name and a key in either order,
+/// separated by a comma, a semicolon or a tab. Skips empty lines and a header line.
 pub(super) fn read(path: &Path) -> Result<Vec<NamedKey>> {
     let text = text_files::read(path)?;
     parse(&text).map_err(|(line, why)| {
@@ -45,7 +45,7 @@ fn parse(text: &str) -> Result<Vec<NamedKey>, (usize, String)> {
     if clients.is_empty() { Err((0, "it has no line with a key".to_owned())) } else { Ok(clients) }
 }
 
-/// Whether the character carries no content. A line of only such characters counts as empty.
+/// Whether `character` carries no content. A line of only such characters counts as empty.
 fn is_empty(character: char) -> bool {
     character.is_whitespace() || matches!(character, ',' | ';' | '"')
 }
@@ -78,8 +78,8 @@ fn client(line: &str) -> Result<NamedKey, String> {
     Ok(NamedKey { name: name.clone(), key })
 }
 
-/// Checks the name of a new client or operator. The ledger refuses a whole proposal for one bad
-/// name, without saying which name is bad.
+/// Checks the name of a new client or operator. One bad name makes the ledger refuse the whole
+/// proposal, and the ledger does not say which name is bad.
 pub(super) fn check_name(name: &str) -> Result<(), String> {
     if name.is_empty() {
         Err("the name is empty".to_owned())

@@ -17,7 +17,7 @@ const MAX_KEY_FILE_BYTES: u64 = 64 * 1024;
 /// The bytes that precede an Ed25519 public key in the X.509 format that OpenSSL writes.
 const SPKI_BEGINS: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
 
-/// The public key that an argument gives: as text, or in a file.
+/// Resolves `text`, which is either a public key or the path of a key file.
 pub(super) fn public_key(context: &Context, text: &str) -> Result<PublicKey> {
     match public_key_from_text(text.trim()) {
         Ok(key) => Ok(key),
@@ -54,7 +54,8 @@ fn public_key_in(text: &str) -> Option<PublicKey> {
     public_key_from_text(text.trim()).ok().or_else(of_openssl)
 }
 
-/// The key of a client, registered or former. If the client has several keys, returns the newest one.
+/// Resolves `text` to the key of a current or former client. If the client has several keys,
+/// returns the newest one.
 pub(super) async fn client(context: &Context, client: &Client, text: &str) -> Result<PublicKey> {
     if let Ok(key) = public_key_from_text(text.trim()) {
         return Ok(key);
@@ -82,7 +83,7 @@ fn of_one_client(keys: &[(PublicKey, Option<KeyRecord>)]) -> Option<PublicKey> {
     newest.filter(|_| clients.len() == 1).map(|(key, _)| *key)
 }
 
-/// The key of an operator.
+/// Resolves `text` to the key of an operator.
 pub(super) fn operator(context: &Context, operators: &[OperatorKey], text: &str) -> Result<PublicKey> {
     if let Ok(key) = public_key_from_text(text.trim()) {
         return Ok(key);

@@ -34,7 +34,7 @@ fn known(key: &PublicKey, names: &KeyNames) -> String {
     }
 }
 
-/// Who may do what in a registry mode.
+/// Describes who may read and write in `mode`.
 pub(super) fn meaning(mode: RegistryMode) -> &'static str {
     match mode {
         RegistryMode::Closed => "clients and operators write, everybody reads",
@@ -43,7 +43,7 @@ pub(super) fn meaning(mode: RegistryMode) -> &'static str {
     }
 }
 
-/// What one change does, once it takes effect.
+/// Describes what `change` does once it takes effect.
 pub(super) fn change(change: &AccessChange, names: &KeyNames) -> String {
     match change {
         AccessChange::AddClient(client) => format!("client {} may write", named(client)),
@@ -77,7 +77,7 @@ pub(super) fn change(change: &AccessChange, names: &KeyNames) -> String {
     }
 }
 
-/// What the changes of one proposal do. A long list is shortened.
+/// Describes the changes of one proposal, abbreviating a long list.
 pub(super) fn changes(all: &[AccessChange], names: &KeyNames) -> String {
     if all.len() > MAX_TOLD && all.iter().all(|change| matches!(change, AccessChange::AddClient(_))) {
         return format!("{} clients may write", all.len());
@@ -99,8 +99,8 @@ fn standing(state: &'static str, text: impl Into<String>) -> Standing {
     Standing { state, text: text.into() }
 }
 
-/// The state of a key according to `record`; `None` if the key is in the same state as at its
-/// registration.
+/// The state of a key according to `record`; `None` if the state has not changed since the key was
+/// registered.
 fn of_record(record: &KeyRecord, now: LedgerTime) -> Option<Standing> {
     let block = record.changed;
     if record.removed {
@@ -114,13 +114,13 @@ fn of_record(record: &KeyRecord, now: LedgerTime) -> Option<Standing> {
     }
 }
 
-/// The state of a client's key in a list.
+/// The state of `client`, as shown in the list of clients.
 pub(super) fn of_client(client: &ClientKey, now: LedgerTime) -> Standing {
     let changed = client.record.as_ref().and_then(|record| of_record(record, now));
     changed.unwrap_or_else(|| standing("active", "active"))
 }
 
-/// The state of a key, as a quorum proves it.
+/// The state of a key according to `rights`, which a quorum has signed.
 pub(super) fn of_key(rights: &KeyRights) -> Standing {
     if let Some(changed) = rights.record.as_ref().and_then(|record| of_record(record, rights.time)) {
         return changed;

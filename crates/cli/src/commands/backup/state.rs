@@ -19,7 +19,7 @@ use std::path::Path;
 
 /// Why the files of a node cannot be backed up.
 pub(super) enum Unproven {
-    /// The ledger is not what the members signed. The text says why.
+    /// The node's ledger differs from what the members signed. The string gives the details.
     Invalid(String),
     Other(Box<Failure>),
 }
@@ -48,11 +48,11 @@ impl Unproven {
 pub(super) enum ProvenState {
     /// The ledger has no checkpoint yet.
     None,
-    /// The node's state has no proof, since the node ended before its next checkpoint.
+    /// The node's state has no proof, since the node stopped before its next checkpoint.
     WithoutProof,
-    /// The files of a node that does not run.
+    /// The state comes from the files of a stopped node.
     File(StateReader, Box<StateProof>),
-    /// The client APIs of nodes. The list of the state's parts has already been verified.
+    /// The state comes from gateways. The list of the state's parts has already been verified.
     Gateways(Box<Client>, Box<StateParts>),
 }
 
@@ -120,8 +120,8 @@ impl ProvenState {
         let parts = client.state_parts(Seq::ZERO, |parts| is_proven(&parts).then_some(parts)).await;
         match parts {
             Ok(parts) => Ok(Self::Gateways(Box::new(client), Box::new(parts))),
-            // Every gateway has the state of the last checkpoint. So a gateway without a state
-            // means that the ledger has no checkpoint yet.
+            // Every gateway has the state of the last checkpoint. If a gateway has none, the ledger
+            // has no checkpoint yet.
             Err(ClientError::NotFound(_)) => Ok(Self::None),
             Err(ClientError::Unreachable(why)) => Err(Failure::new(ErrorCode::NotReady)
                 .what("no replica sent the state of the ledger")
@@ -169,8 +169,8 @@ impl ProvenState {
     }
 }
 
-/// A killed process leaves a state file that must be repaired. This function repairs a copy, since
-/// the file itself belongs to the node.
+/// Repairs and opens a copy of the state file that a killed node left behind. The original belongs
+/// to the node, so it stays untouched.
 fn repaired(files: &LedgerFiles, folder: &Path) -> Result<OpenedState> {
     let folder = tempfile::tempdir_in(folder).map_err(|error| Failure::io(folder, &error))?;
     let copy = folder.path().join("state.redb");

@@ -7,14 +7,14 @@ use quorate_crypto::{Claim, Ed25519Signer, Ed25519Verifier, Rule, Signer, Verifi
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-/// Limits of this machine, each per second.
+/// This machine's limits, in operations per second.
 #[derive(Clone, Copy)]
 pub(super) struct Floor {
-    /// Signatures that one core verifies one by one.
+    /// Signatures per second that one core verifies individually.
     pub(super) verify_single: f64,
-    /// Signatures that one core verifies in batches of 400.
+    /// Signatures per second that one core verifies in batches of 400.
     pub(super) verify_batch: f64,
-    /// Writes of 4 KiB that the disk syncs.
+    /// Synced 4 KiB writes per second.
     pub(super) syncs: f64,
 }
 

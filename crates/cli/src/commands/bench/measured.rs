@@ -39,8 +39,8 @@ impl Measured {
         self.others.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts a transaction that was due at `due` and ends now. Ignores the transaction if it was
-    /// due or ends outside the period from `self.from` to `self.until`.
+    /// Records a transaction that was scheduled for `due` and has just finished. The transaction
+    /// counts only if both times lie between `self.from` and `self.until`.
     pub(super) fn record(&self, due: Instant, done: Result<(), Option<ErrorCode>>) {
         let now = Instant::now();
         if due < self.from || now > self.until {

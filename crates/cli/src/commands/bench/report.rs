@@ -30,7 +30,7 @@ impl Replicas {
             let start = self.before.iter().find(|start| start.pid == end.pid)?;
             Some(end.cpu_seconds - start.cpu_seconds)
         };
-        // `sum` would return -0 if there are no numbers.
+        // Use `fold`, because `sum` returns -0 for an empty iterator.
         self.after.iter().filter_map(used).fold(0.0, |sum, more| sum + f64::max(more, 0.0))
     }
 
@@ -115,7 +115,7 @@ fn reasons(measured: &Measured) -> Value {
     Value::Object(counted.collect())
 }
 
-/// Writes the distribution of latencies: on each line a percentile, and its latency in
+/// Writes the latency distribution to `path`. Each line has a percentile and a latency in
 /// milliseconds.
 fn write_distribution(path: &Path, latencies: &Histogram<u64>) -> Result {
     let lines: String = latencies
@@ -184,7 +184,8 @@ mod tests {
     use quorate_client::v1::{Limits, Status};
     use quorate_types::Quorums;
 
-    /// If the testnet stops during the measurement, no replica reports its status at the end.
+    /// If the testnet stops during the measurement, no replica reports its status at the end. The
+    /// report must then show zero blocks and zero CPU time.
     #[test]
     fn replicas_that_are_gone_used_no_blocks_and_no_time() {
         let before = vec![Status { pid: 1, executed: 7, cpu_seconds: 3.0, ..Status::default() }];

@@ -27,8 +27,8 @@ fn one_slow_clock_does_not_make_the_ledger_look_ahead() {
     assert_eq!(compare(&[]), Clocks::default());
 }
 
-/// One replica status for each value in `ahead_ms`. The replica's clock is fast by that many
-/// milliseconds.
+/// Returns one status for each value in `ahead_ms`, from a replica whose clock is that many
+/// milliseconds fast.
 fn reports(ahead_ms: &[i64]) -> Vec<v1::Status> {
     let report = |(member, ahead): (u32, &i64)| v1::Status {
         node: format!("node{member}"),

@@ -1,4 +1,5 @@
-//! Mistakes in a valid genesis. Operators cannot correct them once the ledger has begun.
+//! Warns of mistakes that leave a genesis valid, but that operators cannot correct once the ledger
+//! has started.
 
 use crate::commands::clocks::span;
 use crate::names::word;
@@ -6,8 +7,8 @@ use quorate_types::genesis::address::{api_fault, peer_fault};
 use quorate_types::genesis::check_new_name;
 use quorate_types::{Genesis, LedgerTime, RegistryMode};
 
-/// The creation time of a genesis may be this far ahead of this machine's clock, since clocks
-/// differ a little.
+/// How far the creation time of a genesis may be ahead of this machine's clock without a warning.
+/// Clocks always differ a little.
 const CREATED_TOLERANCE_MS: u64 = 10_000;
 
 /// Finds mistakes in a genesis. `now_ms` is the time by this machine's clock, and `applications`
@@ -56,8 +57,8 @@ fn missing_people(genesis: &Genesis) -> Vec<String> {
     found
 }
 
-/// Mistakes in the addresses. The ledger id does not depend on the addresses, but nodes and clients
-/// use them.
+/// Finds mistakes in the addresses in `genesis`. The ledger id does not depend on the addresses,
+/// but nodes and clients use them.
 pub(super) fn addresses(genesis: &Genesis) -> Vec<String> {
     let mut found = Vec::new();
     let members = &genesis.members;

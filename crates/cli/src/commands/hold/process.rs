@@ -24,14 +24,14 @@ pub(super) struct Process {
     /// Whether the command has a process group of its own. For job control on a terminal, the
     /// command must be in the group of this process.
     own_group: bool,
-    /// The children that this process had before it started the guard. For example, a shell that
-    /// starts this program with `exec` passes its children on.
+    /// The children that this process had before it started the guard. They can be inherited, for
+    /// example, from a shell that started this program with `exec`.
     others: Vec<Pid>,
 }
 
 impl Process {
     pub(super) fn start(hold: &Hold, held: &HeldLease) -> std::io::Result<Self> {
-        // If someone kills the guard, this process adopts what the command has started.
+        // If someone kills the guard, this process adopts the command's descendants.
         set_child_subreaper(true)?;
         let others = children();
         let own_group = !std::io::stdin().is_terminal();
@@ -47,7 +47,7 @@ impl Process {
         Ok(Self { guard: command.spawn()?, own_group, others })
     }
 
-    /// The guard's pid; `None` once this process has waited for it.
+    /// The guard's pid; `None` once the guard has been reaped.
     fn pid(&self) -> Option<Pid> {
         self.guard.id().and_then(|pid| i32::try_from(pid).ok()).map(Pid::from_raw)
     }
@@ -60,14 +60,14 @@ impl Process {
             never = reap_orphans(pid) => match never {},
         };
         if status.signal().is_some() {
-            // Someone killed the guard, so this process ends what the command has started.
+            // Someone killed the guard, so this process terminates the command's descendants.
             end_rest(Duration::ZERO, &self.others).await;
         }
         Ok(status)
     }
 
-    /// Sends a signal to the command. If the signal asks processes to end, the command's
-    /// descendants get the signal too.
+    /// Sends the signal `what` to the command. A termination signal also goes to the command's
+    /// descendants.
     pub(super) fn send(&self, what: Signal) {
         // An error means that the command has just ended.
         let _ = self.pid().map(|guard| kill(guard, what));
@@ -90,7 +90,7 @@ impl Process {
     }
 }
 
-/// Refuses a command that this process could not end if the lease were lost.
+/// Fails if this process would be unable to stop `command` after losing the lease.
 pub(super) fn check(command: &[String]) -> Result {
     match command.first() {
         Some(program) if changes_user(program) => Err(Failure::input(

@@ -1,11 +1,11 @@
 //! How long `quorate elect --restart` waits before it stands for election again. Each election
-//! writes to the ledger, so a command that fails at once must not start without a pause.
+//! writes to the ledger, so a command that fails at once must not restart in a tight loop.
 
 use std::time::Duration;
 
-/// A command that ran this long starts again without a pause.
+/// The minimum run time after which a command restarts without a pause.
 const LONG_RUN: Duration = Duration::from_secs(10);
-/// Pause after the first short run. Each further short run doubles it.
+/// Pause after the first short run. Each further short run doubles the pause.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 

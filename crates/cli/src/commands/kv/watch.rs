@@ -19,13 +19,13 @@ use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use tokio::io::AsyncWriteExt;
 
-/// The variable with the new value.
+/// The environment variable that passes the new value to the command.
 const VALUE: &str = "QUORATE_WATCH_VALUE";
 /// The maximum size of an environment variable on Linux. The size includes the name, the `=`, the
 /// value and a zero byte.
 const MAX_VARIABLE_BYTES: usize = 128 * 1024;
 
-/// What happens with each change.
+/// What `kv watch` does with each change.
 #[derive(Clone, Copy)]
 pub(super) struct Form<'a> {
     /// Print only the new values, byte for byte.
@@ -36,7 +36,7 @@ pub(super) struct Form<'a> {
     pub(super) command: &'a [String],
 }
 
-/// Follows the changes of one key, or of all keys with a prefix if there is no `name`.
+/// Watches the key `name` or, if `name` is `None`, all keys that begin with `prefix`.
 pub(super) async fn follow(
     context: &Context,
     watch: Watch,
@@ -110,7 +110,7 @@ fn show(
     });
 }
 
-/// Why environment variables cannot hold this change; `None` if they can.
+/// Returns why `key` and `value` cannot be passed in environment variables, or `None` if they can.
 fn misfit(key: &[u8], value: &[u8]) -> Option<&'static str> {
     if key.contains(&0) {
         Some("its key has a zero byte, which no environment variable can hold")

@@ -50,7 +50,7 @@ impl KnownMembers {
         self.set.seats.iter().find(|seat| seat.member.vote == *vote)
     }
 
-    /// The number of members after a change.
+    /// How many members there are after `change`.
     pub(super) fn count_after(&self, change: &Change) -> usize {
         self.set.seats.len() + usize::from(change.add.is_some()) - usize::from(change.remove.is_some())
     }
@@ -129,7 +129,8 @@ pub(super) fn in_words(change: &Change) -> String {
 mod tests {
     use super::*;
 
-    /// Operators read this sentence before they approve the change.
+    /// Operators approve a change based on its description, so a member's name must not be able to
+    /// pass for part of that description.
     #[test]
     fn the_name_of_a_member_cannot_add_to_the_sentence() {
         let leaves = |name: &str| in_words(&Change { remove: Some(name.to_owned()), add: None, faults: 1 });

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 /// The pause before a node is asked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
 
-/// The READY of a node that is not a member yet. Such a node has no height to report, since it
+/// Signs a READY for a node that is not a member yet. Such a node has no height to report, since it
 /// fetches the state only once it is a member. So the READY names the newest certified block that
 /// this command has checked.
 pub(super) async fn at_newest_block(client: &Client, vote: &Ed25519Signer, store: StoreId) -> Result<Ready> {
@@ -23,8 +23,8 @@ pub(super) async fn at_newest_block(client: &Client, vote: &Ed25519Signer, store
     Ok(sign(client, vote, store, height))
 }
 
-/// The READY of a member's node. The node must be running. The READY names the height that the node
-/// reports, since only the node knows how far it has caught up.
+/// Signs a READY for the node of an existing member. The node must be running. The READY names the
+/// height that the node reports, since only the node knows how far it has caught up.
 ///
 /// The node may still be fetching blocks after its start, or may answer slowly on a busy machine.
 /// So this function asks again until `wait` has passed.
@@ -101,8 +101,8 @@ pub(super) fn to_text(ready: &Ready) -> String {
     hex::encode(Governance::Recover { ready: *ready }.to_payload())
 }
 
-/// Reads a READY that `member ready` printed. Ignores line breaks, since mail programs break a line
-/// of this length.
+/// Reads a READY that `member ready` printed. Ignores line breaks, since mail programs wrap long
+/// lines.
 pub(super) fn from_text(text: &str) -> Result<Ready> {
     let bytes = hex::decode(text.split_whitespace().collect::<String>()).ok();
     match bytes.and_then(|bytes| Governance::from_payload(&bytes).ok()) {

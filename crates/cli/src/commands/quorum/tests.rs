@@ -31,13 +31,12 @@ fn two_results_count_if_more_replicas_report_them_than_may_be_faulty() {
     assert_eq!(found(&[fine.clone(), fine.clone(), bad.clone(), bad.clone()]), text);
     assert_eq!(found(std::slice::from_ref(&bad)), text, "no other replica was asked");
     assert_eq!(found(&[]), None);
-    // Of several reports, the one about the lowest block is shown. If several are about this block,
-    // the one that names the most members is shown.
+    // The report on the lowest block wins. Ties go to the report that names the most members.
     let (later, fewer) = (status(9, &[&[0, 1], &[2, 3]]), status(7, &[&[0], &[2, 3]]));
     assert_eq!(found(&[later, fewer, bad]), text);
 }
 
-/// The status of a voting replica that is connected to these members.
+/// The status of a voting replica that is connected to the members in `connected`.
 fn voter(name: &str, view: u64, connected: &[&str]) -> v1::Status {
     let peer = |name: &&str| v1::PeerStatus {
         name: (*name).to_owned(),

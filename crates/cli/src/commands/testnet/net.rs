@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::time::Duration;
 
-/// Directions of links. Each direction is a pair of the sender's index and the receiver's index.
+/// Directed links, each given as the indices of its sender and its receiver.
 pub(crate) type Directions = Vec<(usize, usize)>;
 
 /// Fails if the testnet was started without `--links`.
@@ -101,7 +101,7 @@ pub(super) fn between(text: &str, count: usize) -> Result<Directions, String> {
     }
 }
 
-/// The rule and the counters of a link in one line.
+/// Describes the rule and the counters of `link` in one line.
 pub(super) fn describe(link: &LinkState) -> String {
     let Rule { delay_ms, jitter_ms, loss_percent, duplicate_percent, rate, cut } = link.rule;
     let mut effects = Vec::new();

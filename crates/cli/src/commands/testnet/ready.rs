@@ -9,7 +9,7 @@ use quorate_types::ErrorCode;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Pause before the next try, after a testnet committed nothing.
+/// The delay before a failed attempt to commit is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Waits as [`ready`] does, and then raises the ledger to the newest rules that all replicas know.

@@ -48,7 +48,7 @@ fn runtime() -> tokio::runtime::Runtime {
 }
 
 /// Starts a supervisor in the background, and waits until its replicas commit. The supervisor has
-/// its own session, so it goes on when this terminal is closed.
+/// its own session, so it keeps running when the terminal is closed.
 fn detached(context: &Context, dir: &Path, options: &UpTestnet) -> Result {
     if control::is_up(dir) {
         return Err(Failure::new(ErrorCode::StoreLocked)

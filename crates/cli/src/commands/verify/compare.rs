@@ -23,8 +23,8 @@ use std::path::Path;
 /// If the ledgers differ or have no block in common, or one of them cannot be read.
 pub(super) fn run(context: &Context, a: &Path, b: &Path) -> Result {
     let sides = [LedgerFiles::find(a)?, LedgerFiles::find(b)?];
-    // One side may know members of later epochs that the other side does not know yet. So the trust
-    // root takes the handovers of both sides.
+    // One ledger may have reached later epochs than the other, so apply the handovers of both to
+    // the trust root.
     let trust = sides[1].follow(sides[0].follow(context.trust()?)?)?;
     let height = compare_blocks(&sides, &trust)?;
     let state = compare_states(&sides)?;
@@ -98,7 +98,8 @@ fn compare_states(files: &[LedgerFiles; 2]) -> Result<String> {
 
 type DifferentKey = (Vec<u8>, [Option<Vec<u8>>; 2]);
 
-/// The first key whose values differ, with the value of each side; `None` if the states are equal.
+/// Returns the first key whose values differ, together with both values, or `None` if the states
+/// are equal.
 fn first_key([mut left, mut right]: [impl Iterator<Item = Result<Leaf>>; 2]) -> Result<Option<DifferentKey>> {
     loop {
         let pair = [left.next().transpose()?, right.next().transpose()?];

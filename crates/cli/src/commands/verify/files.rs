@@ -41,8 +41,8 @@ impl LedgerFiles {
         Err(Failure::input(what, why).fix("name the directory of a node, or its data directory"))
     }
 
-    /// Adds the members of later epochs to `trust`, from the stored handovers. In each handover,
-    /// the members of one epoch have signed who the members of the next epoch are.
+    /// Applies the stored handovers to `trust`, so that it knows the members of later epochs. A
+    /// handover lists the next epoch's members and is signed by the outgoing members.
     pub(crate) fn follow(&self, mut trust: TrustRoot) -> Result<TrustRoot> {
         let Ok(disk) = RealDisk::open(&self.handovers) else { return Ok(trust) };
         let handovers = Handovers::new(disk, trust.ledger());

@@ -1,4 +1,4 @@
-//! The clients that operators have removed, as a stored state shows them.
+//! Reads from a stored state which clients the operators have removed.
 
 use crate::names::word;
 use quorate_crypto::public_key_to_text;
@@ -29,7 +29,7 @@ impl Removed {
     }
 }
 
-/// The keys of removed clients in a machine's state, in the order in which the clients were
+/// The keys of removed clients in the state of `machine`, in the order in which the clients were
 /// removed.
 pub(super) fn in_machine(machine: &Machine) -> Vec<Removed> {
     let state = machine.state();

@@ -3,7 +3,7 @@
 use super::Finding;
 use crate::commands::clocks::Clocks;
 
-/// The phase of findings about clocks.
+/// The `phase` value for findings about clocks.
 const CLOCK: &str = "clock";
 
 pub(super) fn findings(clocks: &Clocks) -> Vec<Finding> {

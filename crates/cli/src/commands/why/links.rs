@@ -12,7 +12,7 @@ impl Snapshot<'_> {
     pub(super) fn of_links(&self) -> Vec<Finding> {
         let running: Vec<usize> = self.answered().map(|(member, _)| member).collect();
         // Two nodes that use the keys of the same member lose their connections, although the
-        // network works. So silence of this member is no sign of a broken link.
+        // network works. A silent member in that situation does not indicate a broken link.
         let has_rivals = |a: usize| self.rivals().any(|(_, peer)| index(peer.member) == a);
         let contested: Vec<usize> = running.iter().copied().filter(|a| has_rivals(*a)).collect();
         let broken = |a: usize, b: usize| {
@@ -78,8 +78,8 @@ impl Snapshot<'_> {
         finding(a, "link", cause, action)
     }
 
-    /// Says why one member cannot connect to another. Describes the first such pair for which
-    /// `concerns` returns true. The returned text continues a sentence, and is empty if there is no
+    /// Finds the first pair of members that cannot connect and satisfies `concerns`, and says why
+    /// the connection fails. The returned text continues a sentence, and is empty if there is no
     /// such pair.
     pub(super) fn why_unreachable(&self, concerns: impl Fn(usize, usize) -> bool) -> String {
         for status in self.statuses() {

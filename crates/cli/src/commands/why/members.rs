@@ -1,4 +1,4 @@
-//! What is wrong with single members and their disks.
+//! Diagnoses problems with individual members and their disks.
 
 use super::Finding;
 use super::snapshot::{Snapshot, index, indexes};
@@ -9,7 +9,7 @@ pub(super) fn finding(member: usize, phase: &str, cause: String, action: String)
 }
 
 impl Snapshot<'_> {
-    /// Why this member does not vote; `None` if it votes.
+    /// Why `member` does not vote; `None` if it votes.
     pub(super) fn of_member(&self, member: usize) -> Option<Finding> {
         let name = self.names[member];
         let Some(waits) = self.waits(member) else { return self.of_silent(member) };
@@ -39,7 +39,7 @@ impl Snapshot<'_> {
         Some(finding(member, self.state(member), cause, action))
     }
 
-    /// Says what to do so that a replica in the state `learner` votes again.
+    /// Says how to make a replica in the `learner` state vote again.
     fn learner_fix(&self, why: &str) -> String {
         if self.of_lost_votes().is_some() {
             "put the latest data directory of this replica back, if that directory still exists".to_owned()

@@ -5,8 +5,8 @@ use quorate_client::{Client, v1};
 use quorate_types::Members;
 use std::collections::BTreeMap;
 
-/// If a member has received nothing from another one for this long, the link between them counts as
-/// broken. Replicas send messages at least every second.
+/// How long a member may receive nothing from a peer before their link counts as broken. Replicas
+/// send messages at least once a second.
 pub(super) const SILENCE_LIMIT_MS: u64 = 3_000;
 
 /// Whether the ledger commits transactions.
@@ -14,13 +14,13 @@ pub(super) const SILENCE_LIMIT_MS: u64 = 3_000;
 pub(super) enum Commits {
     /// Replicas execute new blocks.
     Flow,
-    /// No transaction waits.
+    /// No transaction is pending.
     Idle,
-    /// Transactions wait, but no block is executed or certified.
+    /// Transactions are pending, but no block is executed or certified.
     Blocked,
 }
 
-/// The answers of all members. The number of a member is its index in `names` and `answers`.
+/// The answers of all members. A member's id is its index in `names` and `answers`.
 pub(super) struct Snapshot<'n> {
     pub(super) names: Vec<&'n str>,
     pub(super) quorum: usize,
@@ -56,8 +56,8 @@ impl<'n> Snapshot<'n> {
                 Err(why) => failed.push(format!("{endpoint}: {why}")),
             }
         }
-        // If a gateway does not answer, this command cannot tell which member runs it. So each
-        // member without an answer gets the reasons of all failed gateways.
+        // If a gateway does not answer, this command cannot tell which member runs it. So report
+        // the errors of all failed gateways for each member that did not answer.
         if all_asked {
             let why = failed.join("; ");
             for answer in answers.iter_mut().filter(|answer| answer.is_none()) {
@@ -95,8 +95,8 @@ impl<'n> Snapshot<'n> {
         self.waits(member).and_then(|waits| waits.status.as_ref()).map_or("", |status| &status.state)
     }
 
-    /// The number of members that vote and hear each other. A member that did not answer counts as
-    /// voting if others receive messages from it.
+    /// How many members vote and hear each other. A member that did not answer counts as voting if
+    /// others receive messages from it.
     pub(super) fn voting(&self) -> usize {
         let answered = self.answered().filter_map(|(member, waits)| {
             let heard = (0..self.names.len()).filter(|other| self.hears(member, *other) == Some(true));
@@ -112,8 +112,7 @@ impl<'n> Snapshot<'n> {
     }
 
     pub(super) fn commits_since(&self, before: &Self) -> Commits {
-        // A replica that has stopped voting waits for ever, whatever the others commit. So what it
-        // waits for does not count.
+        // Ignore what a non-voting replica waits for: it waits for ever, even if the others commit.
         let takes_part = |snapshot: &Self, member| !["halted", "learner"].contains(&snapshot.state(member));
         let something_waits = |snapshot: &Self| {
             let mut waiting = snapshot.answered().filter(|(member, _)| takes_part(snapshot, *member));
@@ -138,7 +137,8 @@ impl<'n> Snapshot<'n> {
         (before.highest_executed() > last).then_some(last + 1)
     }
 
-    /// Whether `member` receives messages from `other`; `None` if `member` did not report this.
+    /// Whether `member` receives messages from `other`; `None` if `member` did not report on
+    /// `other`.
     pub(super) fn hears(&self, member: usize, other: usize) -> Option<bool> {
         let link = self.waits(member)?.links.iter().find(|link| index(link.member) == other)?;
         Some(link.connected && link.heard_ms.is_some_and(|heard| heard <= SILENCE_LIMIT_MS))
@@ -154,7 +154,7 @@ impl<'n> Snapshot<'n> {
         (0..self.names.len()).filter(|member| !but.contains(member)).collect()
     }
 
-    /// The names of these members for a sentence, such as `node0, node1 and node2`.
+    /// Joins the names of `members` into a phrase such as `node0, node1 and node2`.
     pub(super) fn list(&self, members: &[usize]) -> String {
         let names: Vec<&str> = members.iter().filter_map(|member| self.names.get(*member).copied()).collect();
         match names.as_slice() {
@@ -176,12 +176,12 @@ impl<'n> Snapshot<'n> {
     }
 }
 
-/// The index of a member, from the member's number in an answer.
+/// Converts a member id from a replica's answer to an index.
 pub(super) fn index(member: u32) -> usize {
     usize::try_from(member).unwrap_or(usize::MAX)
 }
 
-/// The indexes of members, from the members' numbers in an answer.
+/// Converts member ids from a replica's answer to indexes.
 pub(super) fn indexes(members: &[u32]) -> Vec<usize> {
     members.iter().copied().map(index).collect()
 }

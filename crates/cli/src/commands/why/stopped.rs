@@ -35,8 +35,8 @@ fn down(dir: &Path, index: usize, node: &NodeState) -> (String, String) {
     (format!("{} does not run: {}{error}", node.name, node.ended), action)
 }
 
-/// Finds the last error in the last 20 lines of `log`. Returns the error as one line, and the text
-/// after `fix:` if the error has such a text.
+/// Finds the last error in the last 20 lines of `log`. Returns the error as one line, together with
+/// its `fix:` text, if any.
 fn last_error(log: &Path) -> Option<(String, Option<String>)> {
     const LINE_LIMIT: usize = 20;
     let text = std::fs::read_to_string(log).ok()?;

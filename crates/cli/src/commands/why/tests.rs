@@ -158,8 +158,8 @@ fn a_silent_primary_is_named_with_the_replicas_that_suspect_it() {
     assert!(finding.action.contains("in 300 ms"), "{}", finding.action);
 }
 
-/// A replica also suspects a view if a restart forbids the replica to vote in that view, or if a
-/// member has left the view. Such suspicions do not mean that the primary is at fault.
+/// A replica also suspects a view if it may not vote in that view after a restart, or if a member
+/// has left the view. Such suspicions do not mean that the primary is at fault.
 #[test]
 fn a_suspicion_of_the_view_does_not_blame_the_primary() {
     let mut snapshot = healthy();
@@ -173,7 +173,8 @@ fn a_suspicion_of_the_view_does_not_blame_the_primary() {
     assert!(finding.action.ends_with("once the number of suspicions is 2"), "{}", finding.action);
 }
 
-/// Programs read the phase `body`, so it must keep this name in JSON.
+/// The text output says "batch", but the JSON output must call the phase `body`, because programs
+/// depend on that name.
 #[test]
 fn text_for_people_says_batch() {
     let mut snapshot = healthy();
@@ -370,8 +371,8 @@ fn a_block_with_two_results_is_the_first_finding_and_names_the_versions() {
 }
 
 /// Of four replicas, one is down and one computes different results. The two with equal results are
-/// too few for a certificate. The third is alone with its result, so the block does not count as
-/// one with two results (K5).
+/// too few for a certificate. Only one replica has the other result, so the block is not reported
+/// as having two results (K5).
 #[test]
 fn a_block_that_stays_uncertified_is_found_though_blocks_are_executed() {
     let stands = |executed: u64, by: &[u32]| {
@@ -407,7 +408,7 @@ fn a_block_that_stays_uncertified_is_found_though_blocks_are_executed() {
 fn a_certificate_that_expires_soon_is_a_finding() {
     const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
     let mut snapshot = healthy();
-    // It is 1970 by the clocks of all replicas.
+    // Every replica's clock shows a time in 1970.
     snapshot.of(2).status.as_mut().unwrap().certificate_expires_ms = Some(31 * DAY_MS);
     assert_eq!(snapshot.findings(Commits::Flow), []);
     snapshot.of(2).status.as_mut().unwrap().certificate_expires_ms = Some(30 * DAY_MS);

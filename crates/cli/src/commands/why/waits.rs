@@ -45,7 +45,7 @@ impl Snapshot<'_> {
         Some(Finding { replica: Some(primary), phase: "view-change".to_owned(), cause, action })
     }
 
-    /// Why the lowest slot that is not executed makes no progress, such as missing votes.
+    /// Finds out what stalls the lowest unexecuted slot, such as missing votes.
     pub(super) fn of_slot(&self) -> Option<Finding> {
         let open = self.answered().filter(|(_, waits)| waits.view_change.is_none());
         let open = open.filter_map(|(member, waits)| Some((member, waits, waits.slot.as_ref()?)));
@@ -75,8 +75,8 @@ impl Snapshot<'_> {
         Some(Finding { replica: Some(member), phase: phase.to_owned(), cause, action })
     }
 
-    /// Names the members whose votes a slot lacks. `but` lists members that send no vote in this
-    /// phase.
+    /// Names the members whose votes `slot` lacks. `but` lists the members that are not expected to
+    /// vote in `phase`.
     fn of_votes(
         &self,
         member: usize,
@@ -119,8 +119,8 @@ impl Snapshot<'_> {
         }
         let left = time_left(waits, "request").or_else(|| time_left(waits, "order"));
         let next = left.map_or(String::new(), |left| format!("; {from} will suspect {name} in {left} ms"));
-        // V1: once this many members suspect the primary, another replica becomes primary. The
-        // remaining members are too few for a quorum.
+        // V1: the primary is replaced once `blocking` members suspect it, because the remaining
+        // members are then too few for a quorum.
         let blocking = self.names.len().saturating_sub(self.quorum) + 1;
         let action = format!(
             "look at the log and the links of {name}; another replica becomes primary once the number of \
@@ -129,8 +129,8 @@ impl Snapshot<'_> {
         Finding { replica: Some(primary), phase: "pre-prepare".to_owned(), cause, action }
     }
 
-    /// The members that did not sign the next checkpoint, if the window is full. Until a quorum
-    /// signs that checkpoint, no further block can be executed.
+    /// If the window is full, reports the members that have not signed the next checkpoint. Until a
+    /// quorum signs that checkpoint, no further block can be executed.
     pub(super) fn of_checkpoint(&self) -> Option<Finding> {
         let (member, wait) =
             self.answered().find_map(|(member, waits)| Some((member, waits.checkpoint.as_ref()?)))?;
@@ -150,7 +150,7 @@ impl Snapshot<'_> {
     }
 }
 
-/// Milliseconds until a timer of a replica expires; `None` if the timer does not run.
+/// Milliseconds until the replica's `timer` expires; `None` if it is not running.
 fn time_left(waits: &v1::Waits, timer: &str) -> Option<u64> {
     waits.timers.iter().find(|left| left.timer == timer).map(|left| left.left_ms)
 }

@@ -7,7 +7,8 @@ fn client(name: &str) -> AccessChange {
     AccessChange::AddClient(NamedKey { name: name.to_owned(), key: KEY })
 }
 
-/// Operators read this text before they approve a change.
+/// Operators approve a change based on its description, so a name must not be able to make the
+/// description misleading.
 #[test]
 fn a_name_cannot_pass_for_another_change() {
     let text = changes(&[client("shop (qpk1x) may write; operator eve joins")], &KeyNames::default());

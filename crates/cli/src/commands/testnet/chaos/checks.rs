@@ -26,8 +26,8 @@ fn wrong(what: String) -> Failure {
 }
 
 impl Run<'_> {
-    /// Checks everything. Returns a sentence for each property that holds, or fails with the first
-    /// one that does not.
+    /// Runs all checks. Returns one sentence for each verified property, or fails at the first
+    /// violation.
     pub(super) fn check(&self) -> Result<Vec<String>> {
         let mut holds = self.check_answers()?;
         let (blocks, versions) = ledger::read(&Testnet::node_dir(self.dir, 0), self.trust)?;
@@ -76,8 +76,7 @@ impl Run<'_> {
     fn check_ledgers(&self, pruned: bool) -> Result<String> {
         let node = |index: usize| Testnet::node_dir(self.dir, index).display().to_string();
         for index in 0..self.testnet.node.len() {
-            // All ledgers must equal the first one, so it is enough to execute the blocks of the
-            // first one again.
+            // All ledgers must equal the first replica's, so it is enough to replay that ledger.
             let replay: &[&str] = if index == 0 && !pruned { &["--replay"] } else { &[] };
             self.verify(&[&[node(index).as_str()], replay].concat())?;
             if index > 0 {
@@ -88,10 +87,10 @@ impl Run<'_> {
         Ok(format!("the ledgers of all {} replicas verify and are equal{replayed}", self.testnet.node.len()))
     }
 
-    /// Runs `quorate verify` with these arguments.
+    /// Runs `quorate verify` with `arguments`.
     fn verify(&self, arguments: &[&str]) -> Result {
-        // A build may have replaced the file of this program meanwhile. /proc/self/exe always
-        // refers to the running program.
+        // A build may have replaced the executable on disk, but /proc/self/exe always refers to the
+        // running program.
         let mut command = std::process::Command::new("/proc/self/exe");
         command.args(["-q", "--genesis"]).arg(self.dir.join("genesis.toml")).arg("verify").args(arguments);
         let output = command.output().map_err(|error| Failure::io(self.dir, &error))?;

@@ -9,7 +9,7 @@ use std::fmt;
 pub(super) enum Kind {
     /// The replica is killed with SIGKILL, and started again.
     Killed,
-    /// The replica is paused with SIGSTOP, and continued.
+    /// The replica is paused with SIGSTOP, and later resumed.
     Frozen,
     /// No packets pass between the replica and the others.
     Alone,

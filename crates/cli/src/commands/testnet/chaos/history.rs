@@ -1,5 +1,4 @@
-//! The clients that send transactions during a chaos run, and the checks of the answers that they
-//! got.
+//! The clients that send transactions during a chaos run, and the checks on their results.
 
 use super::ledger::Acknowledged;
 use super::register::{Access, Seen};
@@ -123,8 +122,8 @@ impl Worker {
     }
 }
 
-/// The key of an operation, and what the operation wrote or read. `None` for other operations, and
-/// for a read without an outcome.
+/// Returns the key that `operation` accessed, and the value that it wrote or read. Returns `None`
+/// if `operation` is not a `Put`, `Delete` or `Get`, or is a `Get` without an outcome.
 fn access(operation: Operation, output: Option<OperationOutput>) -> Option<(Vec<u8>, Access)> {
     Some(match (operation, output) {
         (Operation::Put { key, value }, _) => (key, Access::Write(Some(value))),

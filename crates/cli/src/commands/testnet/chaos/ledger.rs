@@ -16,7 +16,8 @@ use std::time::Duration;
 /// The place of a transaction in the ledger: block, and index in the block.
 pub(super) type Position = (Seq, u32);
 
-/// A transaction whose client got a valid receipt. Times count from the start of the clients.
+/// A transaction whose client got a valid receipt. Times are relative to the moment when the
+/// clients started.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Acknowledged {
     pub(super) asked: Duration,
@@ -26,14 +27,14 @@ pub(super) struct Acknowledged {
     pub(super) header: Digest,
 }
 
-/// Every value that each key had, by the position of the write; `None` if the transaction deleted
-/// the key.
+/// Every value that each key ever had, indexed by the position of the write. `None` marks a
+/// deletion.
 #[derive(Debug, Default)]
 pub(super) struct Versions(pub(super) BTreeMap<Vec<u8>, BTreeMap<Position, Option<Vec<u8>>>>);
 
 impl Versions {
-    /// Adds what a block wrote. Handles only the writes that the clients of a chaos run send: `Put`
-    /// and `Delete`.
+    /// Records the writes of the block `stored`. Handles only the writes that the clients of a
+    /// chaos run send: `Put` and `Delete`.
     fn add(&mut self, stored: &StoredBlock) {
         let Some(batch) = &stored.block.batch else { return };
         let height = stored.block.header.height;
@@ -52,15 +53,15 @@ impl Versions {
         }
     }
 
-    /// The value of a key after the block at `height`, and the position at which it was written.
-    /// `None` if the key was not set then.
+    /// Returns the value of `key` after the block at `height`, and the position of the write that
+    /// set that value. Returns `None` if `key` was not set at `height`.
     pub(super) fn at(&self, key: &[u8], height: Seq) -> Option<(Position, &[u8])> {
         let (position, value) = self.0.get(key)?.range(..=(height, u32::MAX)).next_back()?;
         Some((*position, value.as_deref()?))
     }
 }
 
-/// Reads the header hash of each block that a replica has stored, and what the blocks wrote.
+/// Reads a replica's stored blocks, and returns their header hashes and their writes.
 pub(super) fn read(node: &Path, trust: &TrustRoot) -> Result<(BTreeMap<Seq, Digest>, Versions)> {
     let blocks = node.join("data/blocks");
     let disk = RealDisk::open(&blocks).map_err(|error| Failure::io(&blocks, &error))?;

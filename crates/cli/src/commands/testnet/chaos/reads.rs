@@ -1,5 +1,5 @@
 //! The clients that read during a chaos run, and the checks of their answers (X1 to X3). The
-//! clients use every consistency and read through every replica.
+//! clients use every consistency level and read through every replica.
 
 use super::ledger::{Acknowledged, Position, Versions};
 use super::register::{Access, Seen};
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 /// How long a read may take. A replica that is cut off cannot answer every read.
 const READ_LIMIT: Duration = Duration::from_secs(5);
-/// Pause of a reader between two reads.
+/// How long a reader pauses between reads.
 const READ_PAUSE: Duration = Duration::from_millis(50);
 /// The maximum age of the state that a [`Promise::Fresh`] read accepts.
 const MAX_AGE: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ const AGE_TOLERANCE: Duration = Duration::from_secs(1);
 pub(super) enum Promise {
     /// The answer includes every transaction that was acknowledged before the read began.
     Current,
-    /// The answer is the state at a certified block of at least this height.
+    /// The answer is the state at a certified block whose height is `at_least` or more.
     Proven { at_least: Seq },
     /// The answer includes every transaction that was acknowledged at least `max_age` before the
     /// read began.
@@ -40,10 +40,10 @@ pub(super) enum Promise {
     Local,
 }
 
-/// A read and its answer. Times count from the start of the clients.
+/// A read and its answer. Times are relative to the moment when the clients started.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Read {
-    /// The replica that answered, if the reader knows only this replica.
+    /// The replica that answered; `None` if the reader uses all replicas.
     pub(super) by: Option<usize>,
     pub(super) promise: Promise,
     pub(super) asked: Duration,
@@ -62,8 +62,8 @@ pub(super) struct Readers {
 }
 
 impl Readers {
-    /// Starts one reader that knows all gateways, and for each replica a reader that knows only
-    /// this replica. So a replica that is cut off still gets reads, and the run tests its answers.
+    /// Starts one reader that uses all gateways, plus one reader pinned to each replica. The pinned
+    /// readers ensure that the run also tests the answers of a replica that is cut off.
     pub(super) async fn start(dir: &Path, testnet: &Testnet, begin: Instant) -> Result<Self> {
         let (stop, reads) = (Arc::<AtomicBool>::default(), Arc::default());
         let endpoints = testnet.endpoints();
@@ -107,7 +107,7 @@ impl Readers {
 
 struct Reader {
     client: Client,
-    /// The only replica that this reader knows; `None` if it knows all.
+    /// The replica to which this reader is pinned; `None` if it uses all replicas.
     only: Option<usize>,
     random: fastrand::Rng,
     reads: Arc<Mutex<Vec<Read>>>,
@@ -140,7 +140,8 @@ impl Reader {
         }
         let keys = [StateKey::Kv(key)];
         let (promise, read) = if self.only.is_some() {
-            // Half of these reads demand at least the highest height that any reader has seen.
+            // Half of the proven reads set their minimum height to the highest one that any reader
+            // has seen.
             let seen = {
                 let reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
                 reads.iter().map(|read| read.height).max().filter(|_| self.random.bool()).unwrap_or_default()
@@ -181,8 +182,7 @@ pub(super) fn check_against_ledger(
     check_age(reads, acknowledged)
 }
 
-/// Says how many reads of each consistency were answered. Fails if some consistency has no answered
-/// read.
+/// Reports how many reads were answered at each consistency level. Fails if any count is zero.
 pub(super) fn count_by_promise(reads: &[Read]) -> Result<String, String> {
     let count = |kind: fn(&Promise) -> bool| reads.iter().filter(|read| kind(&read.promise)).count();
     let counts = [
@@ -198,7 +198,8 @@ pub(super) fn count_by_promise(reads: &[Read]) -> Result<String, String> {
     Ok(format!("{counts} reads match the ledger at their blocks, and are as new as promised"))
 }
 
-/// The current reads in the form that [`linearizable`](super::register::linearizable) checks.
+/// Converts the reads with consistency `current` to the form that
+/// [`linearizable`](super::register::linearizable) checks.
 pub(super) fn current(reads: &[Read]) -> impl Iterator<Item = Seen> {
     reads.iter().filter(|read| read.promise == Promise::Current).map(|read| Seen {
         key: read.key.clone(),
@@ -245,8 +246,7 @@ fn check_age(reads: &[Read], acknowledged: &[Acknowledged]) -> Result<(), String
             Promise::Fresh { max_age } => max_age + AGE_TOLERANCE,
             Promise::Proven { .. } | Promise::Local => continue,
         };
-        // This read may leave out all blocks, since it began within `age` after the clients
-        // started.
+        // A read that began within the first `age` of the run need not include any block.
         let Some(since) = read.asked.checked_sub(age) else { continue };
         let before = answers.partition_point(|(answered, _)| *answered < since);
         let known = before.checked_sub(1).map_or(Seq::ZERO, |last| answers[last].1);

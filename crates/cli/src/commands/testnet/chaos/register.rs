@@ -1,7 +1,7 @@
 //! Checks that the clients' reads and writes of each key are linearizable (Herlihy and Wing, 1990),
 //! with the algorithm of Lowe, "Testing for linearizability", 2017. Uses only the clients' clocks
-//! and the values that the clients read and wrote. So wrong receipts or blocks cannot hide a wrong
-//! answer.
+//! and the values that the clients read and wrote. The check therefore finds a wrong answer even if
+//! the receipts or blocks are wrong too.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
@@ -89,7 +89,7 @@ fn key_is_linearizable<'h>(history: &[&'h Seen]) -> Result<(), &'h Seen> {
 }
 
 /// Returns all states that are possible once operation `index` has taken effect. Tries every order
-/// in which other pending operations can take effect before it.
+/// in which other pending operations can take effect first.
 fn answer(from: Vec<State>, index: usize, pending: &BTreeSet<usize>, history: &[&Seen]) -> Vec<State> {
     let (mut waiting, mut known, mut reached) = (from, HashSet::new(), HashSet::new());
     while let Some(mut state) = waiting.pop() {

@@ -36,8 +36,7 @@ pub(super) struct Event {
     pub(super) recovered: Duration,
 }
 
-/// When a run begins and how long it disturbs replicas, and the seed from which it draws the
-/// disturbances.
+/// The start time, duration and random seed of a chaos run.
 pub(super) struct Schedule {
     pub(super) begin: Instant,
     pub(super) time: Duration,
@@ -46,7 +45,7 @@ pub(super) struct Schedule {
     pub(super) faults: usize,
 }
 
-/// A testnet that is disturbed, and the clients that work on it.
+/// The testnet under test, and the clients that use it.
 pub(super) struct Chaos<'a> {
     pub(super) context: &'a Context,
     pub(super) dir: &'a Path,
@@ -57,7 +56,7 @@ pub(super) struct Chaos<'a> {
 }
 
 impl Chaos<'_> {
-    /// Disturbs replicas in one round after the other until the time is over.
+    /// Runs rounds of disturbances for as long as `schedule` specifies.
     pub(super) async fn disturb(&self, schedule: &Schedule) -> Result<Vec<Event>> {
         let mut random = fastrand::Rng::with_seed(schedule.seed);
         let mut events = Vec::new();
@@ -66,7 +65,8 @@ impl Chaos<'_> {
             let (mut disturbances, lasts) = self.draw(&mut random, schedule.faults, first);
             if first {
                 // The first round cuts off the primary. Until the primary notices that it is cut
-                // off, it may answer reads. Even these answers must keep the guarantee of the read.
+                // off, it may answer reads. Those answers must still meet the requested consistency
+                // level.
                 let primary = self.primary().await.unwrap_or_default();
                 let count = self.testnet.node.len();
                 disturbances = vec![Disturbance::of(Kind::Alone, primary, count, &mut random)];
@@ -134,7 +134,7 @@ impl Chaos<'_> {
         usize::try_from(newest.primary).ok()
     }
 
-    /// Heals all links, starts replicas that are down, and continues paused ones.
+    /// Heals all links, starts replicas that are down, and resumes paused ones.
     pub(super) fn undo_all(&self) -> Result {
         self.ask(&Request::Heal)?;
         for (index, node) in self.ask(&Request::Status)?.nodes.iter().enumerate() {

@@ -9,7 +9,7 @@ pub(super) fn key(random: &mut fastrand::Rng) -> Vec<u8> {
 }
 
 /// Draws a random operation. Most operations read or write a key that all clients share, so that
-/// their results depend on the order. Writes store `number`.
+/// their results depend on the execution order. Writes store `number`.
 pub(super) fn operation(random: &mut fastrand::Rng, number: u64) -> Operation {
     let key = key(random);
     match random.u8(0..10) {

@@ -29,7 +29,7 @@ pub(super) struct Side {
     height: Seq,
 }
 
-/// What is left of a block in one ledger.
+/// What a ledger still stores of a block.
 enum Known {
     /// Only the header, since the block was pruned.
     Header(Header),
@@ -38,7 +38,7 @@ enum Known {
 
 /// The result of comparing the blocks of two ledgers.
 pub(super) enum Comparison {
-    /// The ledgers are equal up to the last block that both have. This is the height of that block,
+    /// The ledgers are equal up to the last block that both have. Holds the height of that block,
     /// or zero if neither has a block.
     Equal(Seq),
     /// The first block that differs.
@@ -99,7 +99,7 @@ impl Side {
     /// entries.
     fn signed(&mut self, header: &Header, trust: &TrustRoot) -> SignedHeader {
         let hash = header_hash(header);
-        // The hash of this header, and those of the later headers that link back to it.
+        // The hash of `header`, followed by the hashes of the later headers that link back to it.
         let mut linked = vec![hash];
         let own = self.certificate.take().map(Entry::Certificate);
         let certified = own.into_iter().chain(self.entries.iter()).find_map(|entry| match entry {

@@ -12,7 +12,7 @@ use quorate_types::{Digest, Operation, Seq, SignedTransaction};
 /// The first block in which two ledgers differ.
 pub(super) struct Difference {
     pub(super) height: Seq,
-    /// What differs first in the block, in words.
+    /// A description of the first difference within the block.
     pub(super) first: String,
     pub(super) cause: Cause,
 }
@@ -21,7 +21,7 @@ pub(super) struct Difference {
 pub(super) enum Cause {
     /// The headers differ: the replicas executed different batches, or got different results.
     Headers([SignedHeader; 2]),
-    /// The headers are equal, but not the transactions or results. So a file was damaged or
+    /// The headers are equal, but the transactions or results differ. So a file was damaged or
     /// changed. For each side, the value says what does not match the header; `None` if everything
     /// matches.
     Contents([Option<Fault>; 2]),
@@ -34,11 +34,11 @@ pub(super) struct SignedHeader {
     pub(super) certified: Option<Certified>,
 }
 
-/// A valid certificate, for the message to the user.
+/// The details of a valid certificate that are shown to the user.
 pub(super) struct Certified {
-    /// The height of its block.
+    /// The height of the certified block.
     pub(super) height: Seq,
-    /// The names of the members that signed it.
+    /// The names of the members that signed the certificate.
     pub(super) signers: Vec<String>,
 }
 
@@ -144,7 +144,7 @@ fn transactions(stored: &StoredBlock) -> &[SignedTransaction] {
     stored.block.batch.as_ref().map_or(&[][..], |batch| &batch.transactions[..])
 }
 
-/// The first place at which two lists differ.
+/// The first index at which `left` and `right` differ.
 fn first_place<T: PartialEq>(left: &[T], right: &[T]) -> Option<usize> {
     (0..left.len().max(right.len())).find(|place| left.get(*place) != right.get(*place))
 }

@@ -23,7 +23,7 @@ fn trust() -> TrustRoot {
     TrustRoot::from_genesis(Genesis::new("compared", LedgerTime(1), members)).unwrap()
 }
 
-/// A block after `parent` with one transaction, which sets the key `flag`. The transaction's result
+/// Builds a child of `parent` whose only transaction sets the key `flag`. The transaction's result
 /// contains `output`.
 fn block(trust: &TrustRoot, parent: Option<&StoredBlock>, output: &str) -> StoredBlock {
     let parent = parent.map(|stored| &stored.block.header);
@@ -56,7 +56,7 @@ fn block(trust: &TrustRoot, parent: Option<&StoredBlock>, output: &str) -> Store
     StoredBlock { block: Block { header, batch: Some(batch) }, results: vec![result] }
 }
 
-/// Blocks from height 1 on, one for each output.
+/// Builds a chain that starts at height 1 and has one block for each of `outputs`.
 fn chain(trust: &TrustRoot, outputs: &[&str]) -> Vec<StoredBlock> {
     let mut blocks: Vec<StoredBlock> = Vec::new();
     for output in outputs {
@@ -110,7 +110,7 @@ impl Ledgers {
         store.sync().unwrap();
     }
 
-    /// Stores a ledger that has removed the block `removed` and all earlier ones.
+    /// Stores a ledger that has pruned the block `removed` and all earlier ones.
     fn write_after(&self, name: &str, removed: &StoredBlock, blocks: &[StoredBlock]) {
         let header = removed.block.header.clone();
         self.store(name).restart_after(header, certificate(&self.trust, removed)).unwrap();
@@ -134,7 +134,7 @@ fn assert_has(text: &str, parts: &[&str]) {
     }
 }
 
-/// The members signed one header only, so no member may be accused.
+/// Both ledgers have the same signed header, so the report must not accuse any member.
 #[test]
 fn equal_headers_with_other_contents_mean_a_changed_file() {
     let ledgers = Ledgers::new();
@@ -217,7 +217,7 @@ fn ledgers_without_a_common_block_are_not_equal() {
 }
 
 /// A replica that has just fetched a state has no blocks yet. It has only the header of the block
-/// to which the state belongs.
+/// to which the state belongs, so the comparison must use that header.
 #[test]
 fn the_last_removed_block_is_compared_too() {
     let blocks = chain(&trust(), &["1", "2", "3"]);
