@@ -2,9 +2,9 @@
 //! IO.
 //!
 //! [`Replica::handle`] takes an [`Input`], in which every statement is verified, and fills an
-//! [`Outbox`]. [`release`] makes the records of the outbox durable and then returns its effects.
-//! The caller passes the present time with each input, and passes [`Input::Deadline`] at the time
-//! that [`Replica::next_deadline`] returns.
+//! [`Outbox`]. [`release`] syncs the outbox's records to the log and then returns the outbox's
+//! effects. The caller passes the current time with each input, and passes [`Input::Deadline`] at
+//! the time that [`Replica::next_deadline`] returns.
 //!
 //! `n` members tolerate `f` faulty ones. A quorum has `q` members, which is `2f + 1` if
 //! `n = 3f + 1`. Clauses such as N3 or V7, and table D, are in `docs/protocol.md`. Links to private
@@ -30,23 +30,24 @@
 //! 7. With ATTESTs of `q` members for one header: [`certify`](Replica::certify) makes the block
 //!    certificate. The host then answers the clients.
 //! 8. At each checkpoint: [`send_checkpoint`](Replica::send_checkpoint) broadcasts CHECKPOINT once
-//!    the blocks are durable. With CHECKPOINTs of `q` members:
+//!    the blocks up to the checkpoint are durable. With CHECKPOINTs of `q` members:
 //!    [`adopt_checkpoint`](Replica::adopt_checkpoint) moves the window.
 //!
 //! # The view change
 //!
 //! 1. When a request waits too long, when the primary is silent, slow or misbehaves, or when too
-//!    few members can vote in the view: [`suspect`](Replica::suspect) tells all members in STATUS.
+//!    few members can vote in the view: [`suspect`](Replica::suspect) announces the suspicion to
+//!    all members in a STATUS.
 //! 2. When `n − q + 1` members suspect the view or have left it, or when the primary leaves it:
 //!    [`start_view_change`](Replica::start_view_change) stops voting and broadcasts VIEW-CHANGE
 //!    with all prepared certificates above the stable checkpoint.
 //! 3. When the new primary has VIEW-CHANGEs of `q` members for its view:
 //!    [`try_new_view`](Replica::try_new_view) computes which batches it must propose again
 //!    ([`compute_reproposals`](reproposals::compute_reproposals)), and broadcasts NEW-VIEW.
-//! 4. Upon receiving a NEW-VIEW: [`on_new_view`](Replica::on_new_view) computes from the same
-//!    VIEW-CHANGEs which batches must be proposed again, and compares the result with the proposals
-//!    in the NEW-VIEW. [`enter_view`](Replica::enter_view) then sends PREPARE for each of these
-//!    batches, and the normal case goes on.
+//! 4. Upon receiving a NEW-VIEW: [`on_new_view`](Replica::on_new_view) repeats that computation on
+//!    the same VIEW-CHANGEs and compares the result with the proposals in the NEW-VIEW.
+//!    [`enter_view`](Replica::enter_view) then sends PREPARE for each reproposed batch, and the
+//!    normal case goes on.
 //! 5. When no NEW-VIEW comes in time: [`on_new_view_timeout`](Replica::on_new_view_timeout) doubles
 //!    the timeout and leaves for the next view.
 //!

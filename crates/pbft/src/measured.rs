@@ -1,8 +1,8 @@
 //! A macro for types that hold measured times. The model check compares the states of replicas, and
 //! measured times must not make two states differ.
 
-/// Makes all values of a type compare as equal. So two replicas that differ only in such values
-/// have the same state for the model check.
+/// Makes all values of `$measured` compare equal, so that the model check ignores them when it
+/// compares the states of two replicas.
 macro_rules! alike {
     ($measured:ty) => {
         impl PartialEq for $measured {

@@ -1,6 +1,6 @@
 //! Deliberate mistakes (`quorate_types::mutants`). Each can be switched on to check that some test
-//! notices it. This file has the mistakes that need methods of their own. No release compiles this
-//! file.
+//! notices it. This module holds the mistakes that need methods of their own. It is never compiled
+//! into a release.
 
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
@@ -26,8 +26,8 @@ impl<S: Signer> Replica<S> {
         out.broadcast(Message::ViewChange(view_change));
     }
 
-    /// The mistakes m23, m24 and m52: a NEW-VIEW executes slots again, rolls execution back, or
-    /// resets the timeout.
+    /// The mistakes m23, m24 and m52: on a NEW-VIEW, the replica executes slots again, rolls
+    /// execution back, or resets the timeout.
     pub(crate) fn misread_new_view(&mut self, reproposals: &Reproposals, out: &mut Outbox) {
         let executed = self.progress.executed();
         if mutant(Mutant::NewViewResetsTimeout) {

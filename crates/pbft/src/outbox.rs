@@ -19,8 +19,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[must_use]
 pub struct Outbox {
-    /// Records to append to the log. If there is a compaction, the compaction happens before these
-    /// records are appended.
+    /// Records to append to the log, after applying `compaction` if there is one.
     records: Vec<Record>,
     /// Records that replace the whole log.
     compaction: Option<Vec<Record>>,
@@ -28,7 +27,8 @@ pub struct Outbox {
     /// (D7).
     urgent: bool,
     /// D7: this replica's PRE-PREPAREs and PREPAREs. They may leave at once if a durable
-    /// reservation covers them. The number is the index in `effects` at which the message belongs.
+    /// reservation covers them. Each message is paired with the index at which it belongs in
+    /// `effects`.
     early: Vec<(usize, Message)>,
     effects: Vec<Effect>,
 }
@@ -62,10 +62,11 @@ pub enum Effect {
         /// The certificate of the block, if it is known.
         certificate: Option<BlockCertificate>,
     },
-    /// M8: q members have attested a block. Store its certificate and answer the clients that wait
-    /// for it.
+    /// M8: q members have attested a block. Store the certificate and answer the clients that are
+    /// waiting for the block.
     StoreCertificate(BlockCertificate),
-    /// T1: send a peer certified blocks from the block store, beginning at height `from`.
+    /// T1: read certified blocks from the block store, starting at height `from`, and send them to
+    /// peer `to`.
     SupplyBlocks {
         to: ReplicaId,
         from: Seq,
@@ -82,11 +83,12 @@ pub enum Effect {
         seq: Seq,
     },
     /// G2: the epoch is over. Start the replica of the next epoch from the stored state. Until that
-    /// replica starts, this one serves peers that are behind.
+    /// replica starts, the old replica serves peers that are behind.
     CloseEpoch {
         last: Seq,
     },
-    /// G2: send a peer of an older epoch the certificate of that epoch's last checkpoint.
+    /// G2: peer `to` is still in an older epoch. Send it the certificate of that epoch's last
+    /// checkpoint.
     SupplyHandover {
         to: ReplicaId,
         epoch: Epoch,
@@ -118,7 +120,7 @@ pub enum Report {
         seq: Seq,
     },
     /// K5: this replica is so far behind that peers cannot repair single slots any more. It fetches
-    /// blocks.
+    /// certified blocks instead.
     CatchingUp {
         from: Seq,
         to: Seq,
@@ -138,18 +140,18 @@ pub enum Report {
         certified: Digest,
     },
     /// K4: honest replicas computed different results for a block, so the block may never get a
-    /// certificate. Each replica reports a block once.
+    /// certificate. Each replica reports each such block only once.
     TwoResults(TwoResults),
     /// N9: a certificate contradicts a committed slot, so more than f members are faulty. This
     /// replica has stopped voting.
     Contradiction {
         seq: Seq,
     },
-    /// V5: this replica must change to a higher view, but the view number is at its maximum. So
-    /// more than f members are faulty. This replica has stopped voting.
+    /// V5: this replica must change to a higher view, but the view number is at its maximum. That
+    /// can only happen if more than f members are faulty. This replica has stopped voting.
     ViewsExhausted,
-    /// D6: peers hold votes that this replica has signed but that are missing from its log. From
-    /// here on this replica follows the ledger without voting.
+    /// D6: peers hold votes that this replica has signed but that are missing from its log. After
+    /// this event, this replica follows the ledger without voting.
     Amnesia,
     /// D6: enough peers have answered HELLO. This replica may vote.
     HelloComplete,
@@ -268,8 +270,8 @@ impl Outbox {
         self.urgent || self.compaction.is_some()
     }
 
-    /// D1: the effects, if they depend on no record of this outbox. They may happen at once if the
-    /// effects of all earlier outboxes have happened.
+    /// D1: returns the effects if none of them depends on a record in this outbox. The host may
+    /// perform them as soon as it has performed the effects of all earlier outboxes.
     ///
     /// # Errors
     /// Returns the outbox unchanged if something must be recorded first.
@@ -281,8 +283,8 @@ impl Outbox {
         }
     }
 
-    /// D7: takes out the messages that a durable reservation covers. These messages may leave at
-    /// once. The others wait for their records.
+    /// D7: removes and returns the messages covered by the durable reservation `reserved`. The host
+    /// may send them at once. The remaining messages wait until their records are durable.
     pub fn leave_early(&mut self, reserved: Option<Reservation>) -> Vec<Effect> {
         let covered = |(_, message): &(usize, Message)| {
             let statement = statement_in(message);
@@ -298,8 +300,8 @@ impl Outbox {
         early.into_iter().map(|(_, message)| Effect::Broadcast(message)).collect()
     }
 
-    /// Puts the remaining early messages back at their places among the effects. These messages
-    /// wait for their records.
+    /// Moves the messages left in `early` to their positions in `effects`, where they wait until
+    /// their records are durable.
     fn hold_back(&mut self) {
         self.urgent |= !self.early.is_empty();
         for (place, message) in std::mem::take(&mut self.early).into_iter().rev() {
@@ -307,7 +309,7 @@ impl Outbox {
         }
     }
 
-    /// The messages that this outbox sends to this peer and to no other.
+    /// The messages in this outbox that are addressed to `peer` alone.
     pub fn sent_to(&self, peer: ReplicaId) -> impl Iterator<Item = &Message> {
         self.effects.iter().filter_map(move |effect| match effect {
             Effect::Send { to, message } if *to == peer => Some(message),
@@ -315,8 +317,8 @@ impl Outbox {
         })
     }
 
-    /// Adds an effect that waits for all records of this outbox and of earlier ones. Hosts use this
-    /// method for work that must come after the replica's own effects.
+    /// Adds an effect that is held back until the records of this outbox and all earlier outboxes
+    /// are durable. Hosts use this method for work that must come after the replica's own effects.
     pub fn push(&mut self, effect: Effect) {
         self.effects.push(effect);
     }
@@ -346,7 +348,8 @@ impl Outbox {
         self.records.push(record);
     }
 
-    /// D7: broadcasts a PRE-PREPARE or PREPARE of this replica, whose record is in this outbox.
+    /// D7: broadcasts this replica's own PRE-PREPARE or PREPARE. The record of `message` must be in
+    /// this outbox.
     pub(crate) fn broadcast_early(&mut self, message: Message) {
         self.early.push((self.effects.len(), message));
     }

@@ -1,4 +1,4 @@
-//! What a replica knows of its peers, and their messages that came too early (R2).
+//! What a replica knows about its peers, and a buffer for messages that arrive too early (R2).
 
 use crate::outbox::Outbox;
 use crate::replica::Replica;
@@ -18,8 +18,8 @@ pub(crate) struct Peers {
     pub(crate) status: BTreeMap<ReplicaId, Status>,
     /// When each peer was last sent repairs.
     pub(crate) repaired: BTreeMap<ReplicaId, Monotonic>,
-    /// For each peer: when the present interval of its budget began, and how many bytes this
-    /// replica has sent the peer since then in answer to FETCH.
+    /// The FETCH budget of each peer: the start of the current interval, and how many bytes this
+    /// replica has since sent in answer to the peer's FETCHes.
     pub(crate) fetched: BTreeMap<ReplicaId, (Monotonic, usize)>,
     /// When each peer was last sent certified blocks that it had not asked for.
     pub(crate) supplied: BTreeMap<ReplicaId, Monotonic>,
@@ -41,24 +41,24 @@ pub(crate) struct Peers {
 pub(crate) struct BlockFetch {
     /// The peer to ask next.
     pub(crate) next_peer: u16,
-    /// Whether the present input brought a block.
+    /// Whether the input being handled has delivered a block.
     pub(crate) progressed: bool,
     /// A peer that is so far ahead that this replica must fetch blocks. At that distance, peers
     /// cannot repair single slots.
     pub(crate) hint: Option<ReplicaId>,
     /// The peer that was asked last.
     pub(crate) asked: Option<ReplicaId>,
-    /// Whether a block has arrived since that peer was asked.
+    /// Whether a block has arrived since the request to the peer in `asked`.
     pub(crate) brought: bool,
 }
 
 impl Peers {
-    /// The largest number of early messages kept for one peer (R2).
+    /// The length of the longest per-peer queue of early messages (R2).
     pub(crate) fn most_future(&self) -> usize {
         self.future.values().map(VecDeque::len).max().unwrap_or(0)
     }
 
-    /// Whether a peer has removed this block.
+    /// Whether `peer` has pruned `block`.
     pub(crate) fn lacks(&self, peer: ReplicaId, block: Seq) -> bool {
         self.pruned.get(&peer).is_some_and(|first| *first > block)
     }
@@ -71,21 +71,21 @@ impl Peers {
         self.pruned.len()
     }
 
-    /// The peers that suspect this view, and why.
+    /// The peers that suspect `view`, and why.
     pub(crate) fn suspicions(&self, view: View) -> impl Iterator<Item = (ReplicaId, Suspicion)> + '_ {
         let of_view = self.status.iter().filter(move |(_, status)| status.view == view);
         of_view.filter_map(|(peer, status)| Some((*peer, status.suspicion?)))
     }
 
-    /// Whether the latest STATUS of a peer suspects `view` (V1).
+    /// Whether the latest STATUS of `peer` suspects `view` (V1).
     pub(crate) fn suspects(&self, peer: ReplicaId, view: View) -> bool {
         self.status.get(&peer).is_some_and(|status| status.view == view && status.suspicion.is_some())
     }
 }
 
 impl<S: Signer> Replica<S> {
-    /// R2: keeps a few messages of each peer for a view that this replica has not reached. If this
-    /// replica drops a message, peers send it again after a STATUS.
+    /// R2: buffers `message`, because this replica has not reached `view`. Only a few messages are
+    /// kept per peer. Peers resend a dropped message in response to a later STATUS.
     pub(crate) fn buffer_future(&mut self, from: ReplicaId, view: View, message: CheckedMessage) -> Verdict {
         const MAX_VIEWS_AHEAD: u64 = 1_024;
         if view.above(self.view.number()) > MAX_VIEWS_AHEAD {

@@ -1,4 +1,4 @@
-//! How far a replica has come: its checkpoints and the counters that its safety rests on.
+//! A replica's progress: its checkpoints, and the counters on which its safety depends.
 
 use quorate_types::{BaseProof, BlockCertificate, LedgerTime, Seq};
 
@@ -17,7 +17,7 @@ pub(crate) struct Progress {
 
 impl Progress {
     /// The progress of a replica that has just started. It has executed all blocks up to
-    /// `executed`. The latest checkpoint that it knows is `opening`, with which its epoch began.
+    /// `executed`. Its latest known checkpoint is `opening`, the start of the epoch.
     pub(crate) fn new(opening: BaseProof, executed: Seq, ledger_time: LedgerTime) -> Self {
         let durable = opening.base();
         Self { stable: opening.clone(), local: opening, durable, committed: executed, executed, ledger_time }
@@ -29,7 +29,7 @@ impl Progress {
         self.stable.base()
     }
 
-    /// What proves the stable checkpoint.
+    /// The proof of the stable checkpoint.
     pub(crate) fn stable_proof(&self) -> &BaseProof {
         &self.stable
     }
@@ -40,23 +40,23 @@ impl Progress {
         self.local.base()
     }
 
-    /// What proves the local checkpoint.
+    /// The proof of the local checkpoint.
     pub(crate) fn local_proof(&self) -> &BaseProof {
         &self.local
     }
 
-    /// All blocks up to this one are durable. So after a restart, the replica can execute them
-    /// again to get the state after this block (K1).
+    /// The height up to which all blocks are durable. After a restart, the replica can rebuild the
+    /// state at that height by executing the blocks again (K1).
     pub(crate) fn durable(&self) -> Seq {
         self.durable
     }
 
-    /// All slots up to this one are committed and were handed to execution, in order (N9).
+    /// The slot up to which all slots have been committed and handed to execution, in order (N9).
     pub(crate) fn committed(&self) -> Seq {
         self.committed
     }
 
-    /// All slots up to this one are executed.
+    /// The slot up to which all slots have been executed.
     pub(crate) fn executed(&self) -> Seq {
         self.executed
     }
@@ -66,7 +66,7 @@ impl Progress {
         self.ledger_time
     }
 
-    /// K2: a certificate makes a higher checkpoint stable.
+    /// K2: advances the stable checkpoint to the one that `certificate` proves.
     pub(crate) fn prove_checkpoint(&mut self, certificate: BlockCertificate) {
         assert!(
             certificate.height > self.stable_checkpoint(),
@@ -75,7 +75,8 @@ impl Progress {
         self.stable = BaseProof::Checkpoint(certificate);
     }
 
-    /// K3: this replica can restore the state of this proven checkpoint from its disk.
+    /// K3: advances the local checkpoint to the one that `proof` proves. This replica must be able
+    /// to restore that checkpoint's state from disk.
     pub(crate) fn reach_checkpoint(&mut self, proof: BaseProof) {
         assert!(
             proof.base() > self.local_checkpoint(),
@@ -115,20 +116,20 @@ impl Progress {
         (self.stable, self.local) = (stable, local);
     }
 
-    /// D2: the log says that this checkpoint became stable.
+    /// D2: restores the stable checkpoint from a `certificate` found in the log.
     pub(crate) fn restore_stable(&mut self, certificate: BlockCertificate) {
         self.stable = BaseProof::Checkpoint(certificate);
     }
 
-    /// D2: the log says that this replica reached a checkpoint.
+    /// D2: restores the local checkpoint from a `proof` found in the log.
     pub(crate) fn restore_local(&mut self, proof: BaseProof) {
         self.durable = proof.base();
         self.local = proof;
     }
 
     /// # Panics
-    /// If the order of the numbers is violated. That is a bug of this replica, which must not go on
-    /// voting.
+    /// If the ordering invariant of `Progress` is violated. That would be a bug in this replica,
+    /// which must not go on voting.
     pub(crate) fn check(&self, window_end: Seq, catching_up: bool) {
         let (stable, local) = (self.stable_checkpoint(), self.local_checkpoint());
         let Self { committed, executed, .. } = self;

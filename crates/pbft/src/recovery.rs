@@ -32,8 +32,8 @@ impl<S: Signer> Replica<S> {
             self.replay(record.into_inner(), &mut recorded);
         }
         self.attach_batches(&recorded);
-        // The replay has also counted this replica's CHECKPOINTs for checkpoints that became stable
-        // later in the log. These votes are not needed any more.
+        // Replaying the log also counted this replica's own CHECKPOINT votes. Drop those for
+        // checkpoints that later records made stable.
         let stable_checkpoint = self.progress.stable_checkpoint();
         self.checkpoints.tallies.retain(|seq, _| *seq > stable_checkpoint);
         self.safety.forget_settled(self.settled());
@@ -69,7 +69,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Restores what one record says. The caller passes the records in the order of the log.
+    /// Applies `record` to the protocol state. The caller must pass the records in log order.
     fn replay(&mut self, record: CheckedRecord, recorded: &mut BTreeMap<Digest, Arc<HashedBatch>>) {
         match record {
             CheckedRecord::Anchor { epoch: _, view, active, stable_checkpoint, local_checkpoint } => {
@@ -206,7 +206,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// C2, V10: takes the requests of recorded proposals into the pool again. After a power cut at
+    /// C2, V10: puts the requests of recorded proposals back into the pool. After a power cut at
     /// all members, these records may be the only copy of the requests: a client that already has
     /// the outcome of a request does not send the request again.
     fn hold_recorded_requests(&mut self, now: Now) {

@@ -20,15 +20,15 @@ use std::time::Duration;
 /// fetches certified blocks.
 const ATTESTS_PER_STATUS: usize = 16;
 
-/// How many bytes of the repair budget a statement, a signature in a certificate, or a header uses
-/// up.
+/// The bytes charged to the repair budget for each statement, header or certificate signature.
 pub(crate) const STATEMENT_BYTES: usize = 256;
 
-/// The shortest time between two repairs of one peer.
+/// The minimum interval between two rounds of retransmission to the same peer.
 const REPAIR_INTERVAL: Duration = Duration::from_millis(20);
 
 impl<S: Signer> Replica<S> {
-    /// R1: the STATUS of this replica: how far it is, and what it holds of the next slots.
+    /// R1: builds this replica's STATUS, which reports its progress and the messages that it holds
+    /// for the next slots.
     pub(crate) fn own_status(&self) -> Status {
         let end = self.progress.executed().next().plus(limits::STATUS_SLOTS as u64);
         let open =
@@ -58,9 +58,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// N9: whether the present view has proposed an executed slot again, and this replica has not
-    /// yet prepared the slot in this view. Other members may need this replica's COMMIT to execute
-    /// the slot. To send that COMMIT, this replica needs their PREPAREs.
+    /// N9: whether the executed slot `seq` has been reproposed in the current view, but this
+    /// replica has not yet prepared it in that view. Other members may need this replica's COMMIT
+    /// to execute the slot. To send that COMMIT, this replica needs their PREPAREs.
     fn owes_commit(&self, seq: Seq, slot: &Slot) -> bool {
         let prepared =
             slot.prepared.as_ref().is_some_and(|certificate| certificate.view == self.view.number());
@@ -98,7 +98,7 @@ impl<S: Signer> Replica<S> {
         self.try_new_view(now, out);
     }
 
-    /// R1: whether this replica probably lacks messages. It then sends STATUS more often.
+    /// R1: whether this replica probably lacks messages. If so, it sends STATUS more often.
     pub(crate) fn something_missing(&self, now: Now) -> bool {
         if !self.handshake.complete || !self.view.is_active() || self.catching_up || self.doubts_primary() {
             return true;
@@ -143,8 +143,8 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// R1: keeps the STATUS of a peer, and sends what the peer lacks. Each peer gets repairs at
-    /// most once in [`REPAIR_INTERVAL`].
+    /// R1: stores the STATUS of peer `from` and sends the peer what it lacks, at most once per
+    /// [`REPAIR_INTERVAL`].
     fn on_status(&mut self, now: Now, from: ReplicaId, status: Status, out: &mut Outbox) -> Verdict {
         if status.slots.len() > limits::STATUS_SLOTS {
             return Verdict::Ignored(Ignored::Invalid);
@@ -170,7 +170,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Whether at least [`REPAIR_INTERVAL`] has passed since this replica last sent repairs to
-    /// `peer`. If so, the next interval begins.
+    /// `peer`. If so, starts a new interval.
     pub(crate) fn may_repair(&mut self, peer: ReplicaId, now: Now) -> bool {
         let last = self.peers.repaired.get(&peer).copied();
         if last.is_some_and(|last| now.monotonic.since(last) < REPAIR_INTERVAL) {
@@ -217,7 +217,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Sends a peer what it lacks for the next slots that it will execute: this replica's own
+    /// Sends peer `to` what it still needs to execute its next slots: this replica's own
     /// statements, certificates and batches. Stops after the slot that uses up the byte budget.
     fn repair_slots(&self, to: ReplicaId, status: &Status, out: &mut Outbox) {
         let mut budget = self.config.tuning.repair_bytes;
@@ -283,8 +283,8 @@ impl<S: Signer> Replica<S> {
         spent
     }
 
-    /// N10: resends the proposal and this replica's votes, if they are of the current view. Votes
-    /// of older views leave only inside certificates.
+    /// N10: resends the proposal and this replica's votes, provided that they belong to the current
+    /// view. Votes from older views are only ever sent inside certificates.
     fn resend_votes(
         &self,
         to: ReplicaId,
@@ -314,8 +314,8 @@ impl<S: Signer> Replica<S> {
         spent
     }
 
-    /// Whether this member must resend the proposal of this slot to peer `to`. For each slot, f + 1
-    /// members other than `to` must do so, and at least one of them is correct.
+    /// Whether this member is responsible for resending the proposal for slot `seq` to peer `to`.
+    /// Each slot has f + 1 such relays, not counting `to`, so at least one relay is correct.
     fn relays(&self, to: ReplicaId, seq: Seq) -> bool {
         is_relay(self.me(), to, seq, self.n(), self.quorums().faults())
     }
@@ -380,9 +380,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Makes the host send certificates from the block store, with their blocks. Only the block
-    /// store has the certificates of old blocks, and of blocks that were certified before a
-    /// restart.
+    /// Asks the host to send peer `to` stored blocks with their certificates. Only the block store
+    /// has the certificates of old blocks, and of blocks that were certified before a restart.
     fn supply_certificates(&mut self, now: Now, to: ReplicaId, from: Seq, out: &mut Outbox) {
         const CERTIFICATES_INTERVAL: Duration = Duration::from_millis(500);
         let last = self.peers.supplied.get(&to).copied();

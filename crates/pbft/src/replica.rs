@@ -1,4 +1,4 @@
-//! The state of a replica, and the methods that pass each input to the file that handles it.
+//! The state of a replica, and the methods that dispatch each input to its handler.
 
 use crate::attestation::Attestations;
 use crate::batching::BatchTimer;
@@ -48,7 +48,7 @@ pub struct Replica<S> {
     pub(crate) pool: RequestPool,
     pub(crate) attestations: Attestations,
     pub(crate) checkpoints: Checkpoints,
-    /// The first proof against each faulty member.
+    /// The first evidence of misbehaviour found against each faulty member.
     pub(crate) evidence: BTreeMap<ReplicaId, Evidence>,
     pub(crate) timers: Timers,
     pub(crate) turnaround: Turnaround,
@@ -61,23 +61,23 @@ pub struct Replica<S> {
     pub(crate) learner: bool,
     /// Whether this replica has stopped voting for ever (K4, N9).
     pub(crate) halted: bool,
-    /// An earlier run of this replica may have signed wrong headers up to this height, so this run
-    /// signs no header up to there (K4).
+    /// The height up to which this run signs no headers, because an earlier run of this replica may
+    /// have signed wrong ones (K4).
     pub(crate) disputed: Seq,
     /// Whether this replica fetches certified blocks, or waits for a state (K5, T1).
     pub(crate) catching_up: bool,
     /// The height of the fetched state that the host is installing, if any. Meanwhile no slot goes
     /// to execution (T3).
     pub(crate) installing: Option<Seq>,
-    /// The highest slot for which the log held a certificate at the start, or the last slot of the
-    /// previous epoch if that is higher. Before this replica answers linearizable reads, it must
-    /// execute all slots up to there (N9, F2).
+    /// The slot that this replica must have executed before it answers linearizable reads (N9, F2).
+    /// It is the highest slot that had a certificate in the log at startup, or the last slot of the
+    /// previous epoch, whichever is higher.
     pub(crate) read_index_floor: Seq,
     /// The present [`Position`], and when it last changed. If the position has not changed for a
     /// long time although work is pending, this replica sends STATUS more often (R1).
     pub(crate) last_change: (Position, Monotonic),
-    /// Whether the present input has moved the window. If so, buffered messages may belong to slots
-    /// that the window has reached (N2).
+    /// Whether the input being handled has moved the window. If so, some buffered messages may have
+    /// come within the window (N2).
     pub(crate) window_moved: bool,
 }
 
@@ -92,8 +92,8 @@ pub(crate) struct Position {
 }
 
 impl<S: Signer> Replica<S> {
-    /// Starts from what the host found on disk. Signs no statement until q−1 other members have
-    /// answered its HELLO (D6).
+    /// Starts a replica from `recovered`, which the host read from disk. The replica signs no
+    /// statement until q−1 other members have answered its HELLO (D6).
     ///
     /// # Panics
     /// If `config.me` is not a member, if `signer` does not have this member's vote key, or if the
@@ -107,8 +107,8 @@ impl<S: Signer> Replica<S> {
         replica
     }
 
-    /// The parameters that the members agreed on: those of the genesis, with the present view
-    /// timeouts.
+    /// The parameters that the members agreed on. They come from the genesis, except for the view
+    /// timeouts, which have their current values.
     pub fn parameters(&self) -> &Parameters {
         &self.config.parameters
     }
@@ -284,8 +284,9 @@ impl<S: Signer> Replica<S> {
         self.timers.next()
     }
 
-    /// Why this replica refuses to sign a statement, or `None` if it may sign. With this method the
-    /// simulator checks that a restarted replica does not contradict its earlier statements (D1).
+    /// Why this replica would refuse to sign `statement`, or `None` if it may sign. The simulator
+    /// uses this method to check that a restarted replica does not contradict its earlier
+    /// statements (D1).
     pub fn violation(&self, statement: &quorate_types::Statement) -> Option<String> {
         match statement.seq() {
             Some(seq) if statement.kind() != StatementKind::Attest && seq <= self.settled() => {
@@ -295,7 +296,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// How far this replica has come, and what it does at present.
+    /// Reports this replica's progress and what it is currently doing.
     pub fn status(&self) -> ReplicaStatus {
         ReplicaStatus {
             me: self.me(),
@@ -388,8 +389,8 @@ impl<S: Signer> Replica<S> {
         self.closes.map_or(end, |last| last.min(end))
     }
 
-    /// Whether this replica may sign statements: only after the answers to HELLO (D6), not as a
-    /// learner (L1) and not after it has halted (K4).
+    /// Whether this replica may sign statements. It may if it has completed the HELLO handshake
+    /// (D6), is not a learner (L1), and has not halted (K4).
     pub(crate) fn can_vote(&self) -> bool {
         self.handshake.complete && !self.learner && !self.halted
     }
@@ -400,7 +401,7 @@ impl<S: Signer> Replica<S> {
         Position { executed, certified, stable_checkpoint, view: self.view.number() }
     }
 
-    /// The highest slot with a proposal, or the last executed one.
+    /// The highest slot that has a proposal or has been executed.
     pub(crate) fn highest_proposed(&self) -> Seq {
         let proposed = self.slots.iter().rev().find(|(_, slot)| !slot.pre_prepares.is_empty());
         proposed.map_or(self.progress.executed(), |(seq, _)| (*seq).max(self.progress.executed()))
@@ -421,8 +422,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// The slot `seq`, created if it does not exist. `None` if the slot is not above the local
-    /// checkpoint, or is beyond the window. While this replica catches up, also `None` for slots
-    /// far above `executed`, which it fetches later as blocks.
+    /// checkpoint, or is beyond the window. During catch-up, also returns `None` for slots far
+    /// above `executed`, because the replica later fetches them as blocks.
     pub(crate) fn slot_mut(&mut self, seq: Seq) -> Option<&mut Slot> {
         let near = self.progress.executed().plus(2 * limits::FETCH_BLOCKS as u64);
         let transferred = seq <= self.progress.stable_checkpoint() && seq > near;

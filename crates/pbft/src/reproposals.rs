@@ -1,4 +1,4 @@
-//! Pure functions that compute from VIEW-CHANGEs what a new primary must propose again (V3, V7,
+//! Pure functions that take VIEW-CHANGEs and compute what a new primary must propose again (V3, V7,
 //! V8).
 
 use quorate_crypto::null_batch_digest;
@@ -32,8 +32,8 @@ impl Reproposals {
     }
 }
 
-/// V3: whether a correct member could send a VIEW-CHANGE with this content. The caller has checked
-/// its signatures and digests.
+/// V3: whether a correct member could have sent `view_change`. The caller must already have checked
+/// the message's signatures and digests.
 pub(crate) fn is_valid(view_change: &ViewChange, members: &Members, parameters: &Parameters) -> bool {
     let epoch = members.epoch();
     let signed = &view_change.statement;
@@ -59,9 +59,9 @@ pub(crate) fn is_valid(view_change: &ViewChange, members: &Members, parameters: 
     signed.epoch == epoch && proven && increasing && view_change.prepared.iter().all(entry)
 }
 
-/// V7: `min` is the highest checkpoint. O has a digest for each slot above `min`. The digest comes
-/// from the slot's prepared certificate with the highest view. A slot without a certificate gets
-/// the null batch.
+/// V7: computes the reproposals, O. `min` is the highest checkpoint in `view_changes`. O has a
+/// digest for each slot above `min`. The digest comes from the slot's prepared certificate with the
+/// highest view. A slot without a certificate gets the null batch.
 ///
 /// # Panics
 /// If there is no VIEW-CHANGE.
@@ -94,10 +94,10 @@ pub(crate) fn compute_reproposals(view_changes: &[Arc<ViewChange>]) -> Reproposa
 }
 
 /// V7: selects q VIEW-CHANGEs, this replica's own among them. This replica must hold every batch
-/// that it has to propose again because of the selected VIEW-CHANGEs. A certificate whose batch
-/// nobody holds must not stop the cluster. So if a batch is missing, this function replaces the
-/// VIEW-CHANGE that contains the certificate with another member's (F9). If that fails too, it
-/// returns the missing batches.
+/// that the selection obliges it to propose again. A certificate whose batch nobody holds must not
+/// stop the cluster. So if a batch is missing, this function drops the VIEW-CHANGE with that
+/// certificate and tries another member's instead (F9). If that fails too, it returns the missing
+/// batches.
 pub(crate) fn select_view_changes(
     me: ReplicaId,
     candidates: &[Arc<ViewChange>],
@@ -129,9 +129,9 @@ fn sorted(mut chosen: Vec<Arc<ViewChange>>) -> Vec<Arc<ViewChange>> {
     chosen
 }
 
-/// V8: checks that the primary of the view sent this NEW-VIEW, that the NEW-VIEW names exactly q
-/// different senders in order, and that its proposals follow from their VIEW-CHANGEs. `named` has
-/// these VIEW-CHANGEs in the same order.
+/// V8: verifies the NEW-VIEW in `statement`. `signer` must be the primary of the view. The NEW-VIEW
+/// must name exactly q distinct senders, in order, and its proposals must follow from their
+/// VIEW-CHANGEs. `named` holds those VIEW-CHANGEs in the same order.
 pub(crate) fn verify_new_view(
     statement: &Statement,
     signer: ReplicaId,
@@ -154,7 +154,8 @@ pub(crate) fn verify_new_view(
     }
     let reproposals = compute_reproposals(named);
     if mutant(Mutant::AcceptPartialReproposals) && reproposals.min.base() == *min {
-        // The deliberate mistake m28, which the tests must find: O may leave out prepared slots.
+        // The deliberate mistake m28, which the tests must find: the NEW-VIEW's set of reproposals
+        // (O) may leave out prepared slots.
         let subset = proposals
             .iter()
             .all(|digest| *digest == null_batch_digest() || reproposals.proposals.contains(digest));

@@ -9,8 +9,8 @@ use quorate_types::{
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// If several senders are active, all of them together get this many places in a batch. Each gets
-/// at least [`MIN_SHARE_REQUESTS`].
+/// How many requests per batch are shared out among the senders when several are active. Each
+/// sender may contribute at least [`MIN_SHARE_REQUESTS`].
 const SHARED_BATCH_REQUESTS: usize = 512;
 const MIN_SHARE_REQUESTS: usize = 16;
 
@@ -25,14 +25,14 @@ const MAX_EXCUSES: u8 = 8;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Request {
     transaction: HashedTransaction,
-    /// The peer that forwarded the request. `None` if a client submitted it to this replica or a
-    /// proposal brought it.
+    /// The peer that forwarded the request. `None` if a client submitted it to this replica or it
+    /// arrived in a proposal.
     peer: Option<ReplicaId>,
     since: Monotonic,
     /// The slot whose accepted proposal contains the request.
     in_slot: Option<Seq>,
     forwarded: Monotonic,
-    /// How often the primary was excused for this request.
+    /// How many times the primary has been excused for delaying this request.
     excused: u8,
 }
 
@@ -45,8 +45,8 @@ struct Sender {
     served: Option<Monotonic>,
 }
 
-/// Senders seen in the last seconds. A client that waits for each answer often has no request in
-/// the pool, so the pool alone does not show which senders are active.
+/// Senders seen in the last few seconds. A client that waits for each answer often has no request
+/// in the pool, so the pool alone does not show which senders are active.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct RecentSenders {
     since: Monotonic,
@@ -73,8 +73,8 @@ impl RecentSenders {
     }
 }
 
-/// The requests that wait for execution. Batches are cut from them: the oldest request first, then
-/// round-robin over senders (N1).
+/// The requests that wait for execution. A batch takes the oldest request first and then serves the
+/// senders round-robin (N1).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct RequestPool {
     /// The requests, numbered in the order of arrival. Other fields refer to a request by this
@@ -84,9 +84,9 @@ pub(crate) struct RequestPool {
     by_nonce: BTreeSet<(TransactionNonce, u64)>,
     senders: BTreeMap<PublicKey, Sender>,
     recent_senders: RecentSenders,
-    /// For each sender, its requests that are in no proposal. Batches are cut from these.
+    /// Each sender's unproposed requests, from which batches are cut.
     ready: BTreeMap<PublicKey, BTreeSet<u64>>,
-    /// All requests that are in no proposal.
+    /// All unproposed requests.
     all_ready: BTreeSet<u64>,
     /// Senders that used up their share of the last batch, while most others sent less.
     greedy: BTreeSet<PublicKey>,
@@ -127,8 +127,9 @@ impl RequestPool {
         Ok(())
     }
 
-    /// V10: adds a request of an accepted proposal. If the pool has the request already, notes its
-    /// slot. No quota applies, since the window limits the number of proposals.
+    /// V10: adds `transaction`, which is part of the accepted proposal for slot `seq`. If the pool
+    /// already holds the request, only records its slot. No quota applies, since the window limits
+    /// the number of proposals.
     pub(crate) fn insert_proposed(&mut self, transaction: HashedTransaction, seq: Seq, now: Monotonic) {
         let sender = transaction.signed().transaction.sender;
         match self.by_id.get(&transaction.id()) {
@@ -210,8 +211,8 @@ impl RequestPool {
         }
     }
 
-    /// Notes the slot whose accepted proposal contains a request. `None` means that no accepted
-    /// proposal contains it.
+    /// Records that the accepted proposal for `in_slot` contains request `id`. `None` means that no
+    /// accepted proposal contains the request.
     pub(crate) fn assign(&mut self, id: &TransactionId, in_slot: Option<Seq>) {
         if let Some(order) = self.by_id.get(id) {
             self.assign_at(*order, in_slot);
@@ -239,7 +240,7 @@ impl RequestPool {
 
     /// Gives the next turn to the sender of the oldest unproposed request. Backups suspect the
     /// primary if this request waits too long (V10). If batches are small and views short,
-    /// round-robin alone could leave this request out in one view after the other.
+    /// round-robin alone could skip that request in view after view.
     fn oldest_goes_first(&mut self) {
         let oldest = self.all_ready.first().map(|order| &self.requests[order]);
         if let Some(sender) = oldest.map(|request| request.transaction.signed().transaction.sender)
@@ -250,12 +251,12 @@ impl RequestPool {
         }
     }
 
-    /// N1: cuts a batch. It begins with the oldest request of all. Then the senders take turns,
-    /// each with its oldest request. The requests stay in the pool.
+    /// N1: cuts a batch. The batch begins with the oldest unproposed request. Then the senders take
+    /// turns, each with its oldest request. The requests stay in the pool.
     ///
     /// If several senders are active, each gets at most its share of [`SHARED_BATCH_REQUESTS`] and
-    /// of the bytes. Without these shares, one client could fill every batch to the limit, and slow
-    /// down all other clients (C5).
+    /// of `max_bytes`. Without these shares, one client could fill every batch to the limit, and
+    /// slow down all other clients (C5).
     pub(crate) fn cut_batch(
         &mut self,
         seq: Seq,
@@ -360,7 +361,7 @@ impl RequestPool {
         self.senders.keys()
     }
 
-    /// Removes all requests of a sender.
+    /// Removes all requests from `sender`.
     pub(crate) fn remove_sender(&mut self, sender: &PublicKey) {
         let nonce = |session, number| TransactionNonce {
             sender: *sender,
@@ -389,8 +390,8 @@ impl RequestPool {
         Some((request.transaction.id(), request.in_slot))
     }
 
-    /// C2: up to `max_requests` unproposed requests that were last forwarded at `until` or earlier,
-    /// oldest first. Notes that they are forwarded at `now`.
+    /// C2: returns up to `max_requests` unproposed requests that have not been forwarded since
+    /// `until`, oldest first, and marks them as forwarded at `now`.
     pub(crate) fn forward_overdue(
         &mut self,
         until: Monotonic,
@@ -411,7 +412,7 @@ impl RequestPool {
         forward
     }
 
-    /// Whether the pool has a request that is in no proposal.
+    /// Whether the pool holds an unproposed request.
     pub(crate) fn has_ready(&self) -> bool {
         !self.all_ready.is_empty()
     }

@@ -88,22 +88,20 @@ impl<S: Signer> Replica<S> {
         verdict
     }
 
-    /// C2: forwards to all members the requests that are in no proposal, repeatedly and at a
-    /// bounded rate.
+    /// C2: periodically forwards unproposed requests to all members, at a bounded rate.
     pub(crate) fn on_forward_timer(&mut self, now: Now, out: &mut Outbox) {
         let delay = u64::try_from(self.config.tuning.forward.as_micros()).unwrap_or(u64::MAX);
         self.forward_older(Monotonic(now.monotonic.0.saturating_sub(delay)), now, out);
     }
 
-    /// V12: forwards to all members the requests that a slow primary has not proposed, so that all
-    /// members notice the delay.
+    /// V12: broadcasts the requests that a slow primary has not proposed, so that all members
+    /// notice the delay.
     pub(crate) fn forward_unordered(&mut self, now: Now, out: &mut Outbox) {
         let delay = u64::try_from(self.config.tuning.order_least.as_micros()).unwrap_or(u64::MAX);
         self.forward_older(Monotonic(now.monotonic.0.saturating_sub(delay)), now, out);
     }
 
-    /// Forwards to all members the unproposed requests that were last forwarded at `until` or
-    /// earlier.
+    /// Broadcasts the unproposed requests that have not been forwarded since `until`.
     pub(crate) fn forward_older(&mut self, until: Monotonic, now: Now, out: &mut Outbox) {
         const MAX_FORWARDED: usize = 256;
         let overdue = self.pool.forward_overdue(until, now.monotonic, MAX_FORWARDED);
@@ -132,9 +130,9 @@ impl<S: Signer> Replica<S> {
         self.drop_expired(now);
     }
 
-    /// F15: removes requests that have expired by ledger time, or by this replica's clock minus
-    /// twice the allowed skew. If they stayed in the pool, they would keep the request timer
-    /// running, although no primary can serve them.
+    /// F15: removes expired requests. Expiry is checked against ledger time, and also against this
+    /// replica's clock minus twice the allowed skew. If such requests stayed in the pool, they
+    /// would keep the request timer running, although no primary can serve them.
     pub(crate) fn drop_expired(&mut self, now: Now) {
         let by_clock = LedgerTime(now.wall.0).minus_millis(2 * self.config.parameters.max_clock_skew_ms);
         self.pool.remove_expired(self.progress.ledger_time().max(by_clock));

@@ -3,8 +3,8 @@
 //! Every vote goes through [`SafetyRules::sign`], which panics rather than sign a vote that
 //! contradicts an earlier one. Such a vote would be a bug of this replica and never a peer's fault,
 //! because the callers check every number that comes from a peer before the number reaches this
-//! file. `sign` also records PREPARE, COMMIT and CHECKPOINT. The callers record what the other
-//! votes need, and send all votes.
+//! file. `sign` also records PREPARE, COMMIT and CHECKPOINT. For other kinds of vote, the caller
+//! writes the necessary records. Sending a vote is always up to the caller.
 //!
 //! The node itself signs everything else: READ-MARKs and READYs (`node/src/api/members.rs`), and
 //! declarations (`node/src/api/rules.rs`).
@@ -14,19 +14,19 @@
 //! - no PRE-PREPARE, PREPARE or COMMIT in a view that this replica has left for a higher one (N10);
 //! - one VIEW-CHANGE for each view (V2);
 //! - one ATTEST and one CHECKPOINT for each slot;
-//! - for an executed slot only the executed digest (N9);
-//! - after a restart no PRE-PREPARE or PREPARE that a recorded reservation covers, unless the log
+//! - in an executed slot, votes only for the digest that was executed (N9);
+//! - after a restart, no PRE-PREPARE or PREPARE that a recorded reservation covers, unless the log
 //!   holds that very statement (D7).
 //!
 //! Why D7 is safe: a prepared certificate has the primary's PRE-PREPARE and PREPAREs of q−1
 //! backups. If two certificates of one view and slot named different digests, some correct member
 //! would have signed votes for both digests. No correct member signs both. Within one run it
-//! remembers its votes. If its log lacks a vote of an earlier run, a reservation that covers this
-//! vote was durable before the vote left, so the member does not vote in that slot and view again.
-//! A COMMIT still waits until the certificate and the batch are durable (table D). A VIEW-CHANGE
-//! therefore names everything that was committed, and a view change ignores PREPAREs outside of
-//! certificates (V2, V7). In views above the reservation's view, the replica may vote freely,
-//! because it enters them only with a durable VIEW-CHANGE or NEW-VIEW.
+//! remembers its votes. Its log may lack a vote from an earlier run, but a reservation covering
+//! that vote was durable before the vote was sent. The reservation stops the member from voting
+//! again in that slot and view. A COMMIT still waits until the certificate and the batch are
+//! durable (table D). A VIEW-CHANGE therefore names everything that was committed, and a view
+//! change ignores PREPAREs outside of certificates (V2, V7). In views above the reservation's view,
+//! the replica may vote freely, because it enters them only with a durable VIEW-CHANGE or NEW-VIEW.
 
 use crate::outbox::Outbox;
 use quorate_crypto::Signer;
@@ -46,8 +46,8 @@ pub(crate) struct SafetyRules<S> {
     /// The view in which this replica may vote: the highest view among its VIEW-CHANGEs and
     /// accepted NEW-VIEWs.
     view: View,
-    /// Whether this replica may vote in `view`. After its VIEW-CHANGE it must first accept the
-    /// NEW-VIEW.
+    /// Whether this replica may vote in `view`. After sending a VIEW-CHANGE, it may not vote until
+    /// it accepts the NEW-VIEW.
     open: bool,
     /// The latest vote of each kind for each slot.
     votes: BTreeMap<(Seq, StatementKind), SignedStatement>,
@@ -57,8 +57,8 @@ pub(crate) struct SafetyRules<S> {
     executed: BTreeMap<Seq, Digest>,
     /// D7: the latest reservation of this run.
     reserved: Option<Reservation>,
-    /// D7: the latest reservation of earlier runs. Those runs may have signed votes that the
-    /// reservation covers and that the log lacks.
+    /// D7: the latest reservation of earlier runs. Those runs may have signed votes under this
+    /// reservation that never reached the log.
     inherited: Option<Reservation>,
 }
 
@@ -86,7 +86,7 @@ impl<S: Signer> SafetyRules<S> {
     /// NEW-VIEW with their contents. ATTEST needs no record (table D).
     ///
     /// # Panics
-    /// If the statement violates a rule. That is a bug of this replica.
+    /// If the statement violates a rule. That would be a bug in this replica.
     pub(crate) fn sign(&mut self, statement: Statement, out: &mut Outbox) -> SignedStatement {
         if let Some(earlier) = self.signed_before(&statement) {
             return earlier;
@@ -121,7 +121,7 @@ impl<S: Signer> SafetyRules<S> {
         of_this_view.map_or(Seq::ZERO, |reservation| reservation.up_to)
     }
 
-    /// The latest reservation of all runs.
+    /// The latest reservation made by this run or any earlier one.
     pub(crate) fn reservation(&self) -> Option<Reservation> {
         self.reserved.max(self.inherited)
     }
@@ -131,7 +131,8 @@ impl<S: Signer> SafetyRules<S> {
         self.inherited = self.inherited.max(Some(reservation));
     }
 
-    /// D7: whether an earlier run may have signed and lost a PRE-PREPARE or PREPARE for this slot.
+    /// D7: whether an earlier run may have signed and lost a PRE-PREPARE or PREPARE for slot `seq`
+    /// in `view`.
     pub(crate) fn abstains(&self, view: View, seq: Seq) -> bool {
         self.inherited.is_some_and(|inherited| inherited.reaches(view, seq))
             && !mutant(Mutant::PrepareReservedSlots)
@@ -143,7 +144,7 @@ impl<S: Signer> SafetyRules<S> {
         self.inherited.is_some_and(|inherited| inherited.covers(signed))
     }
 
-    /// The same statement, if this replica has signed it before.
+    /// The signed form of `statement`, if this replica has signed it before.
     fn signed_before(&self, statement: &Statement) -> Option<SignedStatement> {
         let candidate = match statement {
             Statement::ViewChange { .. } => self.view_change.as_ref(),
@@ -153,7 +154,7 @@ impl<S: Signer> SafetyRules<S> {
         candidate.filter(|signed| signed.statement == *statement).cloned()
     }
 
-    /// The rule that a statement violates, if any.
+    /// The rule that `statement` violates, if any.
     pub(crate) fn violation(&self, statement: &Statement) -> Option<String> {
         match statement {
             Statement::PrePrepare { view, seq, digest }
@@ -243,7 +244,7 @@ impl<S: Signer> SafetyRules<S> {
         self.open = false;
     }
 
-    /// V8: allows votes in a view after its NEW-VIEW.
+    /// V8: allows voting in `view`, whose NEW-VIEW has been accepted.
     pub(crate) fn open(&mut self, view: View) {
         assert!(
             view >= self.view || mutant(Mutant::AcceptOldNewView),
@@ -260,12 +261,14 @@ impl<S: Signer> SafetyRules<S> {
         self.open = open;
     }
 
-    /// N9: from here on this replica votes in this slot only for the executed digest.
+    /// N9: records that slot `seq` was executed with `digest`. Any later vote by this replica in
+    /// that slot must be for `digest`.
     pub(crate) fn bind_executed(&mut self, seq: Seq, digest: Digest) {
         self.executed.insert(seq, digest);
     }
 
-    /// The digest executed in a slot above the local checkpoint.
+    /// The digest that was executed in slot `seq`. Only slots above the local checkpoint are
+    /// tracked.
     pub(crate) fn executed_digest(&self, seq: Seq) -> Option<Digest> {
         self.executed.get(&seq).copied()
     }
@@ -275,7 +278,7 @@ impl<S: Signer> SafetyRules<S> {
         self.votes.get(&(seq, kind))
     }
 
-    /// D6: whether the log holds exactly this statement.
+    /// D6: whether the log holds an exact copy of `statement`.
     pub(crate) fn holds(&self, statement: &Statement) -> bool {
         self.signed_before(statement).is_some()
     }

@@ -14,8 +14,8 @@ pub(crate) struct PrePrepare {
     pub(crate) signature: Signature,
 }
 
-/// N4: the PREPARE or COMMIT of one member for a slot. The slot keeps only the member's first vote
-/// in the highest view in which the member has voted.
+/// N4: the PREPARE or COMMIT of one member for a slot. The slot keeps one such vote per member: the
+/// first one from that member's highest view.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Vote {
     pub(crate) view: View,
@@ -23,7 +23,7 @@ pub(crate) struct Vote {
     pub(crate) signature: Signature,
 }
 
-/// Whether [`tally`] counted a vote, and if not, why.
+/// Whether [`tally`] counted a vote, and if not, why not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tallied {
     Counted,
@@ -61,7 +61,7 @@ impl Slot {
         self.batches.contains_key(digest) || *digest == null_batch_digest()
     }
 
-    /// The PRE-PREPARE of `view` with this digest.
+    /// The PRE-PREPARE that proposes `digest` in `view`.
     pub(crate) fn pre_prepare(&self, view: View, digest: &Digest) -> Option<&PrePrepare> {
         self.pre_prepares.iter().find(|proposed| proposed.view == view && proposed.digest == *digest)
     }
@@ -136,7 +136,7 @@ impl Slot {
     }
 }
 
-/// N4: counts a member's vote, unless the member has already voted in this view or a higher one.
+/// N4: counts `vote`, unless `sender` has already voted in the same view or a higher one.
 pub(crate) fn tally(votes: &mut BTreeMap<ReplicaId, Vote>, sender: ReplicaId, vote: Vote) -> Tallied {
     match votes.get(&sender) {
         Some(known) if known.view > vote.view => Tallied::Lower,
@@ -149,7 +149,7 @@ pub(crate) fn tally(votes: &mut BTreeMap<ReplicaId, Vote>, sender: ReplicaId, vo
     }
 }
 
-/// The votes for one digest in one view by members other than `except`, in the order of their ids.
+/// The votes for `digest` in `view`, ordered by member id. Skips the vote of `except`.
 fn matching<'a>(
     votes: &'a BTreeMap<ReplicaId, Vote>,
     view: View,
@@ -166,7 +166,7 @@ fn matching<'a>(
         .map(|(sender, vote)| (*sender, vote.signature))
 }
 
-/// The bitmap by which STATUS names a set of members.
+/// Encodes `members` as the bitmap used in STATUS.
 pub(crate) fn bitmap(members: impl Iterator<Item = ReplicaId>) -> u128 {
     members.fold(0, |bits, member| bits | bit(member))
 }

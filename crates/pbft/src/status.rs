@@ -3,7 +3,7 @@
 
 use quorate_types::{Epoch, ReplicaId, Seq, Suspicion, View};
 
-/// How far a replica has come, and what it does at present.
+/// A replica's progress and current activity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ReplicaStatus {
     pub me: ReplicaId,
@@ -20,11 +20,12 @@ pub struct ReplicaStatus {
     pub proposed: Seq,
     /// The highest slot with a prepared certificate, or else the last executed one.
     pub prepared: Seq,
-    /// The replica has committed every slot up to this one.
+    /// The slot up to which the replica has committed every slot.
     pub committed: Seq,
     pub executed: Seq,
-    /// Every block up to this one is certified: this replica has the block's own certificate, or
-    /// the certificate of a later block, which proves the earlier ones too (M8).
+    /// The height up to which every block is certified. A block counts as certified if this replica
+    /// holds its certificate or that of a later block, because a certificate also proves all
+    /// earlier blocks (M8).
     pub certified: Seq,
     /// The lowest uncertified block for which replicas computed different results.
     pub two_results: Option<Seq>,
@@ -41,18 +42,18 @@ pub struct ReplicaStatus {
     pub view_changes: u16,
     /// How many answers to HELLO this replica still needs before it may vote (D6).
     pub hello_missing: u16,
-    /// Peers have removed the blocks that this replica lacks. So this replica must fetch a later
-    /// state (T1).
+    /// Whether this replica must fetch a later state, because peers have pruned the blocks that it
+    /// lacks (T1).
     pub needs_state: bool,
     /// The host is installing a fetched state (T3).
     pub installing: bool,
-    /// Whether this replica may answer linearizable reads with the height up to which it has
-    /// executed (X1). The replica must first execute every slot for which its log held a
-    /// certificate at the start (N9, F2).
+    /// Whether this replica may answer linearizable reads with its executed height (X1). The
+    /// replica must first execute every slot for which its log held a certificate at the start (N9,
+    /// F2).
     pub may_serve_read_index: bool,
 }
 
-/// What a replica does at present.
+/// What a replica is currently doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Phase {
     /// Waits for answers to HELLO and sends no statement (D6).

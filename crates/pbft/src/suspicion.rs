@@ -1,5 +1,6 @@
-//! When a replica suspects the primary or the view, and which work the request timer waits for (V1,
-//! V10). A suspicion alone does not end a view: `view_change.rs` decides when a view ends.
+//! Decides when a replica suspects the primary or the view, and which pending work the request
+//! timer tracks (V1, V10). A suspicion alone does not end a view: `view_change.rs` decides when a
+//! view ends.
 
 use crate::outbox::{Outbox, Report};
 use crate::replica::Replica;
@@ -28,8 +29,8 @@ impl<S: Signer> Replica<S> {
         out.broadcast(Message::Notice(Notice::Status(self.own_status())));
     }
 
-    /// Whether this replica suspects its view because of the primary, and not because too few
-    /// members can vote in it (D7, V13).
+    /// Whether this replica suspects the primary itself. Suspecting the view because too few
+    /// members can vote in it does not count (D7, V13).
     pub(crate) fn doubts_primary(&self) -> bool {
         self.view.suspicion().is_some_and(Suspicion::is_of_primary)
     }
@@ -74,9 +75,9 @@ impl<S: Signer> Replica<S> {
     /// are still those for which the timer was set.
     pub(crate) fn on_request_timeout(&mut self, now: Now, out: &mut Outbox) -> Verdict {
         let bound = self.timed_work().map(|work| RequestTimer { view: self.view.number(), work });
-        // Forgets the work for which the timer ran, so that `update_request_timer` starts the timer
-        // again. Without that restart, no timer would run after an expiry that does not count, or
-        // after this replica has withdrawn its suspicion.
+        // Clear the work that the timer was tracking, so that `update_request_timer` restarts the
+        // timer. Without the restart, the timer would stay off after an ignored expiry or a
+        // withdrawn suspicion.
         let expired_for = self.view.unbind_request_timer();
         if bound.is_none() || bound != expired_for {
             return Verdict::Ignored(Ignored::Stale);
@@ -90,8 +91,8 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// V10: makes the request timer run for the oldest work in the present view, and starts the
-    /// timer anew if the work or the view has changed.
+    /// V10: points the request timer at the oldest pending work in the current view. Restarts the
+    /// timer if the work or the view has changed.
     pub(crate) fn update_request_timer(&mut self, now: Now) {
         let due = |work: &TimedWork| match work {
             TimedWork::Request(_) | TimedWork::Window(_) => true,
@@ -106,9 +107,9 @@ impl<S: Signer> Replica<S> {
             return;
         }
         match wanted {
-            // A missing checkpoint is no fault of the primary. But a NEW-VIEW gives all members
-            // what they lack to execute the window and sign its checkpoint. So the view must end if
-            // the checkpoint takes too long.
+            // A missing checkpoint is no fault of the primary. But a NEW-VIEW supplies whatever the
+            // members still need in order to execute the window and sign its checkpoint. So the
+            // view must end if the checkpoint takes too long.
             Some(RequestTimer { work: TimedWork::Window(_), .. }) => {
                 let longest = self.config.parameters.view_timeout_max();
                 self.timers.set(Timer::Request, now.monotonic.plus(longest));
@@ -118,7 +119,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// V10: the work that the request timer should run for, if any.
+    /// V10: the work that the request timer should track, if any.
     fn timed_work(&self) -> Option<TimedWork> {
         if self.waits_for_checkpoint() && !mutant(Mutant::WaitForFullWindow) {
             return Some(TimedWork::Window(self.progress.stable_checkpoint()));
@@ -127,8 +128,8 @@ impl<S: Signer> Replica<S> {
             return None;
         }
         if let Some((id, in_slot)) = self.pool.oldest() {
-            // It is not enough that this slot has q COMMITs: if the primary has skipped a lower
-            // slot, this slot cannot be executed before the lower one.
+            // Having q COMMITs for the request's slot is not enough. If the primary has skipped a
+            // lower slot, the request cannot be executed until that gap is filled.
             let committed = in_slot.is_some_and(|seq| seq <= self.progress.committed());
             return (!committed).then_some(TimedWork::Request(id));
         }
@@ -145,7 +146,8 @@ impl<S: Signer> Replica<S> {
         self.follows_primary() && !self.window_waits() && !self.execution_is_full()
     }
 
-    /// V10: whether the requests of this replica wait only for a checkpoint to move the window.
+    /// V10: whether the only thing holding up this replica's pending requests is the checkpoint
+    /// that must move the window.
     fn waits_for_checkpoint(&self) -> bool {
         let executed_all = self.progress.executed() == self.progress.committed();
         self.follows_primary() && executed_all && self.window_waits() && self.pool.len() > 0

@@ -109,8 +109,8 @@ pub(crate) struct Node {
     pub(crate) stored: Vec<Seq>,
     /// The last blocks of the epochs that the replica has closed (G2).
     pub(crate) closed: Vec<Seq>,
-    /// The peers in older epochs to which the replica has sent the proof that their epoch has
-    /// ended, each with that epoch.
+    /// The handovers that the replica has sent, as (peer, epoch) pairs. A handover proves to a
+    /// lagging peer that its epoch has ended.
     pub(crate) handovers: Vec<(ReplicaId, Epoch)>,
     /// D7: the latest durable reservation of this run.
     reserved: Option<Reservation>,
@@ -227,7 +227,7 @@ impl Cluster {
         self.release(member, out);
     }
 
-    /// Ends the process. Everything that is not durable is lost.
+    /// Crashes `member`. Everything that is not durable is lost.
     pub(crate) fn crash(&mut self, member: u16) {
         let node = &mut self.nodes[usize::from(member)];
         node.replica = None;
@@ -417,8 +417,8 @@ impl Cluster {
         }
     }
 
-    /// Lets time pass in small steps and delivers all messages in between, until `done` holds or
-    /// the time `bound` has passed. Returns whether `done` holds.
+    /// Advances time in small steps until `done` holds or `bound` has elapsed, delivering all
+    /// messages between steps. Returns whether `done` holds.
     pub(crate) fn run_until(&mut self, bound: Duration, done: impl Fn(&Self) -> bool) -> bool {
         let steps = bound.as_millis() / 10;
         for _ in 0..steps {

@@ -1,14 +1,14 @@
 //! The timers of a replica. They are a part of its state: the host asks for the next deadline and
-//! reports when it has come.
+//! tells the replica when that deadline is reached.
 
 use quorate_types::Monotonic;
 
 /// The timers. Each variant says what its expiry means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Timer {
-    /// The oldest work has waited too long (V10). That work is a request that is not executed, a
-    /// block that the state needs by now (a due obligation, K6), or the checkpoint that must move a
-    /// full window.
+    /// The oldest work has waited too long (V10). The work is an unexecuted request, a block that
+    /// the state requires by the current time (a due obligation, K6), or the checkpoint that must
+    /// move a full window.
     Request,
     /// No NEW-VIEW came in time (V6).
     NewView,
@@ -53,7 +53,7 @@ impl Timers {
         self.deadlines[timer as usize] = Some(at);
     }
 
-    /// Sets a timer, unless it already expires before `at`.
+    /// Sets `timer` to expire at `at`, unless it is already set to expire earlier.
     pub(crate) fn set_no_later(&mut self, timer: Timer, at: Monotonic) {
         let current = self.deadlines[timer as usize];
         self.deadlines[timer as usize] = Some(current.map_or(at, |current| current.min(at)));

@@ -1,9 +1,9 @@
 //! Installing a fetched state in place of the executed one (T1, T3, T4).
 //!
 //! The host fetches the state and checks it. The replica installs the state only if its height is
-//! at or below the stable checkpoint. No member votes in those slots any more, so the replica may
-//! forget its own votes in the slots that it skips. If it restarts before the state is installed,
-//! its log still names a stable checkpoint to which it can catch up.
+//! at or below the stable checkpoint. No member votes at or below that checkpoint any more, so the
+//! replica may forget its own votes in the slots that it skips. If the replica restarts before the
+//! state is installed, its log still names a stable checkpoint to which it can catch up.
 
 use crate::outbox::{Effect, Outbox, Report};
 use crate::replica::Replica;
@@ -15,19 +15,20 @@ use quorate_types::{BlockCertificate, Digest, Header, LedgerTime, PendingWork, S
 /// A fetched state that this replica has stored durably.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Installed {
-    /// The height of the block after which the ledger has this state.
+    /// The height of the last block applied to the state.
     pub seq: Seq,
     pub header_hash: Digest,
     pub time: LedgerTime,
     /// The ledger time at which the state needs another block, if any (K6). Also the last slot of
     /// the epoch, if a change of members has determined that slot (G1).
     pub pending_work: PendingWork,
-    /// The verified certificate of this header.
+    /// The verified certificate for `header_hash`.
     pub certificate: BlockCertificate,
 }
 
 impl Installed {
-    /// The state after the block with this header. The certificate must prove the header.
+    /// Describes the state after the block that `header` belongs to. `certificate` must prove
+    /// `header`.
     pub fn of(header: &Header, certificate: BlockCertificate, pending_work: PendingWork) -> Self {
         let (seq, time, header_hash) = (header.height, header.time, header_hash(header));
         Self { seq, header_hash, time, pending_work, certificate }

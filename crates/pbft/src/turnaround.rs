@@ -24,9 +24,10 @@ use std::time::Duration;
 const SMOOTHED_FACTOR: u32 = 8;
 const WORST_FACTOR: u32 = 4;
 /// A proposal with at least this many transactions shows that many requests wait for the primary.
-/// Each such proposal adds one to the factor by which the limit is multiplied.
+/// Each such proposal raises the limit's multiplier by one.
 const BUSY_BATCH_TRANSACTIONS: usize = 32;
-/// At most this many proposals with [`BUSY_BATCH_TRANSACTIONS`] or more extend the limit.
+/// The maximum number of busy proposals that count towards extending the limit. A busy proposal has
+/// at least [`BUSY_BATCH_TRANSACTIONS`] transactions.
 const MAX_BUSY_BATCHES: usize = 64;
 /// How many commits are measured before the limit applies. The number is small, so that the limit
 /// soon applies to a primary that is slow from the start.
@@ -38,27 +39,30 @@ const MAX_MULTIPLIER: u32 = 64;
 /// when the primary takes too long to propose that work.
 #[derive(Clone, Debug)]
 pub(crate) struct Turnaround {
-    /// The accepted proposal whose time to commit is being measured.
+    /// The accepted proposal whose commit latency is being measured.
     timed: Option<(View, Seq, Monotonic)>,
     samples: u32,
     smoothed: Duration,
     /// The worst recent commit time. It decays with each sample.
     worst: Duration,
-    /// When the last proposals with many transactions were accepted.
+    /// The times at which the most recent busy proposals were accepted (see
+    /// `BUSY_BATCH_TRANSACTIONS`).
     busy: VecDeque<Monotonic>,
     /// The base factor for the limit. The proposals in `busy` add to this factor. The factor
     /// doubles after each view that ended because of a slow primary. Without the doubling, a load
     /// that slows down all replicas could end one view after the other.
     multiplier: u32,
-    /// The time since which the primary has been free to propose waiting work without doing so.
+    /// The start of the current period in which the primary could have proposed pending work but
+    /// has not.
     open_since: Option<Monotonic>,
-    /// What the order timer runs for, and since when. An expiry for anything else is stale.
+    /// The view and the work that the order timer tracks, and when the wait began. An expiry is
+    /// stale if the view or the work has changed.
     bound_to: Option<(View, Unordered, Monotonic)>,
     /// Whether the work in `bound_to` has waited for longer than the limit.
     pub(crate) overdue: bool,
 }
 
-/// The work that waits for a proposal of the primary.
+/// Work that the primary has yet to propose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Unordered {
     /// The oldest request that is in no accepted proposal.
@@ -102,12 +106,13 @@ impl Turnaround {
         (self.samples >= MIN_SAMPLES && measured < timeout).then_some(measured)
     }
 
-    /// Doubles the limit, because this replica leaves a view whose primary it found too slow.
+    /// Doubles the limit. Called when this replica leaves a view whose primary it found too slow.
     pub(crate) fn double_limit(&mut self) {
         self.multiplier = (self.multiplier * 2).min(MAX_MULTIPLIER);
     }
 
-    /// Halves the limit, because the primary has served many requests without suspicion (V6).
+    /// Halves the limit. Called when the primary has served many requests without being suspected
+    /// (V6).
     pub(crate) fn halve_limit(&mut self) {
         self.multiplier = (self.multiplier / 2).max(1);
     }
@@ -132,7 +137,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Adds a sample if the measured proposal is committed.
+    /// Adds a latency sample if the proposal being timed has committed.
     fn note_timed_commit(&mut self, now: Now) {
         let Some((view, seq, at)) = self.turnaround.timed else { return };
         let slot = self.slots.get(&seq);

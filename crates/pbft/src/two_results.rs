@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TwoResults {
     pub seq: Seq,
-    /// The members that attested the block, in one group for each result. The groups are in the
-    /// order of their first members.
+    /// The members that attested the block, grouped by result. The groups are sorted by their first
+    /// member.
     pub sides: Vec<Vec<ReplicaId>>,
 }
 
-/// Groups the members that attested a block by their result. Returns `None` unless at least two
-/// groups have `weak` or more members. `weak` is f + 1, so each of these groups has an honest
+/// Groups the members in `tally` by the result that they attested. Returns `None` unless at least
+/// two groups have `weak` or more members. `weak` is f + 1, so each of these groups has an honest
 /// member.
 fn sides(tally: &Tally, weak: usize) -> Option<Vec<Vec<ReplicaId>>> {
     let mut headers = tally.values().map(|(header, _)| header);
@@ -50,8 +50,8 @@ impl<S: Signer> Replica<S> {
         self.attestations.two_results.filter(|seq| *seq > settled && !self.halted)
     }
 
-    /// Compares the ATTESTs of a block after a new ATTEST has come. Reports the block once if it
-    /// has two results.
+    /// Compares the ATTESTs for block `seq` when a new one arrives. If they show two results,
+    /// reports the block, but only once.
     pub(crate) fn compare_results(&mut self, seq: Seq, out: &mut Outbox) {
         if self.halted
             || seq <= self.attestations.proven()

@@ -15,10 +15,10 @@ pub enum Verdict {
 /// Why an input changed nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Ignored {
-    /// The replica has left the view of the input already, or has finished the input's slot.
+    /// The input belongs to a view that the replica has left, or to a slot that it has finished.
     Stale,
-    /// The slot of the input is beyond the window, or its view has not begun here. The replica may
-    /// have buffered the input.
+    /// The input belongs to a slot beyond the window, or to a view that the replica has not entered
+    /// yet. The replica may have buffered the input.
     TooFarAhead,
     /// The replica has this input already.
     Duplicate,
@@ -29,7 +29,7 @@ pub enum Ignored {
     Invalid,
     /// The time of the proposal is too far ahead of this replica's clock (N2).
     Clock,
-    /// The request pool is full for this sender, for this peer, or as a whole (C2).
+    /// The request pool is full, or the sender or the forwarding peer has reached its quota (C2).
     PoolFull,
     /// The replica did not ask for this input, or does not need it.
     Unasked,
@@ -37,7 +37,8 @@ pub enum Ignored {
     OtherEpoch,
     /// The peer has used up its budget for answers (R1).
     OverBudget,
-    /// The replica takes no fetched state: it has halted, or it is installing one (T3).
+    /// The replica cannot accept a fetched state, because it has halted or is already installing
+    /// one (T3).
     NotVoting,
 }
 

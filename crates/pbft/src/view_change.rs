@@ -1,4 +1,4 @@
-//! When a replica leaves its view (V1 – V6).
+//! Decides when a replica leaves its view (V1 – V6).
 
 use crate::outbox::{Outbox, Report, ViewChangeReason};
 use crate::replica::Replica;
@@ -156,9 +156,9 @@ impl<S: Signer> Replica<S> {
             }
         }
         self.view.keep_view_change(view_change.clone());
-        // K2: adopts the checkpoint that the VIEW-CHANGE proves. Without that checkpoint, this
-        // replica could need older batches as the new primary, and other members have dropped those
-        // batches.
+        // K2: adopts the checkpoint that the VIEW-CHANGE proves. If this replica became primary
+        // without that checkpoint, it might need older batches that other members have already
+        // dropped.
         if let BaseProof::Checkpoint(certificate) = &view_change.base_proof {
             self.adopt_checkpoint(certificate.clone(), out);
         }
@@ -209,9 +209,10 @@ impl<S: Signer> Replica<S> {
         self.start_view_change(now, self.view.number().next(), ViewChangeReason::Timeout, out);
     }
 
-    /// V6: doubles the timeout if it was too short for the view that this replica leaves: the
-    /// NEW-VIEW came in time, but nothing new was executed before the request timer expired. If the
-    /// timeout stayed too short, slow members could leave one view after the other for ever.
+    /// V6: doubles the timeout if it was too short for the view that this replica is leaving. The
+    /// timeout was too short if the NEW-VIEW came in time, but nothing new was executed before the
+    /// request timer expired. If the timeout stayed too short, slow members could leave one view
+    /// after the other for ever.
     ///
     /// The request timer also expires if a faulty primary opens its view and then orders nothing.
     /// So the timeout doubles only if the request timer expired in an earlier view too, and nothing

@@ -38,8 +38,8 @@ pub(crate) enum TimedWork {
     Request(TransactionId),
     /// The executed state needs a block at this ledger time (K6).
     Obligation(LedgerTime),
-    /// Requests wait for the next checkpoint, because the window above this stable checkpoint is
-    /// full.
+    /// Requests wait for the next checkpoint, because the window above the given stable checkpoint
+    /// is full.
     Window(Seq),
 }
 
@@ -118,7 +118,7 @@ impl ViewState {
         self.missing_batches.clear();
     }
 
-    /// V8: takes part in the view that this NEW-VIEW opens.
+    /// V8: enters the view that `new_view` opens.
     pub(crate) fn enter(&mut self, new_view: Arc<NewView>) {
         (self.number, self.active) = (new_view.view(), true);
         self.suspicion = None;
@@ -127,7 +127,7 @@ impl ViewState {
         self.new_view = Some(new_view);
     }
 
-    /// V4: keeps the VIEW-CHANGE of a peer in place of its earlier one.
+    /// V4: stores `view_change`, replacing any earlier VIEW-CHANGE from the same member.
     pub(crate) fn keep_view_change(&mut self, view_change: Arc<ViewChange>) {
         self.view_changes.insert(view_change.statement.signer, view_change);
     }
@@ -143,7 +143,7 @@ impl ViewState {
         self.pending_new_view = Some(new_view);
     }
 
-    /// V8: takes out the NEW-VIEW that waits, to check it again.
+    /// V8: removes and returns the pending NEW-VIEW, so that the caller can check it again.
     pub(crate) fn take_pending(&mut self) -> Option<Arc<NewView>> {
         self.pending_new_view.take()
     }
@@ -213,8 +213,8 @@ impl ViewState {
         self.timeout = (self.timeout * 2).min(most);
     }
 
-    /// A9: fits the timeout into the new range from `first` to `longest`. `before` is the initial
-    /// timeout of the old range.
+    /// A9: clamps the timeout to the new range `first..=longest`. A timeout that still equals
+    /// `before`, the old initial value, becomes `first`.
     pub(crate) fn fit_timeout(&mut self, before: Duration, first: Duration, longest: Duration) {
         let present = if self.timeout == before { first } else { self.timeout };
         self.timeout = present.max(first).min(longest);
@@ -226,7 +226,7 @@ impl ViewState {
         std::mem::replace(&mut self.request_timer_for, wanted) != wanted
     }
 
-    /// V10: returns the work for which the request timer ran, and forgets it.
+    /// V10: clears and returns the work that the request timer was tracking.
     pub(crate) fn unbind_request_timer(&mut self) -> Option<RequestTimer> {
         self.request_timer_for.take()
     }
@@ -236,13 +236,14 @@ impl ViewState {
         (self.number, self.active) = (number, active);
     }
 
-    /// D2: the log says that this replica left for the view of its VIEW-CHANGE.
+    /// D2: replays this replica's own logged `view_change`, so that the replica waits for that
+    /// view.
     pub(crate) fn restore_view_change(&mut self, view_change: Arc<ViewChange>) {
         self.restore(view_change.view(), false);
         self.keep_own_view_change(view_change);
     }
 
-    /// D2: the log says that this replica entered the view of a NEW-VIEW.
+    /// D2: replays the logged `new_view`, so that the replica is active in that view.
     pub(crate) fn restore_new_view(&mut self, new_view: Arc<NewView>) {
         self.restore(new_view.view(), true);
         self.new_view = Some(new_view);

@@ -13,7 +13,7 @@ use std::time::Duration;
 /// replica has received. Some of these members may be faulty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Waits {
-    /// How many votes commit a slot.
+    /// How many votes are needed to commit a slot.
     pub quorum: usize,
     /// The number of waiting requests, and how long the oldest one has waited for a proposal.
     pub requests: usize,
@@ -21,15 +21,16 @@ pub struct Waits {
     /// The lowest unexecuted slot, if requests or proposals wait for it.
     pub slot: Option<SlotWait>,
     pub view_change: Option<ViewChangeWait>,
-    /// While more answers to HELLO are needed: the members that have answered (D6).
+    /// The members that have answered HELLO. `None` once enough have answered (D6).
     pub hello: Option<Vec<ReplicaId>>,
-    /// While the window is full: the next checkpoint, and the members that have signed it (K2).
+    /// The next checkpoint and the members that have signed it. `None` unless the window is full
+    /// (K2).
     pub checkpoint: Option<(Seq, Vec<ReplicaId>)>,
     /// The lowest executed block without a certificate, and the members that have attested it.
     pub certificate: Option<(Seq, Vec<ReplicaId>)>,
     /// The lowest uncertified block for which replicas computed different results (K4).
     pub two_results: Option<TwoResults>,
-    /// While this replica catches up: the first block that it has not executed (T1).
+    /// The first block that this replica has not executed. `None` unless it is catching up (T1).
     pub fetching: Option<Seq>,
     /// The members that suspect this view, and why. The list includes this replica if it suspects
     /// the view.
@@ -38,12 +39,12 @@ pub struct Waits {
     pub timers: Vec<(WaitTimer, Duration)>,
 }
 
-/// How far a slot has come on its way to execution.
+/// A slot's progress towards execution.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlotWait {
     pub seq: Seq,
     pub step: SlotStep,
-    /// The members whose votes for this step the replica has received.
+    /// The members from which the replica has received a vote for `step`.
     pub by: Vec<ReplicaId>,
 }
 
@@ -70,11 +71,12 @@ pub struct ViewChangeWait {
     pub primary: ReplicaId,
     /// The members that have sent a VIEW-CHANGE for this view or a later one.
     pub by: Vec<ReplicaId>,
-    /// The replica has the NEW-VIEW, but lacks some of the VIEW-CHANGEs that the NEW-VIEW names.
+    /// Whether the replica has the NEW-VIEW but still lacks some of the VIEW-CHANGEs named in it.
     pub opened: bool,
 }
 
-/// A timer whose expiry ends a wait. Each variant says what the replica does then.
+/// A timer whose expiry ends a wait. Each variant says what the replica does when the timer
+/// expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum WaitTimer {
     /// The replica suspects the primary (V10).

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 const STEP: Duration = Duration::from_millis(10);
 
-/// Member 3 leaves view 1 after the others have entered it, because it misses the NEW-VIEW.
+/// Member 3 misses the NEW-VIEW of view 1, so it leaves that view although the other members have
+/// entered it.
 fn one_left_behind() -> Cluster {
     let mut cluster = Cluster::new(4);
     cluster.request(1, transaction(1, 0));

@@ -86,7 +86,8 @@ fn a_power_cut_at_all_members_loses_nothing() {
 
 /// Two members have prepared and committed a request. The third has received nothing about it, and
 /// the primary is gone for good. A client that got its answer before the power cut does not submit
-/// the request again, and may send other requests that depend on the first one.
+/// the request again, and may send other requests that depend on the first one. So the request must
+/// still be executed.
 #[test]
 fn v10_requests_prepared_before_a_power_cut_are_executed() {
     let mut cluster = Cluster::new(4);
@@ -160,7 +161,7 @@ impl Random {
 }
 
 /// Delivers messages in random order, loses and repeats some, and crashes and restarts members.
-/// Then all faults end, and all members must execute a last request.
+/// Then all faults end, and all members must execute one final request.
 fn run_schedule(seed: u64) {
     let mut random = Random(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) + 1);
     let n = 4 + u16::try_from(random.below(4)).expect("small");
@@ -300,10 +301,10 @@ fn v8_a_new_view_of_a_distant_view_does_not_displace_the_pending_one() {
     assert_eq!(waiting(&cluster), Some(1));
 }
 
-/// Member 3 holds a proposal of view 0. This member was cut off during the view change. The others
-/// committed the null batch in the same slot in view 1, and member 3 learns of that commit from the
-/// commit certificate. No member is faulty. Returns the commit certificate, and late PREPAREs of
-/// two members for the proposal of view 0.
+/// Member 3 holds a proposal from view 0 and is cut off during the view change. In view 1, the
+/// others commit the null batch in the same slot. Member 3 learns of the commit through the commit
+/// certificate. No member is faulty. Returns the commit certificate, and late PREPAREs of two
+/// members for the proposal of view 0.
 fn decided_without_member_3(cluster: &mut Cluster) -> (Message, [Message; 2]) {
     cluster.request(0, transaction(1, 0));
     let to_3 = |_, to, message: &Message| to == id(3) && matches!(message, Message::Proposal(_));
@@ -350,8 +351,8 @@ fn n9_no_commit_for_a_batch_prepared_before_another_was_executed() {
     cluster.assert_safe();
 }
 
-/// A faulty primary sends two NEW-VIEWs for view 1, from VIEW-CHANGEs of different members. One
-/// faulty member must not make a correct one halt.
+/// A faulty primary sends two NEW-VIEWs for view 1, each built on the VIEW-CHANGEs of a different
+/// set of members. One faulty member must not make a correct one halt.
 #[test]
 fn n9_a_second_new_view_for_the_view_of_a_commit_halts_nobody() {
     let mut cluster = Cluster::new(4);

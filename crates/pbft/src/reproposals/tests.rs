@@ -85,8 +85,8 @@ fn v7_the_highest_view_wins_and_gaps_get_the_null_batch() {
     let reproposals = compute_reproposals(&three());
     assert_eq!(reproposals.min.base(), Seq::ZERO);
     assert_eq!(reproposals.proposals, [digest(1), digest(3), null_batch_digest(), digest(4)]);
-    // The checkpoints differ. O begins above the highest one, even if certificates name lower
-    // slots.
+    // The VIEW-CHANGEs name different checkpoints. The reproposals (O) begin above the highest
+    // checkpoint, even if certificates name lower slots.
     let apart = [
         change(0, 4, vec![entry(2, 6, 6)]),
         change(1, 0, vec![entry(3, 1, 1), entry(3, 4, 4)]),

@@ -18,7 +18,7 @@ fn transaction(sender: u8, number: u64, size: usize) -> HashedTransaction {
     })
 }
 
-/// A pool with one request for each (sender, number), in this order.
+/// A pool with one request for each (sender, number) pair in `requests`, inserted in order.
 fn pool(requests: &[(u8, u64)]) -> RequestPool {
     let mut pool = RequestPool::default();
     for (sender, number) in requests {
@@ -174,7 +174,7 @@ fn v10_the_primary_is_excused_for_a_sender_beyond_its_share() {
     assert!(!pool.excuse(&waits, NOW, second));
 }
 
-/// C5: while other senders are active, one sender may hold fewer requests.
+/// C5: a sender's quota in the pool shrinks while other senders are active.
 #[test]
 fn c5_one_sender_leaves_room_for_others() {
     let mut pool = pool(&[(2, 0)]);

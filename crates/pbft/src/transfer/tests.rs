@@ -31,7 +31,7 @@ fn pruned(cluster: &mut Cluster, from: u16, first: u64) {
     let _ = cluster.hand(from, 3, Message::Notice(Notice::Pruned { first: Seq::new(first) }));
 }
 
-/// The state of member 0 after block `seq`, for member 3.
+/// Member 0's state after block `seq`, for member 3 to install.
 fn installed(cluster: &Cluster, seq: u64) -> Installed {
     let node = &cluster.nodes[0];
     let (header, hash, _) = &node.blocks[usize::try_from(seq).unwrap() - 1];
@@ -114,8 +114,8 @@ fn t3_a_state_at_the_stable_checkpoint_is_installed() {
 }
 
 /// The stable checkpoint moves on while a state is fetched. The installed state must become the
-/// local checkpoint nevertheless. Otherwise the replica would keep everything above its old state
-/// until the next block with a certificate of its own.
+/// local checkpoint nevertheless. If it did not, the replica could discard nothing above its old
+/// state until it next reached a block with its own certificate.
 #[test]
 fn t3_a_state_below_the_stable_checkpoint_becomes_the_local_one() {
     let mut cluster = behind(12);
@@ -156,7 +156,7 @@ fn t3_blocks_wait_for_the_state_that_is_being_installed() {
     assert_eq!(cluster.executed(3), 0, "blocks have come, but are not executed");
 }
 
-/// K4: two certificates for one height mean more than f faulty members.
+/// K4: conflicting certificates for one height prove that more than f members are faulty.
 #[test]
 fn k4_a_state_that_contradicts_the_stable_checkpoint_halts() {
     let mut cluster = behind(12);

@@ -126,7 +126,7 @@ fn v12_a_proposal_withdraws_the_suspicion() {
 }
 
 /// If the primary skips a slot, no slot above it can be executed. So members also measure how long
-/// a skipped slot waits.
+/// a skipped slot stays empty.
 #[test]
 fn v12_a_slot_passed_over_is_timed() {
     let mut cluster = experienced();
@@ -156,8 +156,8 @@ fn v12_a_primary_that_may_not_propose_is_not_timed() {
     assert_eq!(cluster.status(1).suspicion, None);
 }
 
-/// V10, V12: a client that sends more than its share delays itself. But a primary that passes over
-/// one request for ever is suspected.
+/// V10, V12: if a client sends more requests than fit in its share of a batch, backups do not blame
+/// the primary for the delay. They still suspect a primary that skips one request indefinitely.
 #[test]
 fn v12_a_primary_is_excused_while_it_orders_others_of_the_sender() {
     let mut cluster = experienced();

@@ -25,7 +25,8 @@ fn known(cluster: &Cluster, of: u16) -> Option<(u64, Vec<usize>)> {
     held.map(|held| (held.seq.get(), held.sides.iter().map(Vec::len).collect()))
 }
 
-/// Hands member 0 an ATTEST of `from` for block `seq` with this header hash.
+/// Delivers an ATTEST for block `seq` from member `from` to member 0. Every byte of the attested
+/// hash is `header`.
 fn attest(cluster: &mut Cluster, from: u16, seq: u64, header: u8) {
     let statement = Statement::Attest { seq: Seq::new(seq), header: Digest([header; 32]) };
     let verdict = cluster.hand(from, 0, Message::Vote(signed(from, statement)));
@@ -73,8 +74,8 @@ fn f_members_raise_no_alarm_and_one_more_does() {
     }
 }
 
-/// Members 2 and 3 of four compute another result for block 2. All ATTESTs for this block are lost
-/// once.
+/// In a cluster of four, members 2 and 3 compute a different result for block 2. Every ATTEST for
+/// that block is lost the first time it is sent.
 #[test]
 fn all_members_find_two_results_after_lost_attests() {
     let mut cluster = Cluster::new(4);
@@ -134,8 +135,8 @@ fn one_differing_member_halts_without_an_alarm() {
     }
 }
 
-/// Two of six members compute other results. The last two ATTESTs for each block come late and
-/// certify the result of the four others.
+/// Two of six members compute different results from the rest. The last two ATTESTs for each block
+/// come late and certify the result of the four others.
 #[test]
 fn a_certificate_ends_the_alarm() {
     let mut cluster = Cluster::new(6);

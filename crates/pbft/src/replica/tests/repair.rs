@@ -6,7 +6,7 @@ use crate::testing::{Cluster, id, signed, transaction};
 use quorate_types::{BaseProof, Digest, Message, Record, Seq, Statement, StatementKind, View};
 use std::time::Duration;
 
-/// Whether the message is an ATTEST for this block or contains its certificate.
+/// Whether `message` is an ATTEST for block `height` or contains that block's certificate.
 fn attests(message: &Message, height: u64) -> bool {
     match message {
         Message::Vote(signed) => {
@@ -69,8 +69,8 @@ fn m8_a_missing_certificate_does_not_hold_up_later_blocks() {
 fn m8_certificates_stay_bounded_while_one_is_missing() {
     let mut cluster = Cluster::new(4);
     let far = quorate_types::limits::RECENT_BLOCKS as u64;
-    // This block must not be a checkpoint: a checkpoint also gets a certificate of CHECKPOINTs,
-    // which this test does not hold back.
+    // Block `missing` must not be a checkpoint: a checkpoint also gets a certificate of
+    // CHECKPOINTs, which this test does not hold back.
     let missing = far - 21;
     for number in 0..missing + far - 40 {
         cluster.request(1, transaction(1, number));
@@ -86,7 +86,7 @@ fn m8_certificates_stay_bounded_while_one_is_missing() {
 }
 
 /// K2, R1: in the log, this replica's CHECKPOINTs come before the certificate that proves the
-/// checkpoint. After a restart the replica must not treat these checkpoints as unproven.
+/// checkpoint. After a restart the replica must not treat such a checkpoint as unproven.
 #[test]
 fn k2_a_restart_forgets_checkpoints_that_were_proven() {
     let mut cluster = Cluster::new(4);
@@ -94,8 +94,8 @@ fn k2_a_restart_forgets_checkpoints_that_were_proven() {
         cluster.request(0, transaction(1, number));
         cluster.deliver_all();
     }
-    // The log as it is before the local checkpoint truncates it: with the CHECKPOINT and its
-    // certificate.
+    // Recreate the log as it was before truncation at the local checkpoint, when it still held the
+    // CHECKPOINT and its certificate.
     let checkpoint = signed(3, Statement::Checkpoint { seq: Seq::new(4), header: Digest([9; 32]) });
     let log = &mut cluster.nodes[3].log.durable;
     let Record::Anchor { epoch, view, active, stable_checkpoint: BaseProof::Checkpoint(proof), .. } =
@@ -116,8 +116,8 @@ fn k2_a_restart_forgets_checkpoints_that_were_proven() {
     assert_eq!((replica.status().stable_checkpoint, replica.checkpoints.tallies.len()), (Seq::new(4), 0));
 }
 
-/// R1: a small FETCH can have a large answer. So a peer that sends FETCH without end gets only a
-/// limited number of bytes.
+/// R1: a small FETCH can trigger a large answer, so a replica limits the bytes that it sends to a
+/// peer that floods it with FETCHes.
 #[test]
 fn r1_answers_to_fetches_are_bounded() {
     let mut cluster = Cluster::new(4);
@@ -184,9 +184,9 @@ fn r1_executed_slots_reach_a_member_after_their_primary_died() {
     cluster.assert_safe();
 }
 
-/// As in the test above, but the faulty primary has sent member 3 another proposal for the first
-/// slot. Member 3 cannot vote for the right proposal before a NEW-VIEW names it. So the members
-/// that have executed everything must suspect the view.
+/// As in the test above, but the faulty primary has sent member 3 a conflicting proposal for the
+/// first slot. Member 3 cannot vote for the right proposal before a NEW-VIEW names it. So the
+/// members that have executed everything must suspect the view.
 #[test]
 fn v10_a_window_that_stays_full_ends_the_view() {
     let mut cluster = window_filled_without_one();

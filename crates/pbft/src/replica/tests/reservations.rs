@@ -16,8 +16,8 @@ fn sent_by(cluster: &Cluster, member: u16, kind: StatementKind) -> usize {
         .len()
 }
 
-/// D7: a PREPARE leaves before it is durable and is lost in a crash. The replica must not vote in
-/// that slot again.
+/// D7: a PREPARE is sent before its record is durable, and a crash loses the record. The replica
+/// must not vote in that slot again.
 #[test]
 fn d7_a_lost_prepare_is_never_contradicted() {
     let mut cluster = Cluster::new(4);
@@ -42,7 +42,7 @@ fn d7_a_lost_prepare_is_never_contradicted() {
 }
 
 /// After a restart one member abstains from PREPARE. The others go on, and that member may still
-/// send COMMIT for slots that they have prepared.
+/// send COMMIT for slots that the others have prepared.
 #[test]
 fn d7_one_abstaining_member_delays_nobody() {
     let mut cluster = Cluster::new(4);
@@ -79,8 +79,8 @@ fn d7_two_abstaining_members_change_the_view() {
     cluster.assert_safe();
 }
 
-/// D7, V11: the log of the primary has lost its proposal. The primary must nevertheless make no
-/// other proposal in that view.
+/// D7, V11: the primary's proposal is missing from its log after a restart. The primary must
+/// nevertheless make no other proposal in that view.
 #[test]
 fn d7_a_restarted_primary_abdicates_though_its_proposal_was_lost() {
     let mut cluster = Cluster::new(4);
