@@ -5,8 +5,8 @@ use quorate_types::{LedgerId, PublicKey, Signature, layout::Writer};
 use std::fmt;
 use std::str::FromStr;
 
-/// A signed permission to read a private ledger with the rights of a key. It does not allow
-/// writing: each transaction needs its own signature.
+/// A signed token that lets its bearer read a private ledger with the rights of the signing key. A
+/// token does not allow writing: each transaction needs its own signature.
 ///
 /// Anyone who sees a token can read with it until it expires. Send it only over TLS or loopback.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,7 +15,7 @@ pub struct AccessToken {
     pub key: PublicKey,
     /// When the token expires, in milliseconds since 1970.
     pub until_ms: u64,
-    /// The signature of [`AccessToken::signed_bytes`] by the key.
+    /// The signature that `key` made over [`AccessToken::signed_bytes`].
     pub signature: Signature,
 }
 
@@ -39,7 +39,7 @@ pub enum AccessError {
 impl AccessToken {
     /// The domain tag.
     pub const TAG: &'static str = "quorate/access/v1";
-    /// The scheme in an `authorization` header, before the token.
+    /// The authentication scheme, which precedes the token in an `authorization` header.
     pub const SCHEME: &'static str = "Quorate";
     /// A token that expires more than this many milliseconds from now is refused.
     pub const LONGEST_MS: u64 = 24 * 3_600_000;
@@ -63,7 +63,7 @@ impl AccessToken {
     /// Reads the token from the value of an `authorization` header.
     ///
     /// # Errors
-    /// If the value has another scheme or no valid token.
+    /// If `value` uses a different scheme or does not contain a well-formed token.
     pub fn from_header(value: &str) -> Result<Self, AccessError> {
         let (scheme, token) = value.split_once(' ').ok_or(AccessError::Malformed)?;
         if !scheme.eq_ignore_ascii_case(Self::SCHEME) {

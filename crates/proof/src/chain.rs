@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The first invalid block, and what is wrong with it. The blocks below it are proven up to the
-/// last block that has a certificate.
+/// The first invalid block, and what is wrong with it. Earlier blocks remain proven, up to the last
+/// one that has a certificate.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("block {height}: {fault}")]
 pub struct ChainError {
@@ -36,8 +36,7 @@ pub enum Fault {
     /// The header names the wrong members.
     #[error("its header does not name the members of the next block")]
     OtherMembers,
-    /// The block's height does not follow the height of the chain's last block. The value is the
-    /// height of that last block.
+    /// The block is not at the next height. The field holds the height of the chain's last block.
     #[error("it comes after block {0}, but does not have the next height")]
     OutOfOrder(Seq),
     /// The header has the wrong parent.
@@ -54,7 +53,7 @@ pub enum Fault {
         "its header counts {said} transactions, but the block has {found} transactions and {results} results"
     )]
     Count {
-        /// The number in the header.
+        /// The transaction count that the header states.
         said: u32,
         /// The number of transactions in the batch.
         found: usize,
@@ -83,7 +82,7 @@ pub enum Fault {
     /// The block's certificate has too few valid signatures.
     #[error("its certificate does not verify: {0}")]
     Certificate(CertificateError),
-    /// The members signed another block at this height.
+    /// The members signed a different block at this height.
     #[error("its certificate is for another header: the members signed another block")]
     OtherCertified,
 }
@@ -113,9 +112,9 @@ impl CheckedContents {
     }
 }
 
-/// Checks everything about blocks that can be checked without other blocks: ledger, members, the
-/// digest of the batch, both roots, and the signatures of clients and of joining members (M5 to M7,
-/// G5). Returns one result for each block, in order.
+/// Checks each of `blocks` in isolation. The checks cover the ledger id, the members, the digest of
+/// the batch, both roots, and the signatures of clients and of joining members (M5 to M7, G5).
+/// Returns one result for each block, in order.
 ///
 /// All signatures are verified in one call. In a batch of hundreds, verifying a signature takes
 /// less than half as long as verifying it alone.
@@ -190,8 +189,8 @@ fn contents_fault(
     foreign.map(Fault::TransactionOfAnotherLedger)
 }
 
-/// Checks that transactions and results match the block's header. It checks neither the header
-/// itself nor any signature.
+/// Checks that the transactions of `block` and their `results` match the block's header. Verifies
+/// neither the header itself nor any signature.
 ///
 /// # Errors
 /// The first part that does not match the header.
@@ -223,8 +222,8 @@ fn mismatch(header: &Header, batch: Option<&HashedBatch>, results: &[Transaction
     (header.results_root != merkle_root(leaves)).then_some(Fault::ResultsRoot)
 }
 
-/// A certificate with enough valid signatures (M8). Whether it is for the block in the chain is not
-/// checked yet.
+/// A certificate with enough valid signatures (M8). It has not yet been compared with the chain's
+/// block at that height.
 #[derive(Clone, Debug)]
 pub struct CheckedCertificate {
     epoch: Epoch,
@@ -244,8 +243,8 @@ pub fn check_certificate(
     check_certificates(trust, &[certificate]).pop().expect("there must be one result for the certificate")
 }
 
-/// Checks the signatures of several certificates. This is faster than a call of
-/// [`check_certificate`] for each of them. The results are in the order of the certificates.
+/// Checks the signatures of several certificates. This is faster than calling [`check_certificate`]
+/// for each of them. The results are in the order of the certificates.
 pub fn check_certificates(
     trust: &TrustRoot,
     certificates: &[&BlockCertificate],
@@ -282,7 +281,8 @@ pub struct Totals {
 #[derive(Clone, Debug)]
 pub struct Chain {
     time: LedgerTime,
-    /// The height of the first block of the chain. `hashes` begins with the hash of its header.
+    /// The height of the first block of the chain. `hashes` begins with the hash of that block's
+    /// header.
     start: Seq,
     /// The header hash of every block from `start` on.
     hashes: Vec<Digest>,
@@ -300,8 +300,8 @@ impl Chain {
         Self::after(genesis)
     }
 
-    /// A chain that begins with a later block, for a ledger whose older blocks were removed. The
-    /// certificate proves that block.
+    /// Starts a chain at `header` instead of the genesis, for a ledger whose older blocks have been
+    /// pruned. `certificate` must prove `header`.
     ///
     /// # Errors
     /// If the block is for another ledger or other members, or the certificate is for another

@@ -1,5 +1,5 @@
-//! Proofs of expiry (C3): at a block whose time is after a transaction's `valid_until`, the
-//! transaction's number is still unused.
+//! Proofs of expiry (C3). Such a proof shows that a transaction's number is still unused at a block
+//! later than the transaction's `valid_until`.
 
 use crate::receipt::{ReceiptError, check_ledger, following, is_signed};
 use crate::state::{ProvenState, StateError};
@@ -10,14 +10,13 @@ use quorate_types::{
     Transaction, TransactionId,
 };
 
-/// The proof, for anyone who has the genesis, that a transaction was never executed and never will
-/// be.
+/// A proof that a transaction was never executed and never will be. Anyone who has the genesis can
+/// verify it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expiry {
     /// The transaction.
     pub transaction: SignedTransaction,
-    /// The leaf of the sender's session, or its absence, at a block whose time is after
-    /// `valid_until`.
+    /// Proves the sender's session leaf, or its absence, as of a block later than `valid_until`.
     pub state: ProvenState,
     /// The handovers from the first epoch to that of the block (G4).
     pub handovers: Vec<Handover>,
@@ -38,7 +37,8 @@ pub enum ExpiryError {
          the transaction was executed"
     )]
     TooLate,
-    /// The number was used, so this or another transaction was executed.
+    /// The transaction's number is used up, so either this transaction or another with the same
+    /// number was executed.
     #[error("at the proof's block, the transaction's number was already used")]
     NumberUsed,
     /// The transaction is not signed by its sender.
@@ -55,25 +55,25 @@ impl From<ReceiptError> for ExpiryError {
     }
 }
 
-/// The contents of a proof of expiry that verified.
+/// The contents of a successfully verified proof of expiry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedExpiry {
     /// The transaction.
     pub id: TransactionId,
     /// The height of the block that proves the expiry.
     pub height: Seq,
-    /// The time of that block.
+    /// The time of the block at `height`.
     pub time: LedgerTime,
-    /// The members that signed that block or a later one.
+    /// The members that signed the block at `height` or a later one.
     pub signers: Vec<ReplicaId>,
 }
 
-/// Checks that the state at a block proves that a transaction was not executed and never will be.
+/// Checks that `transaction` was not executed and never will be, given the state at one block.
 /// `time` is the time of that block. `leaf` is the leaf of the transaction's session in that state,
 /// or `None` if the state has no such session.
 ///
 /// # Errors
-/// If the state does not prove this.
+/// If the state does not prove that `transaction` expired without being executed.
 pub fn never_commits(
     transaction: &Transaction,
     (time, leaf): (LedgerTime, Option<&[u8]>),
@@ -93,7 +93,7 @@ pub fn never_commits(
     }
 }
 
-/// What the proof says, in a few words that continue "the transaction ...".
+/// Summarizes the proof in a few words that complete the sentence "the transaction ...".
 impl std::fmt::Display for Expiry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "expired and had no effect, as block {} proves", self.state.header.height)
@@ -101,8 +101,8 @@ impl std::fmt::Display for Expiry {
 }
 
 impl Expiry {
-    /// The key of the transaction's session in the state. Its leaf shows whether the number is
-    /// used.
+    /// The state key of the session that `transaction` belongs to. The leaf under that key shows
+    /// whether the transaction's number is used.
     pub fn key_of(transaction: &Transaction) -> Vec<u8> {
         StateKey::Session(transaction.sender, transaction.session).to_bytes()
     }
@@ -121,8 +121,9 @@ impl Expiry {
         Ok(VerifiedExpiry { id, height: header.height, time: header.time, signers })
     }
 
-    /// Verifies everything except the certificate's signatures. The caller must check these with
-    /// [`TrustRoot::check_certificate`], once for all proofs with the same certificate.
+    /// Verifies everything except the certificate's signatures. The caller must check the
+    /// signatures with [`TrustRoot::check_certificate`]. One check is enough for all proofs that
+    /// share a certificate.
     ///
     /// # Errors
     /// The first check that fails.

@@ -30,7 +30,7 @@ impl Expiry {
     /// Writes the proof as a file that `quorate receipt verify` checks.
     ///
     /// # Panics
-    /// If the state does not have exactly one leaf. Each proof that verified has exactly one leaf.
+    /// If the state does not have exactly one leaf. A verified proof always has exactly one.
     pub fn to_json(&self) -> String {
         let [leaf] = &self.state.leaves[..] else {
             panic!("the proof must have exactly one leaf, that of the session")

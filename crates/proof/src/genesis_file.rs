@@ -1,14 +1,14 @@
 //! The genesis as a TOML file.
 //!
 //! The ledger id is the hash of the genesis in its canonical binary form, so comments and spaces in
-//! this file do not change it.
+//! the TOML file do not affect the id.
 
 use quorate_crypto::{public_key_from_text, public_key_to_text};
 use quorate_types::{Genesis, GenesisMember, LedgerTime, NamedKey, Parameters, RegistryMode};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// Why a text is not a genesis file.
+/// Why a genesis file could not be parsed.
 #[derive(Debug, thiserror::Error)]
 pub enum GenesisFileError {
     /// The text is not TOML, or has a missing or unknown key.
@@ -17,7 +17,7 @@ pub enum GenesisFileError {
     /// A value is malformed.
     #[error("{key}: {why}")]
     Value {
-        /// The key of the value.
+        /// The TOML key whose value is malformed.
         key: &'static str,
         /// What is wrong with the value.
         why: String,
@@ -48,8 +48,8 @@ struct LedgerSection {
     created: String,
     format: u32,
     app: String,
-    /// How many faulty members the ledger tolerates. If left out, as many as possible: (n − 1) / 3
-    /// of n members.
+    /// How many faulty members the ledger tolerates. Defaults to the maximum, which is (n − 1) / 3
+    /// for n members.
     faults: Option<u16>,
     #[serde(default)]
     allow_crash_only: bool,

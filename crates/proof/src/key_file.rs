@@ -29,14 +29,14 @@ pub struct KeyRights {
     pub client: Option<String>,
     /// The name of the operator who has the key; `None` if no operator has it.
     pub operator: Option<String>,
-    /// What happened to the key of a client after its registration; `None` if nothing did.
+    /// The record of changes to a client's key since its registration; `None` if there were none.
     pub record: Option<KeyRecord>,
-    /// What happened to the key of an operator after the genesis; `None` if nothing did.
+    /// The record of changes to an operator's key since the genesis; `None` if there were none.
     pub operator_record: Option<OperatorRecord>,
 }
 
 impl KeyRights {
-    /// The leaves of the state that decide what a key may do.
+    /// The state keys of the leaves that determine what `key` may do.
     pub fn leaves_of(key: PublicKey) -> [StateKey<'static>; 5] {
         [
             StateKey::Client(key),
@@ -47,8 +47,9 @@ impl KeyRights {
         ]
     }
 
-    /// Reads the leaves of [`KeyRights::leaves_of`]. `genesis` is the registry mode of the genesis,
-    /// which holds until operators change it.
+    /// Decodes the rights of `key` from `state`, which holds the leaves listed by
+    /// [`KeyRights::leaves_of`]. `genesis` is the initial registry mode, which applies until
+    /// operators change it.
     ///
     /// # Errors
     /// If the number of leaves is wrong, or a leaf is malformed. No quorum signs such a state.
@@ -83,7 +84,7 @@ impl KeyRights {
         self.record.as_ref().is_none_or(|record| record.may_send_at(self.time))
     }
 
-    /// Whether transactions of the key take effect.
+    /// Whether transactions signed with the key take effect.
     pub fn may_send(&self) -> bool {
         self.is_registered() || (self.registry == RegistryMode::Open && self.is_usable())
     }
@@ -101,7 +102,7 @@ impl KeyRights {
     }
 }
 
-/// The proof of what a key may do at one block, for anyone who has the genesis.
+/// A proof of what a key may do as of one block. Anyone who has the genesis can verify it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyProof {
     /// The key.

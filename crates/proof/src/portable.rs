@@ -1,10 +1,10 @@
-//! What all proof files share: their last fields, and the rule that a proof has only one valid
-//! file.
+//! What all proof files have in common: their trailing fields, and the rule that each proof has
+//! exactly one valid representation.
 //!
-//! After reading a file, [`from_text`] writes the proof again, and refuses the file if the two
+//! After reading a file, [`from_text`] serializes the proof again, and refuses the file if the two
 //! texts differ. Only white space and the order of fields may differ, since editors and JSON tools
-//! change them. So nobody can add a field to a valid file, or change one, without making it
-//! invalid.
+//! change them. So nobody can add a field to a valid file, or change one, without invalidating the
+//! file.
 
 use crate::receipt::ReceiptError;
 use quorate_crypto::SparsePath;
@@ -17,14 +17,15 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The hash of a key has 256 bits, so no path in the state tree is longer.
+/// The maximum length of a path in the state tree, since a key's hash has 256 bits.
 const MAX_STATE_PATH: usize = 256;
 
-/// The last fields of each proof file: from the header of the block to the signatures of a quorum.
+/// The fields that end every proof file. They link the block's header to the signatures of a
+/// quorum.
 ///
 /// The files embed this struct with `serde(flatten)`, which serde cannot combine with
-/// `deny_unknown_fields`. [`from_text`] refuses unknown fields all the same, since they are missing
-/// when it writes the file again.
+/// `deny_unknown_fields`. [`from_text`] still rejects unknown fields, because they do not survive
+/// its round trip.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct BlockProofFile {
     header: HeaderFile,
@@ -38,7 +39,7 @@ pub(crate) struct BlockProofFile {
 }
 
 /// A header, and the proof that a quorum signed this header or a later one. Only the genesis is
-/// needed to verify it.
+/// needed to verify the proof.
 pub(crate) struct BlockProof {
     pub(crate) header: Header,
     pub(crate) links: Vec<Header>,
@@ -204,8 +205,8 @@ pub(crate) struct PathEndFile {
     value_hash: String,
 }
 
-/// A path in the state tree: its siblings from the root down, and the leaf at its end if there is
-/// one.
+/// Converts the state tree path `path` to its file form: the sibling hashes from the root down, and
+/// the terminal leaf, if any.
 pub(crate) fn path_to_file(path: &SparsePath) -> (Vec<String>, Option<PathEndFile>) {
     let end = match &path.terminal {
         Terminal::Empty => None,
@@ -216,7 +217,7 @@ pub(crate) fn path_to_file(path: &SparsePath) -> (Vec<String>, Option<PathEndFil
     (path.siblings.iter().map(Digest::to_string).collect(), end)
 }
 
-/// Reads a path in the state tree. `field` is the name of the field with the siblings.
+/// Reads a path in the state tree. `field` names the JSON field that `siblings` came from.
 pub(crate) fn path_from_file(
     siblings: &[String],
     field: &str,
@@ -247,8 +248,8 @@ pub(crate) fn to_text(file: &impl Serialize) -> String {
     json
 }
 
-/// Reads the text of a file. Refuses a text that differs from what `write` returns for the same
-/// proof, except in white space and the order of fields.
+/// Parses `text` as a proof file. Fails if `text` differs from what `write` produces for the parsed
+/// proof, ignoring white space and field order.
 pub(crate) fn from_text<File: DeserializeOwned, T>(
     text: &str,
     read: impl Fn(&File) -> Result<T, ReceiptError>,

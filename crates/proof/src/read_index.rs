@@ -18,9 +18,9 @@ pub struct ReadMark {
     pub epoch: Epoch,
     /// The member.
     pub member: ReplicaId,
-    /// The height of the last block that it has executed.
+    /// The height of the last block that the member has executed.
     pub executed: Seq,
-    /// The signature of [`ReadMark::signed_bytes`] by the member's vote key.
+    /// The signature that the member's vote key made over [`ReadMark::signed_bytes`].
     pub signature: Signature,
 }
 
@@ -60,7 +60,7 @@ impl ReadIndex {
         Self { nonce, epoch: Epoch::ZERO, marks: BTreeMap::new() }
     }
 
-    /// Adds a mark if it is valid; returns whether it is.
+    /// Adds `mark` if it is valid, and returns whether it was valid.
     pub fn add(&mut self, trust: &TrustRoot, mark: &ReadMark) -> bool {
         let valid = mark.verify(trust, &self.nonce);
         if valid {
@@ -81,7 +81,7 @@ impl ReadIndex {
     }
 
     /// The read index; `None` until a quorum has answered. The state at this height, or at a later
-    /// one, contains every write that was acknowledged before the nonce was drawn.
+    /// one, contains every write that was acknowledged before the nonce was generated.
     ///
     /// Any quorum is enough, so this function picks the quorum of members with the lowest marks.
     /// The index is the highest of their marks. A lying member that claims too great a height can

@@ -1,6 +1,6 @@
-//! Receipts. A receipt holds a transaction, its result, and the block header that covers the two.
-//! It proves that a quorum signed either that header or a later one that links back to it (C3, C4,
-//! M8).
+//! Receipts. A receipt holds a transaction, its result, and the block header that commits to both.
+//! The receipt proves that a quorum signed either that header or a later one that links back to it
+//! (C3, C4, M8).
 
 use crate::trust::{CertificateError, HandoverError, TrustRoot};
 use quorate_crypto::{Claim, Ed25519Verifier, MerklePath, Rule, Verifier, last_linked, transaction_id};
@@ -9,7 +9,7 @@ use quorate_types::{
     TransactionId, TransactionResult,
 };
 
-/// The proof of a transaction's outcome, for anyone who has the genesis.
+/// A proof of a transaction's outcome. Anyone who has the genesis can verify it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Receipt {
     /// The transaction.
@@ -46,7 +46,7 @@ pub enum ReceiptError {
     /// A header names the wrong members.
     #[error("a header does not name the members of the next block")]
     OtherMembers,
-    /// The members of this epoch are not known, and the handovers do not lead to them.
+    /// The members of the given epoch are unknown, and the handovers do not reach that epoch.
     #[error("it is of epoch {0}, but has no handovers that prove who the members of epoch {0} are")]
     UnknownEpoch(u64),
     /// A handover is invalid.
@@ -64,10 +64,10 @@ pub enum ReceiptError {
     /// The transaction is not signed by its sender.
     #[error("the transaction's signature is not valid")]
     TransactionSignature,
-    /// The transaction is not under the header's transaction root.
+    /// The transaction's Merkle path does not lead to the header's transaction root.
     #[error("the transaction is not in the block")]
     NotInBlock,
-    /// The result is not under the header's result root.
+    /// The result's Merkle path does not lead to the header's result root.
     #[error("the result is not the one that the members signed")]
     OtherResult,
     /// The transaction was included in the block but not executed there.
@@ -88,7 +88,7 @@ pub(crate) fn check_ledger(trust: &TrustRoot, found: &LedgerId) -> Result<(), Re
     Err(ReceiptError::OtherLedger { found: found.to_string(), expected: expected.to_string() })
 }
 
-/// The trust root after following these handovers; `None` if there are none.
+/// Returns a copy of `trust` extended by `handovers`, or `None` if `handovers` is empty.
 pub(crate) fn following(
     trust: &TrustRoot,
     handovers: &[Handover],
@@ -103,8 +103,9 @@ pub(crate) fn following(
     Ok(Some(followed))
 }
 
-/// Checks that a certificate is for `header`, or for the last of `links` if there are any, and that
-/// the members of its epoch are known (M8, G4). This does not check the certificate's signatures.
+/// Checks that `certificate` is for the last of `links`, or for `header` if `links` is empty. Also
+/// checks that the members of the certificate's epoch are known (M8, G4). Does not verify the
+/// certificate's signatures.
 pub(crate) fn check_header(
     trust: &TrustRoot,
     header: &Header,
@@ -127,12 +128,12 @@ pub(crate) fn check_header(
     Ok(())
 }
 
-/// The contents of a receipt that verified.
+/// The contents of a successfully verified receipt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedReceipt {
     /// The transaction.
     pub id: TransactionId,
-    /// The height of its block.
+    /// The height of the transaction's block.
     pub height: Seq,
     /// The zero-based position of the transaction in the block.
     pub index: u32,
@@ -157,11 +158,12 @@ impl Receipt {
         Ok(VerifiedReceipt { signers, ..verified })
     }
 
-    /// Verifies everything except the certificate's signatures. The caller must check these with
-    /// [`TrustRoot::check_certificate`], once for all receipts with the same certificate.
+    /// Verifies everything except the certificate's signatures. The caller must check the
+    /// signatures with [`TrustRoot::check_certificate`]. One check is enough for all receipts that
+    /// share a certificate.
     ///
-    /// `sent` is the transaction that the caller has sent, if it has one. If the receipt holds
-    /// exactly this transaction, its signature is not checked.
+    /// `sent` is the transaction that the caller submitted, if available. If the receipt's
+    /// transaction equals `sent`, the sender's signature is not checked.
     ///
     /// # Errors
     /// The first check that fails.

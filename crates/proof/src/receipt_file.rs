@@ -8,7 +8,7 @@ use quorate_crypto::MerklePath;
 use quorate_types::{Digest, TransactionResult};
 use serde::{Deserialize, Serialize};
 
-/// A block has fewer than 2^32 transactions, so no path in its trees is longer.
+/// The maximum length of a Merkle path in a block, since a block has fewer than 2^32 transactions.
 const MAX_MERKLE_PATH: usize = 32;
 
 #[derive(Serialize, Deserialize)]

@@ -50,8 +50,8 @@ pub enum StateError {
 
 impl ProvenState {
     /// Verifies that `keys` have the values in `leaves`. The caller must check the certificate's
-    /// signatures with [`TrustRoot::check_certificate`], once for all answers with the same
-    /// certificate.
+    /// signatures with [`TrustRoot::check_certificate`]. One check is enough for all answers that
+    /// share a certificate.
     ///
     /// # Errors
     /// The first check that fails.

@@ -1,4 +1,4 @@
-//! A key's value at one block, or its absence, with its proof as a JSON file.
+//! The JSON file that proves a key's value, or the key's absence, as of one block.
 
 use crate::portable::{
     BlockProof, BlockProofFile, PathEndFile, from_text, hex_bytes, malformed, path_from_file, path_to_file,
@@ -10,12 +10,12 @@ use crate::trust::TrustRoot;
 use quorate_types::{Handover, ReplicaId};
 use serde::{Deserialize, Serialize};
 
-/// The proof of one key's value at one block, for anyone who has the genesis.
+/// A proof of one key's value as of one block. Anyone who has the genesis can verify it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateProof {
     /// The key, as [`quorate_types::StateKey::to_bytes`] encodes it.
     pub key: Vec<u8>,
-    /// The proven state at the block, with one leaf: that of the key.
+    /// The proven state at the block. Its only leaf is the one for `key`.
     pub state: ProvenState,
     /// The handovers from the first epoch to that of the block (G4).
     pub handovers: Vec<Handover>,
@@ -57,7 +57,7 @@ impl StateProof {
     /// Writes the proof as a file that `quorate receipt verify` checks.
     ///
     /// # Panics
-    /// If the state does not have exactly one leaf. Each proof that verified has exactly one leaf.
+    /// If the state does not have exactly one leaf. A verified proof always has exactly one.
     pub fn to_json(&self) -> String {
         let [leaf] = &self.state.leaves[..] else {
             panic!("the proof must have exactly one leaf, that of the key")

@@ -18,7 +18,7 @@ use std::sync::{Arc, OnceLock};
 /// Every receipt, certificate and proof is verified against a trust root.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrustRoot {
-    /// Clones share the genesis, since it can name many clients.
+    /// Shared between clones, because a genesis that lists many clients is large.
     genesis: Arc<Named>,
     ledger: LedgerId,
     /// The members of each epoch, from the first on, without a gap.
@@ -55,7 +55,7 @@ struct KnownMembers {
     members: Members,
     hash: Digest,
     seats: MemberSet,
-    /// The handover that leads to these members; `None` for those of the genesis.
+    /// The handover that introduced this member set; `None` for the genesis members.
     by: Option<Handover>,
 }
 
@@ -96,7 +96,7 @@ pub enum TrustError {
     /// Several members, clients or operators have the same key.
     #[error("{owners} have the same key: {key}")]
     SameKey {
-        /// The owners, by their names.
+        /// The names of the key's owners.
         owners: String,
         /// The key as text.
         key: String,
@@ -106,10 +106,10 @@ pub enum TrustError {
 /// Why a certificate does not verify.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateError {
-    /// The members of this epoch are not known.
+    /// The members of the certificate's epoch are not known.
     #[error("it is of epoch {0}, whose members are not known")]
     Epoch(u64),
-    /// The block does not belong to this epoch.
+    /// The block does not belong to the certificate's epoch.
     #[error("it is of epoch {0}, to which the block does not belong")]
     OutsideEpoch(u64),
     /// Fewer members than a quorum have signed.
@@ -117,7 +117,7 @@ pub enum CertificateError {
     TooFew {
         /// How many distinct members have signed.
         valid: usize,
-        /// How many are needed.
+        /// How many signatures make a quorum.
         needed: usize,
     },
 }
@@ -128,7 +128,7 @@ fn keys(genesis: &Genesis) -> impl Iterator<Item = &PublicKey> {
     members.chain(genesis.clients.iter().chain(&genesis.operators).map(|named| &named.key))
 }
 
-/// The owners of a key in a genesis, such as `client "alice"`.
+/// Describes who owns `key` in `genesis`, for example `client "alice"`.
 fn owners(genesis: &Genesis, key: &PublicKey) -> String {
     let mut owners = Vec::new();
     for member in &genesis.members {
@@ -230,13 +230,13 @@ impl TrustRoot {
         self.sets.iter().take(until).filter_map(|known| known.by.clone()).collect()
     }
 
-    /// The members of an epoch; `None` if they are not known.
+    /// The members of `epoch`; `None` if they are not known.
     pub fn members_of(&self, epoch: Epoch) -> Option<&Members> {
         self.known(epoch).map(|known| &known.members)
     }
 
-    /// The name of the client, operator or member that has `key`, as far as the genesis and the
-    /// known handovers say.
+    /// The name of the client, operator or member that has `key`, according to the genesis and the
+    /// known handovers.
     pub fn name_of(&self, key: &PublicKey) -> Option<&str> {
         let operators = self.genesis().operators.iter().filter(|named| named.key == *key);
         let registered = self.genesis.client(key).into_iter().chain(operators).map(|named| &named.name);
@@ -256,7 +256,7 @@ impl TrustRoot {
         self.members_of(epoch).is_some_and(begun) && !ended
     }
 
-    /// Whether a header names the members that decide the next block, as M7 requires. The last
+    /// Whether `header` names the members that decide the next block, as M7 requires. The last
     /// header of an epoch names the members of the next epoch. As long as the next epoch's members
     /// are unknown, the header of a checkpoint may name any members, since that checkpoint could
     /// end the epoch.
@@ -274,11 +274,12 @@ impl TrustRoot {
         }
     }
 
-    /// Checks that a quorum of distinct members signed the hash of one header, and returns these
-    /// members (M8). An invalid signature counts as absent.
+    /// Checks that a quorum of distinct members signed the header hash in `certificate`, and
+    /// returns the signers (M8). An invalid signature counts as absent.
     ///
     /// # Errors
-    /// If fewer members than a quorum have signed, or the members are not known.
+    /// If fewer members than a quorum have signed, or the members of the certificate's epoch are
+    /// unknown.
     pub fn check_certificate(
         &self,
         certificate: &BlockCertificate,
@@ -286,7 +287,7 @@ impl TrustRoot {
         self.check_certificates(&[certificate]).pop().expect("there must be one result for the certificate")
     }
 
-    /// Checks several certificates. This is faster than a call of [`TrustRoot::check_certificate`]
+    /// Checks several certificates. This is faster than calling [`TrustRoot::check_certificate`]
     /// for each of them. The results are in the order of the certificates.
     pub fn check_certificates(
         &self,

@@ -5,7 +5,7 @@ use crate::trust::{TrustError, TrustRoot};
 use quorate_types::text_file::{self, TextFileError};
 use std::path::Path;
 
-/// Why a genesis file cannot be used. The first value is the file's path.
+/// Why a genesis file cannot be used. The first field of each variant is the file's path.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TrustFileError {

@@ -1,6 +1,6 @@
-//! The byte layouts of docs/formats.md as vectors for other implementations: `docs/vectors/*.json`.
-//! If the code's output differs from these files, a format changed by mistake. After a deliberate
-//! change, QUORATE_REWRITE=1 writes the files again.
+//! Checks `docs/vectors/*.json`, the test vectors that let other implementations verify the byte
+//! layouts in docs/formats.md. If the code's output differs from these files, a format changed by
+//! mistake. After a deliberate change, QUORATE_REWRITE=1 writes the files again.
 
 mod kept;
 

@@ -39,7 +39,7 @@ fn transaction(trust: &TrustRoot, number: u64) -> SignedTransaction {
     SignedTransaction { transaction, signature }
 }
 
-/// The block after `parent` with these transactions, as an honest member makes it.
+/// Builds the block that follows `parent` and contains `transactions`, as an honest member would.
 fn block_after(
     parent: &Header,
     time: u64,
@@ -193,7 +193,8 @@ fn a_block_must_follow_from_the_last_one() {
     let again = block_after(&first.header, 6, vec![transaction(&trust, 0)], &[COMMITTED]);
     let id = HashedBatch::new(again.batch.clone().expect("it has one")).ids()[0];
     assert_eq!(refused(&again, &[COMMITTED]).fault, Fault::Again(id));
-    // A void inclusion executes nothing, so the transaction may come again (F4).
+    // A void transaction is included but not executed, so the same transaction may appear in more
+    // than one block (F4).
     let void = TransactionResult::Void { reason: VoidReason::NumberUsed };
     let void_again = block_after(&first.header, 6, vec![transaction(&trust, 0)], std::slice::from_ref(&void));
     let void_again = contents(&void_again, &[void]).expect("good");

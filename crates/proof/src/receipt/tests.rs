@@ -81,7 +81,7 @@ pub(crate) fn certificate_of(trust: &TrustRoot, header: &Header) -> BlockCertifi
     }
 }
 
-/// A receipt whose block is proven by the certificate of the second block above it.
+/// A receipt whose certificate is for the block two heights above the transaction's block.
 pub(crate) fn receipt_by_links(trust: &TrustRoot) -> Receipt {
     let mut receipt = receipt(trust);
     let mut last = receipt.header.clone();

@@ -169,7 +169,7 @@ fn g4_an_invalid_handover_is_refused() {
     }
 }
 
-/// A receipt from the block at `height`, which the members of epoch `by` have signed.
+/// A receipt for the block at `height`, certified by the members of epoch `by`.
 fn receipt(trust: &TrustRoot, height: Seq, by: u64) -> Receipt {
     let client = Ed25519Signer::from_seed(&[201; 32]);
     let put = Operation::Put { key: b"hello".to_vec(), value: b"world".to_vec() };

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use std::path::Path;
 
-/// Compares one file. With `QUORATE_REWRITE` set, it writes the file first.
+/// Compares the file `name` with `vectors`. If `QUORATE_REWRITE` is set, rewrites the file first.
 pub(crate) fn compare(name: &str, vectors: &Value) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/vectors").join(name);
     let text = serde_json::to_string_pretty(vectors).unwrap() + "\n";

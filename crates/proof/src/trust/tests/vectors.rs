@@ -36,7 +36,7 @@ fn good(trust: &TrustRoot) -> Vec<(&'static str, Receipt)> {
 }
 
 /// Invalid receipts, each of which breaks one rule. Their signatures are valid unless the rule is
-/// about signatures, so only the check of that rule can refuse them.
+/// about signatures, so a verifier refuses each receipt only if it checks the broken rule.
 fn bad(trust: &TrustRoot) -> Vec<(&'static str, Receipt)> {
     let good = receipt_with(trust, TransactionResult::Committed { output: vec![1] });
     let later = receipt(trust, last(trust, 1).next(), 2);
