@@ -1,5 +1,5 @@
-//! Sums up the reports of many seeds, and checks that they had enough faults to count as a
-//! campaign.
+//! Aggregates the reports of many seeds, and checks that the seeds injected enough faults to count
+//! as a campaign.
 
 mod distinct;
 
@@ -14,7 +14,7 @@ use std::path::Path;
 /// A hash of the sources that determine what a seed does; `build.rs` computes it.
 pub const CODE: &str = env!("QUORATE_CODE");
 
-/// A run with at least this many seeds must reach [`MIN_SHARES_PERCENT`].
+/// A run with at least this many seeds must meet the thresholds in [`MIN_SHARES_PERCENT`].
 const MIN_SEEDS_FOR_SHARES: u64 = 1_000;
 
 /// In a run with at least this many seeds, each rare event of `quorate_types::probes` must occur.
@@ -102,7 +102,7 @@ impl Total {
         100.0 * count as f64 / self.seeds().max(1) as f64
     }
 
-    /// A percentile of the heights at which the seeds ended. For example, the `share` 50 gives the
+    /// A percentile of the heights at which the seeds ended. For example, a `share` of 50 gives the
     /// median.
     fn height_at(&self, share: u64) -> u64 {
         let place = self.seeds() * share / 100;
@@ -174,9 +174,9 @@ impl Total {
         text
     }
 
-    /// The reasons why these seeds do not count as a campaign: too few blocks, too few faults, or
-    /// rare events that never occurred. The list is always empty for a run of fewer than 1,000
-    /// seeds.
+    /// The reasons why the seeds run so far do not count as a campaign: too few blocks, too few
+    /// faults, or rare events that never occurred. The list is always empty for a run of fewer than
+    /// 1,000 seeds.
     pub fn shortfalls(&self) -> Vec<String> {
         if self.seeds() < MIN_SEEDS_FOR_SHARES {
             return Vec::new();
@@ -202,7 +202,7 @@ impl Total {
 /// A campaign that runs in parts. After each part it saves its sums to a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Campaign {
-    /// The value of [`CODE`] with which all seeds of the campaign ran.
+    /// The value of [`CODE`] in the build that ran the campaign's seeds.
     code: String,
     /// The first seed.
     from: u64,
@@ -223,7 +223,7 @@ impl Campaign {
     /// Loads a campaign from a file, or begins one if the file does not exist.
     ///
     /// # Errors
-    /// If the file cannot be read, or if its seeds ran on other code.
+    /// If the file cannot be read, or if its seeds ran on a different version of the code.
     pub fn open(path: &Path, from: u64) -> io::Result<Self> {
         let text = match std::fs::read_to_string(path) {
             Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(Self::begin(from)),

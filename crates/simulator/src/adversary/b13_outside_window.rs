@@ -1,4 +1,5 @@
-//! 13: the primary sends each proposal a second time, for slot 0 or for a slot beyond the window.
+//! 13: the primary sends each proposal a second time, renumbered to slot 0 or to a slot beyond the
+//! window.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId, Seq};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(crate) struct EmptyPrepared;
 
-/// A signed copy of the VIEW-CHANGE in which `prepared` replaces the prepared certificates.
+/// A signed copy of `view_change` in which `prepared` replaces the prepared certificates.
 pub(crate) fn with_prepared(
     liar: &Liar,
     view_change: &ViewChange,

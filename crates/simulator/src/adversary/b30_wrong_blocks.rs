@@ -11,8 +11,8 @@ pub(crate) struct WrongBlocks {
     last: Option<Arc<CertifiedBlock>>,
 }
 
-/// Replaces the batch of a block, and makes header and certificate match it. Only the signatures in
-/// the certificate are then wrong.
+/// Replaces the batch in `lie`, and updates the header and certificate to match. Only the
+/// signatures in the certificate are then wrong.
 fn forged(mut lie: CertifiedBlock) -> CertifiedBlock {
     let Some(batch) = &lie.block.batch else { return lie };
     let other = Arc::new(Batch { time: batch.time, transactions: Vec::new() });

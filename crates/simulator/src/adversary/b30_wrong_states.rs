@@ -1,5 +1,5 @@
-//! 30, for states: the replica answers state transfers with wrong parts and leaves.
-//! They are changed, missing, invented, repeated, or of another height or part.
+//! 30, for states: the replica answers state transfers with wrong parts and leaves. It alters,
+//! omits, invents or repeats them, or takes them from a different height or part.
 
 use super::{Held, Liar, at_once, flipped};
 use quorate_types::{Message, Seq, StateLeaves, StatePart, StateParts};
@@ -47,7 +47,7 @@ fn wrong_leaves(mut state: StateLeaves, way: u64) -> Option<StateLeaves> {
         3 => state.leaves.push((b"made up".to_vec(), b"value".to_vec())),
         4 => state.index = state.index.wrapping_add(1),
         5 => state.height = state.height.next(),
-        // The first leaf 1,000 times, which is more than a part holds.
+        // Repeat the first leaf 1,000 times, which is more leaves than a part can hold.
         6 => {
             let again = state.leaves.first().cloned();
             state.leaves.extend(std::iter::repeat_n(again, 1_000).flatten());

@@ -1,4 +1,5 @@
-//! 33: the replica's answers to HELLOs contain no vote, or a forged vote of the replica that asked.
+//! 33: the replica answers a peer's HELLO either with no vote or with a vote forged in that peer's
+//! name.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Digest, HelloReply, Message, Notice, ReplicaId, Seq, Statement, View};

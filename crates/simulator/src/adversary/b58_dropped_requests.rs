@@ -8,8 +8,8 @@ const ADDED: usize = 3;
 
 #[derive(Debug, Default)]
 pub(crate) struct DroppedRequests {
-    /// The last changed batch, with its view and slot. All members must get the same batch for a
-    /// slot.
+    /// The batch that was altered most recently, with its view and slot. It is cached so that all
+    /// members get the same batch for a slot.
     last: Option<(View, Seq, Batch)>,
 }
 

@@ -58,7 +58,7 @@ use quorate_types::{
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The number of its own messages that a Byzantine replica remembers.
+/// How many of its own messages a Byzantine replica remembers.
 const REMEMBERED_MESSAGES: usize = 128;
 /// The number of refused requests that a Byzantine replica remembers.
 const REMEMBERED_REQUESTS: usize = 32;
@@ -154,7 +154,7 @@ pub type Key = Box<dyn Signer + Send>;
 pub(crate) struct Liar {
     pub(crate) me: ReplicaId,
     key: Key,
-    /// Its vote key before the last change of its keys.
+    /// The vote key that the replica used before its last key change.
     former_key: Option<Key>,
     pub(crate) members: Members,
     pub(crate) parameters: Parameters,
@@ -163,10 +163,10 @@ pub(crate) struct Liar {
     pub(crate) now: u64,
     /// The table that this replica shares with the replicas that collude with it.
     pub(crate) agreed: Agreed,
-    /// The latest messages of its honest engine.
+    /// The most recent messages from the replica's honest engine.
     pub(crate) recent: VecDeque<Message>,
-    /// The latest requests that its honest engine has refused because their senders are not
-    /// authorized.
+    /// The latest requests that the replica's honest engine has refused because their senders are
+    /// not authorized.
     pub(crate) dropped: VecDeque<SignedTransaction>,
 }
 
@@ -214,8 +214,7 @@ impl Liar {
             .then(|| Message::Vote(self.sign(with_flipped_digest(&vote.statement))))
     }
 
-    /// A signed copy of the proposal, but for another slot. `place` maps the old slot to the new
-    /// one.
+    /// A signed copy of `proposal`, but for another slot. `place` maps the old slot to the new one.
     pub(crate) fn propose_at(&self, proposal: &Proposal, place: impl FnOnce(Seq) -> Seq) -> Message {
         let Statement::PrePrepare { view, seq, digest } = proposal.pre_prepare.statement else {
             return Message::Proposal(proposal.clone());
@@ -224,13 +223,13 @@ impl Liar {
         Message::Proposal(Proposal { pre_prepare, batch: proposal.batch.clone() })
     }
 
-    /// The proposal in the message, if this replica made it.
+    /// The proposal in `message`, if this replica is the proposer.
     pub(crate) fn own_proposal<'m>(&self, message: &'m Message) -> Option<&'m Proposal> {
         let Message::Proposal(proposal) = message else { return None };
         (proposal.pre_prepare.signer == self.me).then_some(proposal)
     }
 
-    /// A signed copy of the proposal with another batch.
+    /// A re-signed copy of `proposal` that proposes `batch` instead.
     pub(crate) fn propose_instead(&self, proposal: &Proposal, batch: Batch) -> Message {
         let batch = Arc::new(batch);
         let digest = HashedBatch::new(batch.clone()).digest();
@@ -250,7 +249,7 @@ pub(crate) fn flipped(digest: Digest) -> Digest {
     other
 }
 
-/// The statement with a different digest.
+/// A copy of `statement` with a different digest.
 pub(crate) fn with_flipped_digest(statement: &Statement) -> Statement {
     match statement.clone() {
         Statement::PrePrepare { view, seq, digest } => {

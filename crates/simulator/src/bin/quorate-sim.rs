@@ -68,7 +68,7 @@ struct Options {
 }
 
 impl Options {
-    /// Without arguments: 200 seeds on all cores.
+    /// The default options, which run 200 seeds on all cores.
     fn new() -> Self {
         Self {
             from: 0,
@@ -250,14 +250,15 @@ fn finish(options: &Options, total: &Total, text: &str, table: &str) -> ExitCode
     if missing.is_empty() { published } else { ExitCode::FAILURE }
 }
 
-/// Prints a text. The program ends if the reader has closed the pipe.
+/// Prints `text`. Exits the program if the reader has closed the pipe.
 fn print_text(text: &str) {
     if io::stdout().write_all(text.as_bytes()).is_err() {
         std::process::exit(0);
     }
 }
 
-/// Writes a result into the file that `--into` names, if the option was given.
+/// Writes `text` to `section` of the file named by `--into`. Does nothing if `--into` was not
+/// given.
 fn publish_result(options: &Options, section: &str, text: &str) -> ExitCode {
     let Some(path) = &options.into else { return ExitCode::SUCCESS };
     match publish(path, section, text) {
@@ -269,7 +270,8 @@ fn publish_result(options: &Options, section: &str, text: &str) -> ExitCode {
     }
 }
 
-/// The property that a configuration violates. A panic counts as a violation.
+/// Runs `seed` with the configuration `draw` and returns the violated property, if any. A panic
+/// counts as a violation.
 fn failing(seed: u64, draw: &Draw) -> Option<String> {
     match catch_unwind(AssertUnwindSafe(|| run_draw(seed, draw))) {
         Ok(Ok(_)) => None,

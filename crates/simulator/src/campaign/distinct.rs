@@ -10,8 +10,8 @@ const BITS: u32 = 14;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub(super) struct Distinct {
-    /// For each value of the first `BITS` bits of a hash: the longest run of zero bits after them,
-    /// plus one.
+    /// One register for each `BITS`-bit hash prefix. A register holds one more than the longest run
+    /// of zeros seen directly after its prefix.
     registers: Vec<u8>,
 }
 

@@ -8,7 +8,7 @@ use quorate_storage::{BlockStore, SimulatedDisk};
 use quorate_types::{Digest, Header, ReplicaId, Seq};
 use std::collections::BTreeMap;
 
-/// The executed block of each height, and the height of each member.
+/// The block executed at each height, and the height that each member has reached.
 #[derive(Debug, Default)]
 pub struct Agreement {
     blocks: BTreeMap<Seq, Digest>,

@@ -1,8 +1,8 @@
 //! Property S16: a replica that learns that it has lost votes signs nothing more (D6).
 //!
-//! A replica learns of the loss when an answer to its HELLO contains one of its own statements,
-//! from a higher view than its log shows. Also, after each start a replica signs nothing until q −
-//! 1 others have answered its HELLO.
+//! A replica learns of the loss when an answer to its HELLO contains a statement that the replica
+//! itself signed, in a higher view than any in its log. Also, after each start a replica signs
+//! nothing until q − 1 others have answered its HELLO.
 
 use super::{Violation, own_statement};
 use quorate_pbft::{Phase, ReplicaStatus};
@@ -12,17 +12,17 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What members have learned from the answers to their HELLOs.
 #[derive(Debug, Default)]
 pub(crate) struct Amnesia {
-    /// For each member that learned of lost votes: how often the member had started by then, and
-    /// the epoch and view of the highest lost vote.
+    /// For each member that learned of lost votes: how many times the member had started by then,
+    /// and the epoch and view of the highest lost vote.
     shown: BTreeMap<ReplicaId, (u64, (Epoch, View))>,
-    /// For each member: how often it has started, and the members that have answered its HELLO
+    /// For each member: how many times it has started, and the members that have answered its HELLO
     /// since the latest start.
     answered: BTreeMap<ReplicaId, (u64, BTreeSet<ReplicaId>)>,
 }
 
 impl Amnesia {
-    /// Notes an answer to a HELLO. The process `at` sent this HELLO when it started for the
-    /// `start`-th time.
+    /// Records the `reply` of member `from` to the HELLO that member `at` sent on its `start`-th
+    /// startup.
     pub(crate) fn hello_answered(
         &mut self,
         from: ReplicaId,

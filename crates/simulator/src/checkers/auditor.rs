@@ -21,7 +21,7 @@ pub(crate) struct Auditor {
     left: BTreeMap<ReplicaId, View>,
     /// For each view and slot, the first correct member that sent a COMMIT, and the digest in it.
     committed_to: BTreeMap<(View, Seq), (ReplicaId, Digest)>,
-    /// Each member's COMMIT of the highest view for each slot.
+    /// For each member and slot, the member's COMMIT with the highest view.
     commits: BTreeMap<(ReplicaId, Seq), (View, Digest)>,
     offenders: BTreeSet<ReplicaId>,
     /// Members that contradicted one of their own statements. ATTESTs do not count, since logs do
@@ -45,8 +45,8 @@ impl Auditor {
         Ok(())
     }
 
-    /// Notes a message of a faulty member. A contradiction convicts the member, but is no
-    /// violation.
+    /// Records a message from a faulty member. A contradiction convicts the member but does not
+    /// count as a property violation.
     pub(crate) fn lied(&mut self, from: ReplicaId, message: &Message) {
         if self.convicts(from, message).is_err() {
             self.offenders.insert(from);

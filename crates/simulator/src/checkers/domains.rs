@@ -3,8 +3,8 @@
 use super::{Violation, signed};
 use quorate_types::{Epoch, LedgerId, Members, Message, SignedStatement, Statement};
 
-/// The statements of every kind that has the same fields as `statement`, including its own kind.
-/// Empty for a VIEW-CHANGE or NEW-VIEW.
+/// Copies of `statement`, one for each kind of statement that has the same fields, including the
+/// original kind. Empty for a VIEW-CHANGE or NEW-VIEW.
 fn other_kinds(statement: &Statement) -> Vec<Statement> {
     match statement.clone() {
         Statement::PrePrepare { view, seq, digest }

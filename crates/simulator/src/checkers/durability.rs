@@ -15,8 +15,8 @@ const PROPERTY: &str = "D durable before sent";
 /// `message`. A COMMIT also needs its prepared certificate and its batch.
 pub(crate) fn holds(from: ReplicaId, message: &Message, records: &[Record]) -> Result<(), Violation> {
     let Some(signed) = own_statement(from, message) else { return Ok(()) };
-    // A replica that starts from this log no longer votes at or below the stable checkpoint, nor
-    // does its VIEW-CHANGE name these slots (N2, V2).
+    // A replica that restarts from this log neither votes in slots at or below the stable
+    // checkpoint nor names them in a VIEW-CHANGE (N2, V2).
     let behind = |seq: Seq| records.iter().any(|record| checkpoint(record) >= Some(seq.get()));
     let vote = !matches!(signed.statement, Statement::Attest { .. });
     let over = vote && signed.statement.seq().is_some_and(behind);
@@ -175,7 +175,7 @@ pub(crate) fn refuses_to_contradict(
     }
 }
 
-/// The violation for a replica that could not start after a crash at this moment.
+/// Returns the violation to report when replica `from` would fail to restart after a crash.
 pub(crate) fn not_restarted(from: ReplicaId, why: &str) -> Result<(), Violation> {
     Err(Violation { property: PROPERTY, what: format!("{from} would not start after a crash: {why}") })
 }
@@ -231,8 +231,8 @@ fn allows(record: &Record, signed: &SignedStatement) -> bool {
         }
         (Statement::Attest { seq, .. }, record) => covers(record, *seq),
         (Statement::ViewChange { .. }, Record::ViewChange(view_change)) => view_change.statement == *signed,
-        // A replica that has entered the VIEW-CHANGE's view, or a higher one, sends no other
-        // VIEW-CHANGE for that view (V2).
+        // A replica sends no further VIEW-CHANGE for a view once it has entered that view or a
+        // higher one (V2).
         (Statement::ViewChange { view, .. }, Record::NewView(new_view)) => new_view.view() >= *view,
         (Statement::ViewChange { view, .. }, Record::Anchor { view: at, active, .. }) => {
             at > view || (at == view && *active)
@@ -242,7 +242,7 @@ fn allows(record: &Record, signed: &SignedStatement) -> bool {
     }
 }
 
-/// The view in which a replica starts because of this record.
+/// The view in which a replica would start after replaying `record`.
 fn view_of(record: &Record) -> Option<View> {
     match record {
         Record::Anchor { view, .. } => Some(*view),

@@ -1,5 +1,5 @@
-//! Properties S17 and G5: an epoch opens with a certificate of the last block before it, and no key
-//! ever belongs to two members.
+//! Properties S17 and G5: an epoch opens with a certificate of the previous epoch's last block, and
+//! no key ever belongs to two members.
 
 use super::{Violation, outcomes};
 use quorate_types::{Epoch, Members, PublicKey, Seq};

@@ -1,5 +1,5 @@
 //! Property S15: while the holder of a lease may still rely on it, no other client gets this lease
-//! (N11). This holds only if clocks err within their bounds.
+//! (N11). The property holds only while clock errors stay within their bounds.
 
 use super::Violation;
 use crate::replica::EPOCH_MS;
@@ -9,8 +9,8 @@ use quorate_types::{LedgerTime, Operation, OperationOutput, Operations, Transact
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The wall clock of a client when it sends this transaction. The clock errs by at most half of
-/// `max_clock_skew`, and differently for each transaction.
+/// What a client's wall clock reads when the client sends transaction `id`. The clock's error
+/// varies from one transaction to the next, and is at most half of `max_clock_skew`.
 fn wall_clock(id: &TransactionId, asked: Duration, max_clock_skew: Duration) -> LedgerTime {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let skew = millis(max_clock_skew);
@@ -31,7 +31,7 @@ fn free_from(expires: LedgerTime, max_clock_skew: Duration) -> Duration {
 pub(crate) struct Leases {
     /// The fencing token of each lease, and the time until which its holder relies on it.
     held: BTreeMap<Vec<u8>, (u64, Duration)>,
-    /// Whether some clock erred by more than half of `max_clock_skew`. The ledger then gives no
+    /// Whether some clock was off by more than half of `max_clock_skew`. The ledger then gives no
     /// guarantee for leases.
     clocks_err: bool,
 }
@@ -83,7 +83,7 @@ impl Leases {
     }
 
     /// Checks that a holder does not rely on a lease for longer than the ledger guarantees, even if
-    /// no other client wants it.
+    /// no other client wants the lease.
     fn counted_on(
         &self,
         name: &[u8],

@@ -3,7 +3,7 @@
 use super::Violation;
 use quorate_pbft::ReplicaStatus;
 
-/// Checks collections, given as name, size and bound.
+/// Checks that no collection exceeds its bound. Each item of `sizes` is (name, size, bound).
 pub(crate) fn within(
     status: &ReplicaStatus,
     sizes: impl IntoIterator<Item = (&'static str, usize, usize)>,

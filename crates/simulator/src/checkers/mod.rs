@@ -52,7 +52,7 @@ fn signed(message: &Message) -> Option<&SignedStatement> {
     }
 }
 
-/// The statement that the sender of a message signed itself. Repairs and certificates also carry
+/// The statement in `message`, if the sender `from` signed it. Repairs and certificates also carry
 /// statements of others, for which the sender is not responsible.
 fn own_statement(from: ReplicaId, message: &Message) -> Option<&SignedStatement> {
     signed(message).filter(|signed| signed.signer == from)
@@ -73,7 +73,7 @@ pub struct Checkers {
     /// The members of each epoch that has begun.
     sets: BTreeMap<Epoch, Members>,
     parameters: Parameters,
-    /// Members that may be faulty. Their statements violate no property.
+    /// Members that may be faulty. Their statements never count as property violations.
     pub faulty: BTreeSet<ReplicaId>,
     pub agreement: Agreement,
     /// One auditor for each epoch, because statements of one epoch do not bind in another (M1).
@@ -138,7 +138,7 @@ impl Checkers {
         self.note(checked);
     }
 
-    /// The epoch that all members should reach. Each change of members begins a new one (property
+    /// The epoch that all members should reach. Each change of members begins a new epoch (property
     /// L4).
     pub(crate) fn latest_epoch(&self) -> Epoch {
         self.reference.latest_epoch()
@@ -155,19 +155,20 @@ impl Checkers {
         self.reference.may_send(key, time)
     }
 
-    /// The proposals that are waiting for approvals. They change clients, operators or members.
+    /// The governance proposals that are awaiting approval. Each would change the clients,
+    /// operators or members.
     pub(crate) fn waiting_proposals(&self) -> impl Iterator<Item = TransactionId> {
         self.reference.access.waiting()
     }
 
-    /// The last block of the epoch in which a message was signed. Returns the maximum number if the
-    /// agreed blocks do not determine this block yet.
+    /// The last block of the epoch in which `message` was signed. Returns the largest possible
+    /// `Seq` if the agreed blocks do not yet determine where that epoch ends.
     pub(crate) fn end_of_epoch_of(&self, message: &Message) -> Seq {
         let end = signed(message).and_then(|signed| self.reference.end(signed.epoch));
         end.unwrap_or(Seq::MAX)
     }
 
-    /// Announces that more than `f` members are Byzantine.
+    /// Tells the checkers that more than `f` members are Byzantine.
     pub(crate) fn expect_too_many_faults(&mut self) {
         self.too_many_faults = true;
     }
@@ -286,7 +287,7 @@ impl Checkers {
         }
     }
 
-    /// Notes an answer that a member receives to its HELLO (D6).
+    /// Records an answer to a member's HELLO (D6).
     pub(crate) fn hello_answered(
         &mut self,
         from: ReplicaId,
@@ -297,9 +298,9 @@ impl Checkers {
         self.amnesia.hello_answered(from, start, status, reply);
     }
 
-    /// Checks a message against the answers that its sender got to its HELLO. `start` holds the
-    /// sender and how often it has started. A replica that learns that it has lost votes must sign
-    /// nothing more (S16).
+    /// Checks `message` against the HELLO replies that its sender has received. `start` holds the
+    /// sender's id and how many times the sender has started. A replica that learns that it has
+    /// lost votes must sign nothing more (S16).
     pub(crate) fn remembers(&mut self, start: (ReplicaId, u64), message: &Message) {
         let checked = self.amnesia.sent(start, message, self.members.quorums().strong());
         self.note(checked);
@@ -330,8 +331,8 @@ impl Checkers {
         }
     }
 
-    /// Checks the status of a member, and its collections. Each collection has a name, a size and a
-    /// bound.
+    /// Checks a member's `status` and the sizes of its collections. Each item of `sizes` is (name,
+    /// size, bound).
     pub(crate) fn seen(
         &mut self,
         incarnation: u64,
@@ -357,8 +358,8 @@ impl Checkers {
         }
     }
 
-    /// Notes that an opened log lacks records that it had to keep. A faulty disk may lose records,
-    /// but the log must detect damage.
+    /// Notes that `member` reopened its log, and that records which should have survived are
+    /// missing. A faulty disk may lose records, but the log must detect damage.
     pub(crate) fn lost_records(&mut self, member: ReplicaId, lost: LostRecords) {
         let (property, what) = match lost {
             LostRecords::Damaged(what) => ("D4 damage is no torn tail", what),
