@@ -14,21 +14,21 @@ pub struct Workload {
     pub clients: usize,
     /// The number of transactions that a client keeps in flight.
     pub under_way: usize,
-    /// The rate of steps in which a client starts another transaction.
+    /// The probability that a client starts another transaction in a given step.
     pub starts: u64,
     /// Whether clients alternate between a busy and an idle second.
     pub burst: bool,
-    /// The number of keys. Few keys mean more conflicts.
+    /// How many keys the clients read and write. Fewer keys mean more conflicts.
     pub keys: u64,
     /// The number of bytes added to every value.
     pub value_bytes: usize,
-    /// The rate of new transactions for which the client also signs a rival, a different
-    /// transaction with the same number (behaviour 43).
+    /// The probability that a client also signs a rival when it starts a transaction. A rival is a
+    /// different transaction with the same number (behaviour 43).
     pub rivals: u64,
     /// The rate of submissions that go to two gateways at once.
     pub copies: u64,
-    /// The rate of steps in which a client sends a transaction that can never commit (behaviours 44
-    /// and 45).
+    /// The probability, per step, that a client sends a transaction that can never commit
+    /// (behaviours 44 and 45).
     pub nonsense: u64,
     /// The rate of transactions that use a lease.
     pub leases: u64,
@@ -57,7 +57,7 @@ pub(crate) struct Clients {
 impl Clients {
     pub(crate) fn new(workload: Workload) -> Self {
         Self {
-            // The last entry is for the operator. `join` adds entries for other people after it.
+            // The last entry is for the operator. `join` appends entries for other senders later.
             next: vec![0; workload.clients + 1],
             workload,
             waiting: BTreeMap::new(),
@@ -77,7 +77,7 @@ impl Clients {
         self.next.len() - 1
     }
 
-    /// The number of the next transaction of the sender at index `place`.
+    /// The transaction number that the sender at index `place` will use next.
     pub(crate) fn next_number(&self, place: usize) -> u64 {
         self.next[place]
     }
@@ -94,7 +94,7 @@ impl Clients {
         self.waiting.insert((place, number, 0), Waiting { transaction, again: cluster.now() });
     }
 
-    /// Takes out all transactions without an outcome.
+    /// Removes and returns all transactions that have no outcome yet.
     #[cfg(test)]
     pub(crate) fn take_all(&mut self) -> Vec<SignedTransaction> {
         std::mem::take(&mut self.waiting).into_values().map(|waiting| waiting.transaction).collect()
@@ -112,8 +112,8 @@ impl Clients {
         self.waiting.iter().filter(move |(_, waiting)| may_send(waiting)).map(|(key, _)| key)
     }
 
-    /// The number of earlier transactions that still need an outcome. A transaction counts if its
-    /// client started it before [`Self::marks`] returned `marks`.
+    /// How many transactions still need an outcome, among those that started before [`Self::marks`]
+    /// returned `marks`.
     pub(crate) fn waiting_since(&self, cluster: &Cluster, marks: &[u64]) -> usize {
         self.entitled(cluster).filter(|(client, number, _)| *number < marks[*client]).count()
     }
@@ -123,7 +123,7 @@ impl Clients {
         self.entitled(cluster).count()
     }
 
-    /// Submits a governance call of the operator.
+    /// Submits the governance call `asked` on behalf of the operator.
     pub(crate) fn governance_call(&mut self, cluster: &Cluster, asked: &Governance) {
         let operator = self.workload.clients;
         let transaction = cluster.governance_call(self.next[operator], asked);
@@ -135,7 +135,7 @@ impl Clients {
         self.is_busy(self.workload.clients)
     }
 
-    /// Handles answers, starts new transactions, and repeats transactions that are due.
+    /// Handles answers, starts new transactions, and resends those that are due for a retry.
     pub(crate) fn act(&mut self, cluster: &mut Cluster) {
         while let Some((token, answer)) = cluster.answers.pop_front() {
             self.on_answer(cluster, token, &answer);
@@ -215,8 +215,8 @@ impl Clients {
                 let done = match cluster.stored_outcome(gateway, &waiting.transaction) {
                     StoredOutcome::Proven => true,
                     StoredOutcome::Pending => false,
-                    // This gateway has removed the block. The client gives up only if all honest
-                    // members have removed it.
+                    // This gateway has pruned the block. The client gives up only if all honest
+                    // members have pruned it.
                     StoredOutcome::Pruned => cluster.is_outcome_pruned(&waiting.transaction),
                 };
                 if done {
@@ -234,7 +234,7 @@ impl Clients {
     }
 }
 
-/// Draws any member as the gateway.
+/// Picks a random member as the gateway.
 fn gateway(cluster: &mut Cluster) -> ReplicaId {
     let n = u64::from(cluster.members().count());
     ReplicaId::new(u16::try_from(cluster.random.below(n)).unwrap_or(0))
@@ -246,8 +246,8 @@ pub(crate) fn operations(
     workload: &Workload,
     (client, number, rival): (usize, u64, u8),
 ) -> Operations {
-    // Runs without leases must not draw a random number here, because this would change all random
-    // choices that follow.
+    // Runs without leases must not draw a random number for leases, because an extra draw would
+    // change all later random choices.
     if workload.leases > 0 && random.permille(workload.leases) {
         return Operations(vec![of_lease(random, client)]);
     }

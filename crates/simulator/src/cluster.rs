@@ -67,7 +67,7 @@ impl Sent {
 #[derive(Clone, Debug)]
 enum ScheduledEvent {
     Deliver(InFlight),
-    /// The receiver has spent the time for decoding and verifying the message (see [`Costs`]).
+    /// The receiver has finished decoding and verifying the message (see [`Costs`]).
     Handle(InFlight),
     /// The execution thread hands a result to the core.
     Done {
@@ -83,7 +83,7 @@ enum ScheduledEvent {
         member: ReplicaId,
         incarnation: u64,
     },
-    /// The replica's epoch is over, so it restarts as a member of the next one.
+    /// The replica's epoch is over, so the replica restarts as a member of the next epoch.
     OpenEpoch {
         member: ReplicaId,
         incarnation: u64,
@@ -154,7 +154,7 @@ pub struct Cluster {
     /// Answers to clients, oldest first. Each has the token that [`Self::submit`] returned.
     pub answers: VecDeque<(u64, Answer)>,
     pub reports: Vec<(ReplicaId, Report)>,
-    /// Recorded events; `None` records nothing.
+    /// The recorded events, or `None` if recording is off.
     pub story: Option<Vec<StoryEvent>>,
     next_token: u64,
     /// The replicas that will crash in their next log sync, each with the point and the kind of its
@@ -166,13 +166,16 @@ pub struct Cluster {
     agreed_lies: Agreed,
     /// The Byzantine replicas.
     adversaries: BTreeMap<ReplicaId, Adversary>,
-    /// The permille of sent messages that get a restart check: the simulator starts a replica from
-    /// the disk that a crash would leave. This replica must refuse to contradict the message.
+    /// The share of sent messages, in permille, that get a restart check. The check starts a
+    /// replica from the sender's disk as a crash would leave it. That replica must refuse to
+    /// contradict the message.
     durability_checks: u64,
-    /// The permille of state installations that a kill interrupts between two writes.
+    /// The share of state installations, in permille, in which the process is killed between two
+    /// writes.
     pub(crate) cut_installs: u64,
     pub events: u64,
-    /// A hash of all sent messages and their times. It is equal in two runs of one seed.
+    /// A hash of all sent messages and their times. Two runs with the same seed produce the same
+    /// hash.
     pub trace: u64,
 }
 
@@ -180,7 +183,7 @@ impl Cluster {
     /// Creates a cluster whose replicas have not started.
     ///
     /// # Panics
-    /// If the setup does not give a valid genesis.
+    /// If `setup` does not yield a valid genesis.
     pub fn new(setup: &Setup, network: Network, seed: u64) -> Self {
         let genesis = setup::genesis(setup);
         genesis.check().expect("the setup must give a valid genesis");
@@ -232,8 +235,8 @@ impl Cluster {
         self.now
     }
 
-    /// Sets the permille of sent messages that get a restart check. The check verifies that the
-    /// sender would not contradict the message after a crash.
+    /// Sets the share of sent messages, in permille, that get a restart check. The check verifies
+    /// that the sender would not contradict the message after a crash.
     pub fn set_durability_checks(&mut self, permille: u64) {
         self.durability_checks = permille;
     }
@@ -265,19 +268,20 @@ impl Cluster {
         self.nodes[member.index()].process.as_ref().map(|process| process.host.status())
     }
 
-    /// Starts a member from what its disks hold.
+    /// Starts `member` from the contents of its disks.
     ///
     /// # Panics
-    /// If the disks are damaged, or if the replica is not a member of the epoch on its disks.
+    /// If the disks are damaged, or if the replica is not a member of the epoch recorded on its
+    /// disks.
     pub fn start(&mut self, member: ReplicaId) {
         self.try_start(member).unwrap_or_else(|why| panic!("{member} does not start: {why}"));
     }
 
-    /// Starts a member from what its disks hold.
+    /// Starts `member` from the contents of its disks.
     ///
     /// # Errors
-    /// Returns why the member does not start: its disks are damaged, or it is not a member of the
-    /// epoch that they record.
+    /// If the disks are damaged, or if the replica is not a member of the epoch recorded on its
+    /// disks.
     pub fn try_start(&mut self, member: ReplicaId) -> Result<(), String> {
         if self.is_up(member) {
             return Ok(());
@@ -373,8 +377,8 @@ impl Cluster {
         }
     }
 
-    /// Acts as the log thread: syncs the records of all waiting outboxes once, then releases their
-    /// effects (D1).
+    /// Acts as the log thread: makes the records of all waiting outboxes durable with a single
+    /// sync, then releases their effects (D1).
     fn sync(&mut self, member: ReplicaId) {
         let planned = self.planned_crashes.remove(&member);
         let node = &mut self.nodes[member.index()];
@@ -382,7 +386,8 @@ impl Cluster {
         process.sync_due = false;
         let outboxes: Vec<Outbox> = process.outboxes.drain(..).collect();
         match planned {
-            // The sync fails. Then `crash` draws how much of the unsynced write survives.
+            // The sync fails. `crash` then chooses at random how much of the unsynced write
+            // survives.
             Some((CrashPoint::BeforeSync, CrashKind::PowerCut)) => node.disks.log.fail_syncs(),
             Some((CrashPoint::BeforeSync, CrashKind::Kill)) => node.disks.log.omit_syncs(),
             _ => {}
@@ -393,7 +398,8 @@ impl Cluster {
             self.checkers.accepted(member, &new_view);
         }
         let Ok(Released { effects, reserved }) = released else {
-            // D3: a failed sync ends the process, and no waiting message leaves.
+            // D3: a failed sync ends the process, and the messages that waited for the sync are
+            // never sent.
             return match planned {
                 Some((_, kind)) => self.end_as(member, kind),
                 None => self.exit(member),
@@ -413,7 +419,8 @@ impl Cluster {
         }
     }
 
-    /// Submits a transaction to a gateway. Returns the token of its answer in [`Self::answers`].
+    /// Submits a transaction to a gateway. Returns the token that will identify the answer in
+    /// [`Self::answers`].
     ///
     /// # Panics
     /// If the signature of the transaction is invalid.
@@ -459,8 +466,8 @@ impl Cluster {
         }
     }
 
-    /// Handles the next event that is scheduled up to the time `until`, and returns true. If there
-    /// is none, sets the time to `until` and returns false.
+    /// Handles the next event and returns `true`, if that event is due by `until`. Otherwise
+    /// advances the time to `until` and returns `false`.
     pub fn step(&mut self, until: u64) -> bool {
         let Some(entry) = self.schedule.first_entry().filter(|entry| entry.key().0 <= until) else {
             self.now = self.now.max(until);
@@ -509,7 +516,7 @@ impl Cluster {
         }
     }
 
-    /// Shows the checkers the status of all running replicas.
+    /// Reports the status of every running replica to the checkers.
     pub fn observe(&mut self) {
         for node in &self.nodes {
             if let Some(process) = &node.process {
@@ -521,7 +528,7 @@ impl Cluster {
         self.checkers.seen_together(&together);
     }
 
-    /// Advances the virtual time by `duration` and handles all events until then.
+    /// Advances the virtual time by `duration` and handles all events that fall due in that period.
     pub fn run_for(&mut self, duration: Duration) {
         let until = self.now + u64::try_from(duration.as_micros()).unwrap_or(u64::MAX / 2);
         while self.step(until) {}

@@ -1,5 +1,6 @@
-//! Gives the work of replicas a duration. With [`Costs`], each replica does one task at a time and
-//! sends over a link of limited bandwidth. Without [`Costs`], computing and sending take no time.
+//! Models how long the replicas' work takes. With [`Costs`], each replica does one task at a time
+//! and sends over a link of limited bandwidth. Without [`Costs`], computing and sending take no
+//! time.
 
 use quorate_types::{Message, Signature, SignedTransaction};
 use std::collections::BTreeSet;
@@ -26,7 +27,7 @@ pub struct Costs {
     pub bytes_per_second: u64,
 }
 
-/// The work of one replica so far, and the time until which it is busy.
+/// The work that one replica has done so far, and when the replica will be idle again.
 #[derive(Clone, Debug, Default)]
 pub struct Meter {
     /// CPU time in nanoseconds.
@@ -50,7 +51,8 @@ impl Meter {
         self.busy_until.div_ceil(1_000)
     }
 
-    /// Receives a message. Returns the time at which it is decoded and verified, in microseconds.
+    /// Receives a message. Returns the time at which the replica finishes decoding and verifying
+    /// the message, in microseconds.
     pub(crate) fn receive(&mut self, costs: &Costs, now: u64, message: &Message, bytes: usize) -> u64 {
         let nanoseconds = costs.carrying(bytes) + costs.verify_ns * self.not_checked_yet(message);
         self.work(now, nanoseconds)
@@ -62,7 +64,7 @@ impl Meter {
         self.work(now, costs.call_ns + costs.verify_ns);
     }
 
-    /// Sends a message to one receiver. Returns the delay until its last byte has left, in
+    /// Sends a message to one receiver. Returns the delay until the last byte has been sent, in
     /// microseconds.
     pub(crate) fn send(&mut self, costs: &Costs, now: u64, bytes: usize) -> u64 {
         self.messages += 1;

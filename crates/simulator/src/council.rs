@@ -1,5 +1,6 @@
-//! Lets clients and operators come, go and cheat while a seed runs (A). Operators add, freeze and
-//! remove clients and each other, thieves replace stolen keys, and removed keys go on sending.
+//! Simulates clients and operators that join, leave and cheat during a run (A). Operators add,
+//! freeze and remove clients and each other, thieves replace stolen keys, and holders of removed
+//! keys keep sending transactions.
 
 use crate::clients::{Clients, operations};
 use crate::cluster::Cluster;
@@ -29,14 +30,14 @@ struct Person {
 /// All people who take part in changes of clients and operators.
 #[derive(Debug)]
 pub(crate) struct Council {
-    /// The rate of steps in which someone does something, in permille.
+    /// The probability, in permille, that someone acts in a given step.
     rate: u64,
     people: Vec<Person>,
     longest_timeout_ms: u64,
 }
 
 impl Council {
-    /// Starts with the clients and the operator of the genesis. If `rate` is zero, they do nothing.
+    /// Starts with the clients and the operator of the genesis. If `rate` is zero, nobody acts.
     pub(crate) fn new(cluster: &Cluster, clients: &mut Clients, rate: u64, longest_timeout_ms: u64) -> Self {
         let mut council = Self { rate, people: Vec::new(), longest_timeout_ms };
         if rate > 0 {
@@ -50,8 +51,8 @@ impl Council {
         self.people.push(Person { key, place: clients.join(), operates });
     }
 
-    /// Lets a random person do something, unless the person still waits for an answer. Before
-    /// anyone else acts, the operator raises the ledger's rules to version `RULES`.
+    /// Lets a random person act, unless that person is still waiting for an answer. Before anyone
+    /// else acts, the operator raises the ledger's rules to version `RULES`.
     pub(crate) fn act(&mut self, cluster: &mut Cluster, clients: &mut Clients) {
         if self.rate == 0 {
             return;
@@ -85,7 +86,7 @@ impl Council {
     }
 
     /// Replaces a client's key, as its owner or a thief would. From then on, transactions come from
-    /// both keys.
+    /// both the old key and the new one.
     fn replace_key(&mut self, cluster: &Cluster, clients: &mut Clients, person: &Person) -> Vec<u8> {
         let new = self.new_key();
         let at_once = self.people.len().is_multiple_of(2);
@@ -98,7 +99,7 @@ impl Council {
         TestSigner::named(&format!("person {}", self.people.len()))
     }
 
-    /// Draws what an operator asks for.
+    /// Draws a random operator request.
     fn request(&mut self, cluster: &mut Cluster, clients: &mut Clients) -> Vec<u8> {
         let waiting: Vec<_> = cluster.checkers.waiting_proposals().collect();
         if !waiting.is_empty() && cluster.random.permille(600) {
@@ -115,7 +116,8 @@ impl Council {
         AccessRequest::Propose { changes }.to_payload()
     }
 
-    /// Draws one change. The ledger must refuse some of these changes, because they are impossible.
+    /// Draws one access change. Some of the changes drawn are illegal, and the ledger must refuse
+    /// them.
     fn change(&mut self, random: &mut Random, clients: &mut Clients) -> AccessChange {
         let anyone = |people: &[Person], random: &mut Random| -> PublicKey {
             people[random.index(people.len())].key.public_key()
@@ -145,16 +147,16 @@ impl Council {
                 api: random.permille(500).then(|| "https://api".to_owned()),
             },
             _ => {
-                // Keep the longest timeout of the genesis, because the run derives the deadline for
-                // answers to clients from that timeout.
+                // Leave the genesis's `view_timeout_max_ms` unchanged, because the run uses it to
+                // compute how long clients may wait for answers.
                 let longest_ms = self.longest_timeout_ms;
                 AccessChange::SetViewTimeouts { first_ms: longest_ms / random.pick(&[2, 4, 8]), longest_ms }
             }
         }
     }
 
-    /// Adds a person who sends transactions at once, even if operators have not registered the
-    /// person's key yet.
+    /// Adds a person who starts sending transactions immediately, even if operators have not
+    /// registered the person's key yet.
     fn newcomer(&mut self, clients: &mut Clients, operates: bool) -> NamedKey {
         let (name, key) = (format!("person {}", self.people.len()), self.new_key());
         let named = NamedKey { name, key: key.public_key() };

@@ -9,8 +9,8 @@ use crate::link::LinkFaults;
 use crate::random::Random;
 use quorate_types::{Parameters, ReplicaId};
 
-/// Behaviour 37 needs a change of the Byzantine replica's keys. So it is drawn together with this
-/// change.
+/// Behaviour 37 needs the Byzantine replica to rotate its keys, so the behaviour and the rotation
+/// are drawn together.
 const RETIRED_KEY: u16 = 37;
 /// Behaviour 55 attacks leases, so it is drawn only in runs with leases.
 const OLD_TIMES: u16 = 55;
@@ -27,42 +27,42 @@ pub enum HardwareFault {
     Damage(DiskFault),
     /// Syncs report success and write nothing.
     LyingSync,
-    /// Bits of its memory flip.
+    /// Bits flip in the member's memory.
     Memory,
 }
 
-/// The configuration of a seed. A rate of faults is the permille of steps (of 20 ms each) in which
-/// the fault occurs.
+/// The configuration of a seed. Each fault rate is the probability, in permille, that the fault
+/// occurs in a 20 ms step.
 #[derive(Clone, Debug)]
 pub struct Draw {
     pub n: u16,
     pub parameters: Parameters,
     pub faults: LinkFaults,
-    /// The rate of crashes of a replica by a power cut.
+    /// The rate at which replicas lose power.
     pub crashes: u64,
     /// The additional rate of crashes while some member is in a view change.
     pub view_change_crashes: u64,
-    /// The rate of kills of a process.
+    /// The rate at which processes are killed.
     pub kills: u64,
-    /// The rate of changes of the partition.
+    /// The rate at which the network partition changes.
     pub partitions: u64,
     /// The rate at which links begin to hold back all messages, for up to 5 seconds.
     pub clogs: u64,
-    /// The rate of pauses of a process, for up to three view timeouts.
+    /// The rate at which processes pause. A pause lasts up to three view timeouts.
     pub pauses: u64,
-    /// The rate of jumps of a wall clock.
+    /// The rate at which wall clocks jump.
     pub clock_jumps: u64,
     /// The speed of each member's monotonic clock, in permille.
     pub clock_rates: Vec<u64>,
     /// The duration of each member's log syncs, in microseconds.
     pub syncs: Vec<u64>,
-    /// The duration of executing a block at each member, in microseconds.
+    /// How long each member takes to execute a block, in microseconds.
     pub executions: Vec<u64>,
     /// The rate at which the syncs of a member's log begin to fail.
     pub sync_failures: u64,
     /// The rate at which a member's disks fill up.
     pub full_disks: u64,
-    /// The rate of changes of a member's keys. There is no second change while one is pending.
+    /// The rate at which members rotate their keys. At most one rotation is pending at a time.
     pub changes: u64,
     /// The rate at which clients and operators act: they write data, or they change who may write
     /// (A).
@@ -78,11 +78,11 @@ pub struct Draw {
     pub liars: Vec<(ReplicaId, Vec<u16>)>,
     /// Members with faulty disks or memory.
     pub faulty_hardware: Vec<(ReplicaId, HardwareFault)>,
-    /// Members that stay down in the healing phase, which follows the phase with faults. At most f
-    /// members stay down or are faulty.
+    /// Members that stay down in the healing phase, which follows the phase with faults. These
+    /// members and the faulty ones together number at most f.
     pub dead: Vec<ReplicaId>,
-    /// The bytes that a replica may send in answer to one STATUS (R1). Some seeds draw so few that
-    /// repair takes many rounds.
+    /// How many bytes a replica may send in answer to one STATUS (R1). Some seeds draw such a small
+    /// budget that repair takes many rounds.
     pub repair_bytes: usize,
     /// How many requests must be waiting before the primary proposes a block while another block is
     /// in flight (N1).
@@ -90,11 +90,11 @@ pub struct Draw {
     /// The number of blocks that each member keeps below its durable state; `None` keeps all. A
     /// replica that needs older blocks must fetch a state (T).
     pub retain_blocks: Vec<Option<u64>>,
-    /// Whether clients keep sending in the healing phase. Even then, transactions from before this
-    /// phase must get answers.
+    /// Whether clients keep sending in the healing phase. Transactions submitted before that phase
+    /// must be answered despite the load.
     pub load_while_healing: bool,
-    /// The approximate message delay in the healing phase, in microseconds. In one seed in five it
-    /// may be too long for the first view timeout (V6).
+    /// The approximate message delay in the healing phase, in microseconds. In one seed in five the
+    /// delay may be too long for the first view timeout (V6).
     pub healed_delay: u64,
     /// Members whose NEW-VIEW messages are lost even in the healing phase. Seeds draw no such
     /// members; only the tests of the liveness check set them.
@@ -128,8 +128,8 @@ fn changes(seed: u64) -> u64 {
     on(&mut Random::new(seed ^ 0x0C4A_96E5), 200, 40)
 }
 
-/// Changes of clients and operators are more frequent in runs without faults. In these runs they
-/// must not cause a view change.
+/// Draws the rate of access changes. The rate is higher in fault-free runs, which check that access
+/// changes cause no view change.
 fn access_changes(seed: u64, calm: bool) -> u64 {
     let mut random = Random::new(seed ^ 0x4D24_6B84);
     if random.permille(if calm { 400 } else { 100 }) { random.between(100, 600) } else { 0 }
@@ -172,7 +172,8 @@ fn add_separate_behaviours(
     let old_times = leases(seed) > 0 && Random::new(seed ^ 0x01D7_13E5).permille(400);
     if old_times {
         // Behaviour 55 proposes old times. With a longer view timeout, backups accept older times
-        // without suspecting the primary (N2). So the timeout is long here.
+        // without suspecting the primary (N2). Runs with this behaviour therefore use a long
+        // timeout.
         (parameters.view_timeout_ms, parameters.view_timeout_max_ms) = (1_000, 8_000);
     }
     let one_signer = Random::new(seed ^ 0x051A_6E12).permille(80);
@@ -188,7 +189,8 @@ fn add_separate_behaviours(
     behaviours.extend(drawn.into_iter().filter(|(_, drawn)| *drawn).map(|(behaviour, _)| behaviour));
 }
 
-/// Most clusters have 4 members: they run faster, and most faults already show in them.
+/// Draws the cluster size. Most clusters have 4 members, because small clusters run faster and are
+/// enough to expose most faults.
 fn cluster_size(random: &mut Random) -> u16 {
     let n = match random.below(100) {
         0..2 => random.between(8, 13),
@@ -258,7 +260,7 @@ impl Draw {
             access_changes: if too_many_liars { 0 } else { access_changes(seed, false) },
             membership_attacks,
             workload: Workload { leases: leases(seed), ..workload(random) },
-            // Long enough for more than half of the seeds to reach their number of blocks.
+            // Long enough for more than half of the seeds to reach the target in `blocks`.
             steps: random.between(280, 900) * 3 / 2 / (1 + u64::from(n > 7)),
             blocks: random.between(101, 112),
             liars,
@@ -287,7 +289,7 @@ impl Draw {
         self.parameters.view_timeout_max_ms / 8 * random.between(400, 1_000) * 1_000 / fastest
     }
 
-    /// A run without faults: every violation in it is a defect of the code.
+    /// Draws a run without faults. Any violation in such a run indicates a bug.
     fn calm(random: &mut Random, n: u16) -> Self {
         let members = usize::from(n);
         Self {

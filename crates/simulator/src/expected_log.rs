@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// Records that an opened log lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LostRecords {
-    /// Synced records are gone: a fault of the log or the disk.
+    /// Synced records are missing, so the log or the disk is faulty.
     Synced(String),
     /// The disk was damaged, and the log did not detect it (D4).
     Damaged(String),
@@ -30,8 +30,8 @@ pub(crate) struct ExpectedLog {
     /// records that no later write confirms. Damage to more bytes may also destroy the write that
     /// confirms earlier records. The log may then mistake all these records for a torn tail.
     spoilt: usize,
-    /// The records of a compaction that a crash may have interrupted. The crash leaves the old log
-    /// or the new one.
+    /// The records written by a compaction that a crash may have interrupted. After such a crash,
+    /// the disk holds either the old log or the compacted one.
     pub(crate) replacing: Option<Vec<Record>>,
     /// The NEW-VIEWs that were appended since the last [`Self::take_new_views`].
     new_views: Vec<Arc<NewView>>,
@@ -47,11 +47,11 @@ impl ExpectedLog {
         std::mem::take(&mut self.new_views)
     }
 
-    /// Compares `records`, which the log returned at a start, with the expected records. From then
+    /// Compares `records`, which the log returned at startup, with the expected records. From then
     /// on, the model expects `records`.
     ///
     /// # Errors
-    /// If records are missing that the log had to keep (D1, D4).
+    /// If the log has lost records that it had to keep (D1, D4).
     pub(crate) fn found(&mut self, records: &[Record]) -> Result<(), LostRecords> {
         let claimed = records.len();
         let next = std::mem::replace(self, Self { durable: records.to_vec(), claimed, ..Self::default() });
@@ -72,7 +72,7 @@ impl ExpectedLog {
 }
 
 impl ExpectedLog {
-    /// Notes that bytes of the log were damaged.
+    /// Records that `bytes` bytes of the log were damaged.
     pub(crate) fn damage(&mut self, bytes: usize) {
         self.spoilt += bytes;
     }
@@ -133,7 +133,8 @@ impl Log for WatchedLog<'_> {
         self.expected_log.replacing = Some(records.to_vec());
         self.log.compact(records)?;
         let new_views = self.expected_log.take_new_views();
-        // A compacted log states its number of records, and so confirms them all.
+        // A compacted log states how many records it holds, which confirms that all of them were
+        // synced.
         let claimed = records.len();
         *self.expected_log =
             ExpectedLog { durable: records.to_vec(), claimed, new_views, ..ExpectedLog::default() };

@@ -8,7 +8,7 @@ use quorate_types::ReplicaId;
 /// A fault of one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ProcessFault {
-    /// A kill: at once (`None`), or at this point of the next log sync.
+    /// Kills the process at the given point in its next log sync, or immediately if `None`.
     Kill(Option<CrashPoint>),
     /// The next sync of the block store fails, so the process exits (D3).
     FailBlocks,
@@ -23,10 +23,10 @@ pub(crate) enum ProcessFault {
 #[derive(Debug)]
 pub(crate) struct Kills {
     random: Random,
-    /// The permille of steps that kill a process.
+    /// The probability, in permille, that a process is killed in a given step.
     permille: u64,
     step: u64,
-    /// Later faults, each with its step.
+    /// The faults planned for later, each with the step at which it is due.
     planned: Vec<(u64, ReplicaId, ProcessFault)>,
 }
 
@@ -35,7 +35,7 @@ impl Kills {
         Self { random: Random::new(seed ^ 0xD1E_0F91), permille, step: 0, planned: Vec::new() }
     }
 
-    /// The faults of the next step.
+    /// Advances by one step and returns the faults that are due.
     pub(crate) fn due_faults(&mut self, members: &[ReplicaId]) -> Vec<(ReplicaId, ProcessFault)> {
         self.step += 1;
         let step = self.step;
@@ -57,7 +57,7 @@ impl Kills {
                 0 => None,
                 1 => Some(CrashPoint::AfterEffects(random.index(12))),
                 2 => {
-                    // The process ends when it next syncs its blocks, at a checkpoint. Like every
+                    // The process exits when it next syncs its blocks, at a checkpoint. Like every
                     // process that is down, it starts again at a random step.
                     faults.push((member, ProcessFault::FailBlocks));
                     self.planned.push((step + random.between(30, 100), member, ProcessFault::CutPower));

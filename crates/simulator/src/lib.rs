@@ -4,14 +4,14 @@
 //! - [`Cluster`] holds the replicas, the messages in flight and the clock. Its runs are the same on
 //!   every machine.
 //! - [`draw`] derives a configuration from a seed. [`seed`] runs a cluster with this configuration,
-//!   first with faults and then without, and checks it.
-//! - [`scenario`] runs a script of events and records what they led to, so that tests can be text
+//!   first with faults and then without, and checks the run.
+//! - [`scenario`] runs a script of events and records their effects, so that tests can be text
 //!   files.
 //! - [`adversary`] makes Byzantine replicas. Each behaviour has its own file.
-//! - [`twins`] runs some members twice, under scripted partitions.
-//! - [`Costs`] says how long signatures, messages and transactions take. With it, a run estimates
-//!   the throughput of a cluster of any size.
-//! - [`checkers`] check the safety and liveness properties. Each file has one subject.
+//! - [`twins`] runs two copies of some members, under scripted partitions.
+//! - [`Costs`] says how long signatures, messages and transactions take. With these costs, a run
+//!   estimates the throughput of a cluster of any size.
+//! - [`checkers`] check the safety and liveness properties. Each file covers one topic.
 
 pub mod adversary;
 pub mod campaign;

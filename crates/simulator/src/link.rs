@@ -16,7 +16,7 @@ pub struct LinkFaults {
     pub duplicates: u64,
     /// The rate of messages that take up to 2 seconds longer.
     pub stragglers: u64,
-    /// The rate of messages after which the network delivers an older message again.
+    /// The probability that sending a message makes the network redeliver an older one.
     pub replays: u64,
     /// The number of messages that a directed link can hold. Further messages are lost.
     pub capacity: Option<u64>,

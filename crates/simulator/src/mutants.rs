@@ -28,8 +28,8 @@ pub struct Detection {
     pub mutant: Mutant,
     /// The names of the properties that failed.
     pub properties: BTreeSet<&'static str>,
-    /// The median number of seeds until a property failed, over several runs that begin with
-    /// different seeds. `None` if most of these runs did not detect the mutant.
+    /// The median number of seeds needed to violate a property. The median is taken over several
+    /// runs, each starting from a different seed. `None` if most runs did not detect the mutant.
     pub seeds: Option<u64>,
 }
 

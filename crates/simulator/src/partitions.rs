@@ -1,10 +1,10 @@
-//! Partitions of the processes of a cluster into parts.
+//! Ways to partition the processes of a cluster.
 
 use quorate_types::ReplicaId;
 use std::fmt;
 
 /// A partition of the processes 0, 1, 2, …, stored as the part number of each process. Parts are
-/// numbered by first appearance, so equal partitions have equal numbers.
+/// numbered by first appearance, so equal partitions have the same representation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Partition(Vec<u8>);
 
@@ -41,7 +41,7 @@ impl Partition {
         found.into_iter().map(Self).collect()
     }
 
-    /// The partition after two processes have swapped places.
+    /// Returns a copy of the partition with the processes `one` and `other` swapped.
     pub(crate) fn swapped(&self, one: usize, other: usize) -> Self {
         let mut labels = self.0.clone();
         labels.swap(one, other);

@@ -36,7 +36,8 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// Both clocks at a virtual time in microseconds.
+    /// Reads the wall clock and the monotonic clock at the virtual time `now`, given in
+    /// microseconds.
     pub(crate) fn at(self, now: u64) -> Now {
         let wall = (EPOCH_MS + now / 1_000).saturating_add_signed(self.ahead_ms);
         Now { monotonic: Monotonic(now * self.rate / 1_000), wall: Wall(wall) }
@@ -61,22 +62,22 @@ pub(crate) struct Process {
     /// Outboxes that wait for the next sync of the log.
     pub(crate) outboxes: VecDeque<Outbox>,
     pub(crate) sync_due: bool,
-    /// The latest durable reservation. It lets PRE-PREPAREs and PREPAREs leave before they are
-    /// durable (D7).
+    /// The latest durable reservation. It lets the replica send PRE-PREPAREs and PREPAREs before
+    /// they are durable (D7).
     pub(crate) reserved: Option<Reservation>,
     pub(crate) deadline: Option<u64>,
     /// The virtual time in microseconds at which the core learns of the last executed block.
     pub(crate) execution_done_at: u64,
     /// Results of execution that the core has not received yet.
     pub(crate) unreported: u64,
-    /// Serves states to peers that fetch one.
+    /// Serves state transfers to peers.
     pub(crate) supply: StateSupply,
     /// The parts that have arrived so far while this replica fetches a state.
     pub(crate) transfer: TransferFile<SimulatedDisk>,
     pub(crate) handovers: Handovers<SimulatedDisk>,
 }
 
-/// How far a replica has come in this sequence: its process is killed, starts again, and then its
+/// Tracks a replica through three stages: its process is killed, the process restarts, and the
 /// machine loses power. A replica that relies on unsynced data of the killed process loses this
 /// data in the power cut.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -86,7 +87,7 @@ pub(crate) enum CrashHistory {
     Killed,
     /// The process has started again after the kill.
     Restarted,
-    /// The machine has lost power after that start.
+    /// The machine has lost power after the restart.
     LostPower,
 }
 
@@ -111,7 +112,7 @@ impl CrashHistory {
 pub(crate) struct Node {
     pub(crate) disks: SimulatedDisks,
     /// The number of stores that this member has lost. The genesis names no stores, so each member
-    /// may vote with its first one (L2).
+    /// may vote with its first store (L2).
     pub(crate) stores_before: u8,
     /// Whether the process votes even if the members have not admitted its store. True for
     /// Byzantine replicas.
@@ -119,8 +120,8 @@ pub(crate) struct Node {
     /// The member's vote keys, oldest first. The genesis names the first.
     pub(crate) keys: Vec<TestSigner>,
     pub(crate) process: Option<Process>,
-    /// The number of starts so far. Messages to an earlier process are not delivered to a later
-    /// one.
+    /// How many times the replica has started. Messages to an earlier process are not delivered to
+    /// a later one.
     pub(crate) incarnation: u64,
     pub(crate) clock: Clock,
     pub(crate) expected_log: ExpectedLog,
@@ -135,11 +136,11 @@ pub(crate) struct Node {
     pub(crate) tuning: Tuning,
     /// The number of blocks that the member keeps below its durable state; `None` keeps all.
     pub(crate) retain_blocks: Option<u64>,
-    /// Records that the log lacked at the last start, though it had to keep them.
+    /// Records that the log should have kept but that were missing at the last start.
     pub(crate) lost: Option<LostRecords>,
     pub(crate) crash_history: CrashHistory,
-    /// Why the last start could not use the stored blocks and renamed their files, if that
-    /// happened.
+    /// Why the stored blocks were unusable at the last start, if they were. In that case the
+    /// replica renamed the block files.
     pub(crate) blocks_lost: Option<String>,
 }
 
@@ -194,8 +195,7 @@ impl Node {
     /// Starts a process from the disks, with the same steps as a node.
     ///
     /// # Errors
-    /// Returns why the process does not start: the disks cannot be used, or the replica is not a
-    /// member.
+    /// If the disks are unusable, or the replica is not a member.
     pub(crate) fn start(
         &mut self,
         genesis: &Genesis,
@@ -301,7 +301,7 @@ fn refused<E: std::fmt::Display>(step: &str) -> impl Fn(E) -> String {
     move |error| format!("{step}: {error}")
 }
 
-/// The nonce of the HELLO that a member sends at this start (D6).
+/// The nonce in the HELLO that member `me` sends when it starts as `incarnation` (D6).
 pub(crate) fn nonce(me: ReplicaId, incarnation: u64) -> [u8; 32] {
     let mut nonce = [0; 32];
     nonce[..8].copy_from_slice(&incarnation.to_be_bytes());
@@ -309,7 +309,7 @@ pub(crate) fn nonce(me: ReplicaId, incarnation: u64) -> [u8; 32] {
     nonce
 }
 
-/// The id of a member's store, given the number of stores that it had before.
+/// The ID of `member`'s store. `before` is how many stores the member had earlier.
 pub(crate) fn store(member: ReplicaId, before: u8) -> StoreId {
     let mut id = [before; 16];
     id[..2].copy_from_slice(&member.get().to_be_bytes());

@@ -1,4 +1,4 @@
-//! Runs scenarios: text files with a script of events and a record of what each event led to.
+//! Runs scenarios: text files with a script of events and a record of each event's effects.
 //!
 //! ```text
 //! # N1: comments cite the clause.
@@ -8,7 +8,7 @@
 //! > 0 sends PRE-PREPARE view 0 seq 1 d1
 //! ```
 //!
-//! Lines that begin with `>` record what the command above them led to. `tests/scenarios.rs`
+//! Lines that begin with `>` record the effects of the preceding command. `tests/scenarios.rs`
 //! compares these lines with a new run. With `QUORATE_REWRITE=1` it writes the new lines into the
 //! file instead, and a person reviews the diff.
 
@@ -26,11 +26,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::time::Duration;
 
-/// The maximum number of messages that one command delivers, so that endless traffic becomes an
-/// error.
+/// The maximum number of messages that one command may deliver. The limit turns endless traffic
+/// into an error.
 const MAX_DELIVERIES: usize = 100_000;
 
-/// Runs the commands of a scenario. Returns its text with the `>` lines that this run produced.
+/// Runs the commands of a scenario. Returns the scenario's text with the `>` lines that this run
+/// produced.
 ///
 /// # Errors
 /// If a command is invalid, or if a property is violated.
@@ -93,7 +94,7 @@ fn members(text: &str) -> Result<Vec<ReplicaId>, String> {
     text.split(',').map(member).collect()
 }
 
-/// The value of the option `name=` among the words.
+/// The value of the option `name=` in `words`.
 fn option<'w>(words: &[&'w str], name: &str) -> Option<&'w str> {
     words.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='))
 }
@@ -104,7 +105,7 @@ fn after<'w>(words: &[&'w str], name: &str) -> Option<&'w str> {
     words.get(at + 1).copied()
 }
 
-/// The name of a message's kind in scenarios.
+/// The name that scenarios use for the kind of `message`.
 fn kind(message: &Message) -> &'static str {
     match message {
         Message::Proposal(_) => "pre-prepare",
@@ -256,7 +257,7 @@ impl Runner {
         Ok(())
     }
 
-    /// Submits many transactions of one client at once. Reports how many were refused, and why.
+    /// Submits `count` transactions from `client` at once. Reports how many were refused, and why.
     fn flood(&mut self, gateway: ReplicaId, client: usize, count: u64) -> String {
         for number in 0..count {
             let put = Operation::Put { key: b"k".to_vec(), value: number.to_be_bytes().to_vec() };
@@ -279,7 +280,7 @@ impl Runner {
         lines.join("\n")
     }
 
-    /// Delivers the messages that the filter selects, in order, until none is left.
+    /// Delivers the messages that `wanted` selects, in order, until none is left.
     fn deliver(&mut self, wanted: &dyn Fn(&InFlight) -> bool) -> Result<(), String> {
         for _ in 0..MAX_DELIVERIES {
             self.cluster.settle();
@@ -404,8 +405,8 @@ impl Runner {
         }
     }
 
-    /// The line that records a statement. `None` if the sender only passes on a statement of
-    /// another member, or if the message has no statement.
+    /// The line that records a statement. `None` if the sender only forwards another member's
+    /// statement, or if the message has no statement.
     fn statement_line(&mut self, from: ReplicaId, message: &Message) -> Option<String> {
         let signed = match message {
             Message::Vote(signed) => signed,

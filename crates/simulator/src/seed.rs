@@ -45,7 +45,7 @@ pub struct Report {
     pub trace: u64,
 }
 
-/// The property that a run violated, and the report of the run until then.
+/// The property that a run violated, and the run's report up to the violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     pub report: Report,
@@ -60,7 +60,7 @@ pub fn run_seed(seed: u64) -> Result<Report, Box<Failure>> {
     run_draw(seed, &Draw::of(seed))
 }
 
-/// Runs a given configuration. The seed determines everything that is random during the run.
+/// Runs the configuration `draw`. `seed` determines everything that is random during the run.
 ///
 /// # Errors
 /// Returns the first property that the run violated.
@@ -85,7 +85,7 @@ pub(crate) struct Run<'d> {
 const MIN_STEPS: u64 = 75;
 const STEP: Duration = Duration::from_millis(20);
 
-/// A function that gets the cluster after every step.
+/// A callback that is called with the cluster after every step.
 type Watcher<'w> = &'w mut dyn FnMut(&mut Cluster);
 
 impl<'d> Run<'d> {
@@ -219,9 +219,9 @@ impl<'d> Run<'d> {
         }
     }
 
-    /// Sometimes picks a random member. All members in earlier epochs then fetch from it the
-    /// handovers that they lack, as nodes do over the client API. A handover proves who the members
-    /// of an epoch are.
+    /// Sometimes picks a random member as a source of handovers. Every member in an earlier epoch
+    /// then fetches its missing handovers from the source, as nodes do over the client API. A
+    /// handover proves who the members of an epoch are.
     fn follow(&mut self) {
         if !self.draw.has_epochs() || !self.cluster.random.permille(20) {
             return;
@@ -291,7 +291,7 @@ impl<'d> Run<'d> {
         let random = &mut self.cluster.random;
         if random.permille(self.draw.crashes) || (hunted && random.permille(self.draw.view_change_crashes)) {
             let victim = members[random.index(members.len())];
-            // One crash in ten is a power cut of all members at once.
+            // One crash in ten cuts the power to all members at once.
             let all = random.permille(100);
             let point = match random.below(3) {
                 0 => None,
@@ -332,7 +332,7 @@ impl<'d> Run<'d> {
         }
     }
 
-    /// Sometimes lets wall clocks jump, syncs fail or disks fill up.
+    /// Sometimes makes wall clocks jump, syncs fail or disks fill up.
     fn inject_machine_faults(&mut self, members: &[ReplicaId]) {
         let random = &mut self.cluster.random;
         let victim = members[random.index(members.len())];
@@ -355,8 +355,7 @@ impl<'d> Run<'d> {
     }
 
     /// Applies the hardware faults. Disks are damaged only during a crash of their member. The
-    /// fault [`DiskFault::Old`] makes a backup when it occurs for the first time, and restores this
-    /// backup each time after that.
+    /// first [`DiskFault::Old`] fault takes a backup, and each later one restores that backup.
     fn damage_hardware(&mut self) {
         for (member, fault) in &self.draw.faulty_hardware {
             let due = self.cluster.random.permille(10);
@@ -379,7 +378,7 @@ impl<'d> Run<'d> {
         }
     }
 
-    /// The hardware fault of this member, if it has one.
+    /// The hardware fault of `member`, if it has one.
     fn hardware_fault(&self, member: ReplicaId) -> Option<HardwareFault> {
         self.draw.faulty_hardware.iter().find(|(other, _)| *other == member).map(|(_, fault)| *fault)
     }
@@ -484,9 +483,10 @@ impl<'d> Run<'d> {
             }
             self.step(watch)?;
         }
-        // Property L1: transactions from before this phase must get their outcomes in time, even if
-        // clients go on sending new ones. After that, clients send no new ones. All remaining
-        // transactions must get outcomes, and all members must reach the same height (L2).
+        // Property L1: transactions submitted before the healing phase must get their outcomes in
+        // time, even if clients go on sending new ones. Then the clients stop starting
+        // transactions. All remaining transactions must get outcomes, and all members must reach
+        // the same height (L2).
         let waiting = self.clients.waiting_since(&self.cluster, &before);
         if waiting > 0 {
             return progress::within(bound, waiting, false, &self.positions())
@@ -525,7 +525,7 @@ impl<'d> Run<'d> {
         Err(self.failure(progress::kept_waiting(bound, &self.positions())))
     }
 
-    /// Clause V13: in the end, every replica that is allowed to vote does vote.
+    /// Clause V13: every replica that is allowed to vote eventually does.
     fn all_vote(&mut self, watch: Watcher<'_>, slowest_clock: u64) -> Result<(), Box<Failure>> {
         let bound = progress::bound_of_votes(&self.draw.parameters, slowest_clock);
         for _ in 0..bound.as_millis() / STEP.as_millis() {
@@ -550,8 +550,8 @@ impl<'d> Run<'d> {
         self.who_should_vote().all(|status| status.executed.get() == height && status.phase != Phase::Learner)
     }
 
-    /// The status of each running member that is honest. Members with faulty memory are included,
-    /// because they must catch up as well (K4).
+    /// The status of each honest, running member. Members with faulty memory are included, because
+    /// they must catch up as well (K4).
     fn who_should_vote(&self) -> impl Iterator<Item = ReplicaStatus> {
         ReplicaId::all(self.draw.n)
             .filter(|member| {

@@ -21,7 +21,7 @@ pub fn story(seed: u64, print: &mut dyn FnMut(&str)) {
     }
 }
 
-/// Prints the events since the last call.
+/// Prints the events recorded since the last call.
 pub(crate) fn print_new_events(cluster: &mut Cluster, print: &mut dyn FnMut(&str)) {
     let at = cluster.now() / 1_000;
     for event in cluster.story.iter_mut().flat_map(std::mem::take) {

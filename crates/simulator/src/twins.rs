@@ -1,7 +1,7 @@
 //! Twins (Bano et al., *Twins: BFT Systems Made Robust*, OPODIS 2021): runs two honest processes
-//! with the key of one member, each with its own disks and clock. Other members see one member that
-//! equivocates. A scenario partitions the cluster in each phase of the first views. Then the
-//! network heals.
+//! that share one member's key. Each process has its own disks and clock. Other members see one
+//! member that equivocates. A scenario partitions the cluster in each phase of the first few views.
+//! Then the network heals.
 //!
 //! Each scenario has a number. [`Walk`] orders the scenarios so that none runs twice.
 
@@ -18,7 +18,7 @@ pub use run::{Failure, Report, run, story};
 pub(crate) use script::{PHASES, Script};
 use std::fmt;
 
-/// The members that run twice.
+/// The members that run as two copies.
 pub type Twinned = Vec<ReplicaId>;
 
 /// An additional fault in the middle of a scenario.
@@ -40,7 +40,7 @@ pub struct Scenario {
     pub twinned: Twinned,
     pub variant: Variant,
     /// Three partitions for each view. The first applies to proposals, NEW-VIEWs and messages
-    /// without a view, the second to PREPAREs and the third to COMMITs. A partition lists the
+    /// without a view, the second to PREPAREs and the third to COMMITs. Each partition lists the
     /// members first, then one twin for each entry of `twinned`.
     pub views: Vec<Vec<Partition>>,
 }
@@ -79,12 +79,12 @@ impl Default for Walk {
 }
 
 impl Walk {
-    /// The number of scenarios with four and with seven members.
+    /// How many scenarios have four members, and how many have seven.
     pub fn sizes(&self) -> (u128, u128) {
         (self.small.size(), self.large.size())
     }
 
-    /// The scenario at index `place` in this order.
+    /// The scenario at index `place` in the walk.
     pub fn scenario(&self, place: u64) -> Scenario {
         let place = u128::from(place);
         let (space, place) = if place % LARGE_EVERY == LARGE_EVERY - 1 {

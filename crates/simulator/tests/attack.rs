@@ -1,6 +1,6 @@
-//! One Byzantine replica, which starts as the primary, costs the clients of honest gateways at
-//! most half of their throughput. Time is virtual and work is free, so the test measures delay.
-//! `quorate-bench` measures floods on real processes.
+//! Tests that clients of honest gateways keep at least half their throughput when one replica, the
+//! first primary, is Byzantine. Time is virtual and computation takes none, so the test measures
+//! only the effect of delays. `quorate-bench` measures floods on real processes.
 
 use quorate_engine::Answer;
 use quorate_simulator::cluster::Network;
@@ -14,19 +14,19 @@ const RUN_TIME: Duration = Duration::from_secs(5);
 /// The behaviours that delay blocks or waste slots.
 const BEHAVIOURS: [u16; 11] = [10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 28];
 
-/// The answers to the clients of a run.
+/// Statistics on the answers that clients received in a run.
 #[derive(Debug)]
 struct Answered {
     outcomes: usize,
     /// The 99th percentile of the latency, in milliseconds.
     p99: u64,
-    /// The view at the end.
+    /// The view at the end of the run.
     view: u64,
 }
 
 struct Load {
     cluster: Cluster,
-    /// Clients that wait for an answer, by token, each with the time of its call.
+    /// Maps the token of each unanswered call to its client and its start time.
     waiting: BTreeMap<u64, (u16, u64)>,
     next: Vec<u64>,
     latencies: Vec<u64>,
@@ -54,7 +54,7 @@ impl Load {
         let transaction =
             self.cluster.transaction(client.into(), (1, *number), 600_000, &Operations(vec![put]));
         *number += 1;
-        // Member 0 may be Byzantine, so no client uses it.
+        // Member 0 may be Byzantine, so no client uses it as a gateway.
         let token = self.cluster.submit(ReplicaId::new(1 + client % 3), transaction);
         self.waiting.insert(token, (client, self.cluster.now()));
     }
@@ -102,8 +102,8 @@ fn l5_one_byzantine_replica_leaves_half_of_the_throughput() {
     }
 }
 
-/// V12: the primary sends everything just before the request timer expires. The backups replace it
-/// within a few hundred milliseconds, and do not suspect its successors.
+/// V12: the primary sends everything just before the request timer expires. The backups replace the
+/// primary within a few hundred milliseconds, and do not suspect its successors.
 #[test]
 fn v12_a_slow_primary_is_replaced_once() {
     let got = Load::new(&[17]).run();

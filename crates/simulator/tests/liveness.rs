@@ -1,5 +1,5 @@
-//! Checks that the liveness check of seeds can fail. It must report a violation if all NEW-VIEWs
-//! are lost, but not if only one primary's NEW-VIEWs are lost.
+//! Tests that the liveness check in seeded runs can fail. The check must report a violation if all
+//! NEW-VIEWs are lost, but not if only one primary's NEW-VIEWs are lost.
 
 use quorate_simulator::draw::Draw;
 use quorate_simulator::run_draw;
@@ -10,7 +10,7 @@ fn members(ids: &[u16]) -> Vec<ReplicaId> {
 }
 
 /// Three configurations whose only fault is that the first primary is down in the healing phase. A
-/// transaction waits in this phase, so a view change is needed.
+/// transaction is still pending in that phase, so a view change is needed.
 fn without_the_first_primary() -> impl Iterator<Item = (u64, Draw)> {
     let quiet = |seed: &u64| {
         let draw = Draw::of(*seed);
@@ -33,8 +33,8 @@ fn the_next_primary_takes_over() {
     assert_eq!(without_the_first_primary().count(), 3);
 }
 
-/// All NEW-VIEWs of the next primary are lost. The timers then move on to the primary after it
-/// (V6).
+/// All NEW-VIEWs of the next primary are lost. The replicas then time out and move on to the
+/// following primary (V6).
 #[test]
 fn new_views_of_one_primary_may_be_lost() {
     for (seed, draw) in without_the_first_primary() {

@@ -1,5 +1,5 @@
-//! Checks that a test detects each deliberate mistake: a scenario whose record changes, or seeds in
-//! which a property fails. The unmodified code passes the same tests.
+//! Checks that each mutant (a deliberate mistake) is detected: either a scenario's output changes,
+//! or a seed violates a property. The unmodified code passes the same tests.
 //!
 //! `cargo test -p quorate-simulator --features mutants --test mutants`
 
@@ -54,7 +54,7 @@ fn the_null_batch_is_no_empty_batch() -> bool {
     HashedBatch::new(Arc::new(empty)).digest() != null_batch_digest()
 }
 
-/// T2: a replica that got one wrong part from a peer asks this peer for no other part.
+/// T2: once a peer has sent a wrong state part, the replica requests no more parts from that peer.
 fn transfer_is_short() -> bool {
     catch_unwind(|| {
         let (needed, fetched) = transfer::fresh_member();
@@ -69,7 +69,7 @@ fn no_slot_is_executed_after_the_end_of_an_epoch() -> bool {
     catch_unwind(epochs::execution_is_behind_when_an_epoch_ends).is_ok()
 }
 
-/// G4: replicas count no statements of other epochs, and no votes under a replaced key.
+/// G4: replicas ignore statements from other epochs and votes signed with a replaced key.
 fn epochs_have_their_own_keys() -> bool {
     [7, 2].iter().all(|seed| catch_unwind(|| run_seed(*seed).is_ok()).unwrap_or(false))
 }
@@ -101,30 +101,31 @@ fn stragglers_vote_again() -> bool {
     run_seed(1439).is_ok()
 }
 
-/// N11: a holder relies on its lease for less time than the ledger keeps it.
+/// N11: a holder stops relying on its lease before the lease expires on the ledger.
 fn a_lease_has_one_holder() -> bool {
     run_seed(2).is_ok()
 }
 
 /// N11: the holder of a lease allows for clock skew. In this seed the primary proposes old times,
-/// and the holder's clock errs.
+/// and the holder's clock is off.
 fn holders_subtract_the_clock_difference() -> bool {
     run_seed(318).is_ok()
 }
 
-/// M8: a certificate has signatures of distinct members. In this seed a replica fills a certificate
-/// with its own signatures.
+/// M8: a certificate has signatures from distinct members. In this seed a replica fills a
+/// certificate with its own signatures.
 fn certificates_have_distinct_signers() -> bool {
     run_seed(21).is_ok()
 }
 
-/// D6: after a start, a replica signs only once q − 1 others have answered its HELLO.
+/// D6: after starting, a replica signs nothing until q − 1 others have answered its HELLO.
 fn a_quorum_answers_before_a_replica_signs() -> bool {
     run_seed(0).is_ok()
 }
 
-/// Table D: a COMMIT waits for its prepared certificate. If it does not wait, the later ATTEST
-/// violates the same property. So the test checks that the first violation is that of the COMMIT.
+/// Table D: a COMMIT is sent only after its prepared certificate is durable. If the replica does
+/// not wait, both the COMMIT and the later ATTEST violate the same property. The test therefore
+/// checks that the COMMIT causes the first violation.
 fn commits_wait_for_their_certificates() -> bool {
     let Err(failure) = run_seed(0) else { return true };
     let what = failure.violation.what;
@@ -132,12 +133,12 @@ fn commits_wait_for_their_certificates() -> bool {
     false
 }
 
-/// X1: after a restart, a replica reports no lower height than before.
+/// X1: a replica never reports a lower height after a restart than it did before.
 fn restarts_serve_no_old_reads() -> bool {
     run_seed(9).is_ok()
 }
 
-/// D4: at its start, a replica syncs the data that it reads.
+/// D4: at startup, a replica syncs the data that it reads.
 fn starts_make_durable_what_they_read() -> bool {
     [1, 8, 63].iter().all(|seed| catch_unwind(|| run_seed(*seed).is_ok()).unwrap_or(false))
 }
@@ -147,7 +148,7 @@ fn removed_clients_stay_out() -> bool {
     catch_unwind(removed_keys::a_removed_client_has_no_key_left).is_ok()
 }
 
-/// A2: no replica suspects the primary for leaving requests of a removed client unordered.
+/// A2: no replica suspects the primary for failing to order a removed client's requests.
 fn removals_change_no_view() -> bool {
     catch_unwind(removed_keys::removals_change_no_view).is_ok()
 }
@@ -159,8 +160,8 @@ fn replaced_keys_end() -> bool {
 
 type Test = fn() -> bool;
 
-/// Each mistake with the test that detects it. The test of m26 is the same as in
-/// `crypto/src/digest/tests.rs`, because that mistake changes nothing in a cluster.
+/// Each mistake with the test that detects it. Mutant m26 has no effect on a cluster, so its test
+/// repeats the one in `crypto/src/digest/tests.rs`.
 const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::CountPrimaryPrepare, || scenario_holds("n5-primary-prepare-does-not-count")),
     (Mutant::ReproposeLowestView, || scenario_holds("v7-highest-view-wins")),

@@ -1,4 +1,4 @@
-//! Runs every file of `tests/scenarios` and compares the events with the recorded ones.
+//! Runs every file in `tests/scenarios` and compares the events with the recorded ones.
 
 use std::path::PathBuf;
 

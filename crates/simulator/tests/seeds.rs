@@ -1,5 +1,5 @@
-//! Runs some seeds, among them seeds that once led to a defect. To run more: `cargo run --release
-//! --bin quorate-sim -- --count 10000`.
+//! Runs a sample of seeds, including those that once exposed a bug. To run more:
+//! `cargo run --release --bin quorate-sim -- --count 10000`.
 
 use quorate_simulator::run_seed;
 
@@ -16,7 +16,7 @@ fn must_pass(seed: u64) -> quorate_simulator::Report {
 fn seeds_with_past_defects_pass() {
     for seed in [
         9,  // A log compaction drops records that the same event adds after it.
-        15, // A new primary asks without end for a batch that it cannot hold.
+        15, // A new primary keeps asking for a batch that it cannot hold.
         52,
         60, // A primary panics on blocks of a later view.
         156,
@@ -28,8 +28,8 @@ fn seeds_with_past_defects_pass() {
         915,               // No peer can send blocks that have no certificate of their own.
         968,               // To get blocks, a replica asks only peers that lack them too.
         1_403,             // The simulator leaves a replica with failed memory in an old epoch.
-        1_620,             // A certificate outlives its block, and a read of it stops the process.
-        1_793,             // A fetched state is no local checkpoint if a later one is certified.
+        1_620,             // Reading a certificate that outlived its block stops the process.
+        1_793,             // A fetched state is not a local checkpoint if a later one is certified.
         1_821,             // A state transfer drops answers that take longer than a second.
         1_843,             // Only the peer that sent the parts of a state can send its leaves.
         3_054,             // The log holds a NEW-VIEW before the batches that it names.
@@ -37,13 +37,13 @@ fn seeds_with_past_defects_pass() {
         5_702,             // A silent peer doubles the time that all others have to answer.
         5_726,             // The declared bound on slots is too low after a restart.
         7_353,             // A fetched state brings a certificate that no current key can verify.
-        10_266,            // The request timer rests while a skipped slot blocks execution.
+        10_266,            // The request timer pauses while a skipped slot blocks execution.
         10_291,            // The checker demands a record of a COMMIT whose slot is prepared again.
         11_890,            // The checker demands votes at or below a certified checkpoint.
         14_829,            // The checker mistakes a bit flip after a torn compaction for a loss.
         23_613,            // A halted replica goes on to fetch and execute blocks.
         24_091,            // The checker refuses a state that only liars (more than f) executed.
-        36_438,            // A replica panics if it has executed more than its damaged log knows.
+        36_438,            // A replica panics if it has executed more than its damaged log shows.
         38_033,            // The checker expects a liar to give receipts of a pruned block.
         74_640,            // Clients wait for ever for a block whose ATTESTs were lost.
         88_912,            // A replica that waits for a state keeps all its votes.
@@ -51,7 +51,7 @@ fn seeds_with_past_defects_pass() {
         91_250,            // The checker demands the record of a NEW-VIEW below a higher view.
         98_324,            // A replica that lacks one certificate keeps too many older ones.
         100_359,           // A replica that waits for a state keeps all ATTESTs of others.
-        115_222,           // Frames of an undone compaction pass for records of the log.
+        115_222,           // Frames of an undone compaction are mistaken for log records.
         153_074,           // Executed slots do not reach a replica whose primary is dead.
         156_855,           // After a restart, a replica counts CHECKPOINTs of certified slots.
         1_010_541,         // A restart mistakes an interrupted state transfer for lost blocks.
@@ -62,13 +62,13 @@ fn seeds_with_past_defects_pass() {
         7_000_211,         // A restarted replica cannot verify the checkpoint that opens its epoch.
         7_001_710,         // The checker demands batches of slots beyond the end of an epoch.
         8_000_080,         // On a slow network, backups suspect the clock of every primary.
-        9_000_161,         // The checker forbids a new ATTEST after a power loss took the block.
+        9_000_161,         // The checker forbids a new ATTEST after a power cut erased the block.
         9_000_363,         // One missing certificate makes a replica keep all later ones.
-        50_002_499,        // Headers that travel with a block do not count in the repair budget.
+        50_002_499,        // Headers that travel with a block are left out of the repair budget.
         50_002_629,        // The checker demands that a log with two damaged places is refused.
         70_000_418,        // A replica that has lost votes still sends an old VIEW-CHANGE.
         72_000_511,        // After a power loss, no timer runs for a prepared request.
-        1_795_730_757_147, // Small batches pass over the oldest request in view after view.
+        1_795_730_757_147, // Small batches skip the oldest request in one view after another.
     ] {
         must_pass(seed);
     }
@@ -88,8 +88,8 @@ fn some_seeds_pass_and_have_enough_faults() {
 
 /// A seed has the same trace on every machine and in every build. The trace is a hash of all sent
 /// messages and their times. `tests/traces/seeds.txt` has the traces of the first 1,000 seeds.
-/// After a change of behaviour, write them again: `quorate-sim --from 0 --count 1000 --traces
-/// tests/traces/seeds.txt`.
+/// After changing the code's behaviour, regenerate the file:
+/// `quorate-sim --from 0 --count 1000 --traces tests/traces/seeds.txt`.
 #[test]
 fn the_first_seeds_keep_their_traces() {
     let stored = include_str!("../../../tests/traces/seeds.txt");

@@ -1,5 +1,5 @@
-//! Runs Twins scenarios, in which some members run twice. To run more: `cargo run --release --bin
-//! quorate-sim -- --twins 10000`.
+//! Runs Twins scenarios, in which some members run as two copies. To run more:
+//! `cargo run --release --bin quorate-sim -- --twins 10000`.
 
 use quorate_simulator::Partition;
 use quorate_simulator::twins::{Report, Scenario, Variant, Walk, run};
@@ -43,8 +43,8 @@ fn one_scenario_has_one_trace() {
     }
 }
 
-/// Two of four members run twice. Each half of the cluster has one copy of each twinned member and
-/// one correct member, and so has a quorum.
+/// Two of the four members are twinned. Each half of the cluster has one copy of each twinned
+/// member and one correct member, and so has a quorum.
 fn halves() -> Scenario {
     let half = Partition::labelled(&[0, 0, 0, 1, 1, 1]);
     Scenario {
@@ -59,7 +59,7 @@ fn halves() -> Scenario {
 fn more_than_f_twins_fork_the_ledger_and_are_convicted() {
     let mut forks = 0;
     for seed in 0..5 {
-        // A fork that convicts fewer than f + 1 members violates S19.
+        // S19 is violated if the evidence of a fork convicts fewer than f + 1 members.
         let report = must_pass(&halves(), seed);
         forks += usize::from(report.disagreements > 0);
         assert!(report.disagreements == 0 || report.convicted >= 2, "{report:?}");
@@ -73,8 +73,8 @@ mod mutants {
     use quorate_types::mutants::{Mutant, activate};
     use std::panic::catch_unwind;
 
-    /// How many scenarios ran until one detected the mistake, and the property that failed in it.
-    /// The unmodified code must pass this scenario.
+    /// Runs up to `most` scenarios until one detects `mutant`. Returns how many ran and which
+    /// property failed. The unmodified code must pass the detecting scenario.
     fn scenarios_to_kill(mutant: Mutant, most: u64) -> Option<(u64, &'static str)> {
         let walk = Walk::default();
         (0..most).find_map(|place| {

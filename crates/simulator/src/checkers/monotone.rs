@@ -16,7 +16,7 @@ pub(crate) struct Monotone {
 }
 
 impl Monotone {
-    /// Checks the status of a member. `incarnation` counts the member's starts.
+    /// Checks the status of a member. `incarnation` is how many times the member has started.
     pub(crate) fn seen(&mut self, incarnation: u64, status: &ReplicaStatus) -> Result<(), Violation> {
         if status.local_checkpoint > status.executed {
             return Err(Violation {

@@ -52,7 +52,8 @@ impl NewViews {
     }
 }
 
-/// V3: the prepared slots of a VIEW-CHANGE are in order, within its window, and of lower views.
+/// V3: checks that the prepared certificates in `view_change` are sorted by slot, lie within its
+/// window, and come from earlier views.
 fn in_order(view_change: &ViewChange, parameters: &Parameters) -> Result<(), Violation> {
     let Statement::ViewChange { view, base, .. } = view_change.statement.statement else { return Ok(()) };
     let mut last = base;

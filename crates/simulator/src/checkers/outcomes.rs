@@ -73,7 +73,7 @@ fn proves(outcome: &Outcome) -> bool {
     last_linked(&outcome.block.header, &outcome.links) == Some((certificate.height, certificate.header))
 }
 
-/// M8: checks that a certificate has q valid signatures of distinct members.
+/// M8: checks that a certificate has q valid signatures from distinct members.
 pub(crate) fn certificate(
     sets: &BTreeMap<Epoch, Members>,
     certificate: &BlockCertificate,

@@ -1,4 +1,4 @@
-//! Properties L1 to L4: the cluster makes progress while a quorum works and communicates. All
+//! Properties L1 to L4: the cluster makes progress while a quorum is running and connected. All
 //! waiting transactions are answered, all replicas reach one height within the bound of V6, and
 //! changes of members take effect. A run without faults has no view change.
 
@@ -6,7 +6,7 @@ use super::Violation;
 use quorate_types::{Parameters, Quorums};
 use std::time::Duration;
 
-/// V6: the time after which every waiting transaction must have an outcome. Up to `n − q` faulty
+/// V6: the time within which every waiting transaction must have an outcome. Up to `n − q` faulty
 /// primaries in a row may each cost the longest view timeout, measured by the slowest clock.
 /// Clients also need time to find a running gateway.
 pub(crate) fn bound(quorums: Quorums, parameters: &Parameters, slowest_clock: u64) -> Duration {
@@ -15,13 +15,13 @@ pub(crate) fn bound(quorums: Quorums, parameters: &Parameters, slowest_clock: u6
     Duration::from_millis(timeouts) + Duration::from_secs(20)
 }
 
-/// The time to order `waiting` transactions one after the other, with a message delay of `delay`
-/// microseconds.
+/// How long it may take to order `waiting` transactions one at a time, if each message takes
+/// `delay` microseconds to arrive.
 pub(crate) fn time_for(waiting: u64, delay: u64) -> Duration {
     Duration::from_micros(10 * delay * (waiting + 10))
 }
 
-/// Checks a cluster once the time `bound` has passed: no transaction waits, and no member lags.
+/// Checks that no transaction is still waiting and no member lags behind once `bound` has elapsed.
 pub(crate) fn within(
     bound: Duration,
     waiting: usize,
@@ -50,7 +50,7 @@ pub(crate) fn kept_waiting(bound: Duration, position: &str) -> Violation {
     Violation { property: "L4 changes take effect", what }
 }
 
-/// V13: the time after which a replica that left its view too early must vote again. The replica
+/// V13: the time within which a replica that left its view too early must vote again. The replica
 /// should need at most the longest view timeout, measured by the slowest clock, plus the same time
 /// for a view change. The bound is twice that sum.
 pub(crate) fn bound_of_votes(parameters: &Parameters, slowest_clock: u64) -> Duration {

@@ -18,7 +18,7 @@ impl ReadIndex {
         self.certified = self.certified.max(certificate.height);
     }
 
-    /// Checks the status of all members at one moment.
+    /// Checks X1 against the statuses of all members, taken at the same moment.
     pub(crate) fn seen(
         &self,
         sets: &BTreeMap<Epoch, Members>,

@@ -1,5 +1,5 @@
-//! Property S11: every agreed block has the same results and leads to the same state as in a
-//! separate, simple model of the ledger.
+//! Property S11: the replicas and a separate, simple model of the ledger compute the same results
+//! and the same state for every agreed block.
 
 mod access;
 
@@ -18,7 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The model of the ledger.
 #[derive(Debug)]
 pub(crate) struct Reference {
-    /// Who may send transactions after the last block, and who may change these rights.
+    /// The access rights as of the last block: who may send transactions, and who may change the
+    /// rights.
     pub(crate) access: Access,
     /// The time of the last block.
     time: LedgerTime,
@@ -34,8 +35,8 @@ pub(crate) struct Reference {
     change: Option<Change>,
 }
 
-/// G1, G4: whether `change` leads from the members `before` to `after`. A removed member keeps no
-/// key, and a new member has the keys that `change` names.
+/// G1, G4: whether applying `change` to the member set `before` yields `after`. A removed member
+/// keeps no key, and a new member has the keys that `change` names.
 pub(crate) fn follows(change: &Change, before: &MemberSet, after: &MemberSet) -> bool {
     let keys = |set: &MemberSet| -> BTreeSet<PublicKey> {
         set.seats.iter().flat_map(|seat| [seat.member.vote, seat.member.transport]).collect()
@@ -114,14 +115,14 @@ impl Reference {
         self.same_state(block.header.height, state)
     }
 
-    /// Whether `key` may send transactions at `time`, or at the time of the last block if that is
-    /// later.
+    /// Whether `key` may send transactions at `time`. If the last block's time is later than
+    /// `time`, the block's time is used instead.
     pub(crate) fn may_send(&self, key: &PublicKey, time: LedgerTime) -> bool {
         self.access.may_send(key, time.max(self.time))
     }
 
-    /// Property S21: checks that a block executes no transaction of a client that an earlier block
-    /// has removed.
+    /// Property S21: checks that `block` executes no transaction from a client that was removed in
+    /// an earlier block.
     pub(crate) fn without_removed_clients(&self, block: &ExecutedBlock) -> Result<(), Violation> {
         let height = block.header.height;
         let removed = |key| self.access.removed(key).is_some_and(|removed| removed < height);
@@ -147,10 +148,9 @@ impl Reference {
         Epoch::new(self.ends.len() as u64)
     }
 
-    /// The expected result of a transaction of the governance application. The model does not check
-    /// whether a change of members or a raise of the rules version is legal. It checks at which
-    /// block an epoch ends, and that the ledger refuses every further change of members until that
-    /// block (G1).
+    /// The expected result of a governance transaction. The model does not check whether a change
+    /// of members or an increase of the rules version is legal. It checks at which block an epoch
+    /// ends, and that the ledger refuses every further change of members until that block (G1).
     fn govern(
         &mut self,
         call: Call,

@@ -1,17 +1,17 @@
-//! Property M5: a replica answers one STATUS within its byte budget (R1), however much the peer
-//! claims to lack.
+//! Property M5: a replica's answer to a STATUS stays within the byte budget (R1), however much the
+//! peer claims to be missing.
 
 use super::Violation;
 use quorate_codec::encode_message;
 use quorate_types::{Message, ReplicaId};
 
-/// The last repaired slot may take the answer over the budget. That slot adds up to this many
-/// messages: a batch or block, and the statements about that batch or block.
+/// The most messages that the last repaired slot can add to an answer: a batch or block, and the
+/// statements about it. These messages may take the answer over the budget.
 const LAST_SLOT_MESSAGES: usize = 3;
 /// The number of bytes in each message that do not count against the budget.
 const UNCOUNTED_BYTES: usize = 512;
 
-/// Checks the messages that a member sent to a peer because of the peer's STATUS.
+/// Checks the messages that `member` sent in response to a peer's STATUS.
 pub(crate) fn within<'m>(
     member: ReplicaId,
     budget: usize,

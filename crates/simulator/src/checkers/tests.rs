@@ -64,7 +64,7 @@ fn entry(cluster: &Cluster, seq: u64) -> PreparedCertificate {
     }
 }
 
-/// Shows the checkers a message that a member sends. Skips the checks that need the member's log.
+/// Tells the checkers that `from` has sent `message`. Skips the checks that need the member's log.
 fn sent(checkers: &mut Checkers, from: ReplicaId, message: &Message) {
     let checked = checkers.auditors.entry(Epoch::ZERO).or_default().sent(from, message);
     checkers.note(checked);
@@ -300,7 +300,7 @@ fn s11_a_state_that_the_model_does_not_reach() {
     // block, because it does not know that the key exists.
     let missed = Reference::of(&cluster.genesis).block(&second, &machine.state(), parameters);
     assert_eq!(missed.unwrap_err().property, "S11 reference ledger");
-    // An empty block does not hide that the model missed the second block.
+    // The mismatch caused by skipping the second block is detected even if the next block is empty.
     let third = execute(&mut machine, Vec::new());
     let unchanged = behind.block(&third, &machine.state(), parameters);
     assert_eq!(unchanged.unwrap_err().property, "S11 reference ledger");
@@ -430,7 +430,7 @@ fn s18_a_signature_that_holds_in_one_domain_only() {
         assert!(domains::separate(cluster.members(), &message).is_ok());
     }
     // These members belong to ledger [9; 32], which the check uses as its example of another
-    // ledger. So a signature for their own ledger is also valid for the other one.
+    // ledger. The check therefore finds that their signatures are valid on the "other" ledger too.
     let own = Cluster::new(&Setup::of(4), Network::Manual(VecDeque::new()), 1);
     let mut genesis = own.genesis.clone();
     genesis.name = "other".to_owned();
@@ -457,7 +457,7 @@ fn m5_repair_beyond_its_budget() {
         Message::Batch(Arc::new(Batch { time: LedgerTime(EPOCH_MS), transactions }))
     };
     let batches: Vec<Message> = (0..8).map(|_| batch(4_000)).collect();
-    // The answer to one STATUS may exceed the budget by its last repaired slot.
+    // The last repaired slot may take the answer to a STATUS over the budget.
     assert!(repairs::within(ONE, 8_000, batches[..4].iter()).is_ok());
     let beyond = repairs::within(ONE, 8_000, batches.iter()).unwrap_err();
     assert_eq!(beyond.property, "M5 repair within its budget");

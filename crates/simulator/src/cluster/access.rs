@@ -9,11 +9,11 @@ use quorate_types::{
     SessionId, SignedTransaction, Transaction, access, governance, raise,
 };
 
-/// How long the transactions that this module signs are valid, in milliseconds.
+/// The lifetime of the transactions signed by this module, in milliseconds.
 const VALID_MS: u64 = 1_800_000;
 
 impl Cluster {
-    /// The keys with which the clients of the genesis sign.
+    /// The signing keys of the clients listed in the genesis.
     pub fn client_keys(&self) -> Vec<TestSigner> {
         (0..self.genesis.clients.len()).map(setup::client_key).collect()
     }
@@ -43,7 +43,7 @@ impl Cluster {
         SignedTransaction { transaction, signature }
     }
 
-    /// Signs a request about clients and operators.
+    /// Signs a transaction that carries an access request.
     pub fn access_call(
         &self,
         key: &TestSigner,
@@ -53,7 +53,7 @@ impl Cluster {
         self.signed_with(key, place, (governance::APP, asked.to_payload()))
     }
 
-    /// The request that replaces a client's key `old` by `new`.
+    /// The request that replaces a client's key `old` with `new`.
     pub fn rotation(&self, old: &TestSigner, new: &TestSigner, at_once: bool) -> AccessRequest {
         let bytes = access::rotation_bytes(self.members.ledger(), &old.public_key(), &new.public_key());
         AccessRequest::Rotate { new: new.public_key(), proof: new.sign(&bytes), at_once }
@@ -69,8 +69,8 @@ impl Cluster {
         self.checkers.may_send(key, LedgerTime(EPOCH_MS + self.now / 1_000))
     }
 
-    /// A request to raise the ledger to the next version of its rules, with the signatures of the
-    /// operator and of all members. `None` if no replica runs.
+    /// A request to upgrade the ledger to the next rules version, signed by the operator and all
+    /// members. Returns `None` if no replica is running.
     pub fn raise(&self) -> Option<Raise> {
         let running = self.nodes.iter().filter_map(|node| node.process.as_ref());
         let members = &running.max_by_key(|process| process.members.epoch())?.members;

@@ -152,7 +152,7 @@ impl Cluster {
         self.schedule_at(at, ScheduledEvent::Done { member, incarnation, event });
     }
 
-    /// Removes old blocks, unless this member keeps all of them.
+    /// Prunes old blocks, unless `member` is configured to keep them all.
     fn prune(&mut self, member: ReplicaId, durable: Seq) {
         let node = &mut self.nodes[member.index()];
         let (Some(process), Some(retain)) = (&mut node.process, node.retain_blocks) else { return };
@@ -161,9 +161,9 @@ impl Cluster {
         }
     }
 
-    /// Replaces the executed state by a fetched one (T3). On disk, the installation changes first
-    /// the state and then the blocks. A kill may happen between these two changes. The next start
-    /// then completes the installation.
+    /// Replaces the executed state with `fetched` (T3). On disk, the installation changes first the
+    /// state and then the blocks. A kill may happen between these two changes. The next start then
+    /// completes the installation.
     fn install(&mut self, member: ReplicaId, fetched: Fetched) {
         let killed = self.cut_installs > 0 && self.samples.permille(self.cut_installs);
         let node = &mut self.nodes[member.index()];
@@ -216,7 +216,7 @@ impl Cluster {
     /// transaction with the same sender, session and number.
     ///
     /// # Panics
-    /// If the simulated disk fails, which it does only on command.
+    /// If the simulated disk fails, which it does only when a fault is injected.
     pub fn stored_outcome(&self, member: ReplicaId, asked: &SignedTransaction) -> StoredOutcome {
         let Some(process) = &self.nodes[member.index()].process else { return StoredOutcome::Pending };
         let asked = &asked.transaction;
@@ -241,7 +241,7 @@ impl Cluster {
         if process.blocks.first() > Seq::new(1) { StoredOutcome::Pruned } else { StoredOutcome::Pending }
     }
 
-    /// Whether every running honest member has removed the block with this transaction's outcome.
+    /// Whether every running honest member has pruned the block that holds the outcome of `asked`.
     pub fn is_outcome_pruned(&self, asked: &SignedTransaction) -> bool {
         let honest = |member: &ReplicaId| self.is_up(*member) && !self.checkers.faulty.contains(member);
         ReplicaId::all(self.members.count())
@@ -250,7 +250,7 @@ impl Cluster {
     }
 }
 
-/// The outcome of a transaction, as far as a store holds it.
+/// What a block store knows about a transaction's outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoredOutcome {
     Proven,

@@ -11,8 +11,8 @@ use quorate_types::ReplicaId;
 pub enum CrashPoint {
     /// Before the sync. A power cut may then leave only some of the new records, or a torn one.
     BeforeSync,
-    /// After the sync, once the replica has performed this many of the effects that waited for the
-    /// sync.
+    /// After the sync. The value is how many of the waiting effects the replica performs before it
+    /// crashes.
     AfterEffects(usize),
 }
 
@@ -36,8 +36,8 @@ fn part(random: &mut Random, len: usize) -> usize {
 }
 
 impl Cluster {
-    /// Cuts the power of a member's machine. Unsynced writes may be lost, in whole or in part. This
-    /// includes writes of a process that was killed earlier.
+    /// Cuts the power of a member's machine. Unsynced writes may be lost, in whole or in part. So
+    /// may the unsynced writes of a process that was killed earlier.
     pub fn crash(&mut self, member: ReplicaId) {
         let mut random = self.random.clone();
         let was_up = self.stop(member);

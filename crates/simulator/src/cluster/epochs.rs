@@ -1,5 +1,5 @@
-//! Changes the members: makes the governance transactions, and the new keys and stores. A new
-//! member takes the number of the member that it replaces.
+//! Membership changes: creates the governance transactions and the new keys and stores. A new
+//! member inherits the replica ID of the member that it replaces.
 
 use super::{Cluster, EPOCH_MS, setup};
 use crate::cluster::DiskFault;
@@ -13,7 +13,7 @@ use quorate_types::{
 };
 
 impl Cluster {
-    /// Restarts a member in the next epoch after its epoch has ended.
+    /// Restarts `member`, whose epoch has ended, in the next epoch.
     pub(super) fn open_epoch(&mut self, member: ReplicaId, incarnation: u64) {
         if self.nodes[member.index()].incarnation == incarnation && self.is_up(member) {
             self.exit(member);
@@ -22,7 +22,7 @@ impl Cluster {
         }
     }
 
-    /// The epoch of a member, if it runs.
+    /// The epoch of `member`, or `None` if the member is down.
     pub fn epoch(&self, member: ReplicaId) -> Option<Epoch> {
         self.nodes[member.index()].process.as_ref().map(|process| process.members.epoch())
     }
@@ -31,7 +31,7 @@ impl Cluster {
     /// client API, and restarts `member`. A handover proves who the members of an epoch are.
     ///
     /// # Panics
-    /// If the simulated disk fails, which it does only on command.
+    /// If the simulated disk fails, which it does only when a fault is injected.
     pub fn follow(&mut self, member: ReplicaId, other: ReplicaId) {
         let ledger = *self.members.ledger();
         let from = self.epoch(member).unwrap_or(Epoch::ZERO);
@@ -65,7 +65,7 @@ impl Cluster {
     /// Creates new keys for a member, and the governance call that proposes them.
     ///
     /// # Panics
-    /// If the member does not run.
+    /// If `member` is not running.
     pub fn rotate(&mut self, member: ReplicaId) -> Governance {
         let node = &mut self.nodes[member.index()];
         let turn = node.keys.len();
@@ -76,8 +76,8 @@ impl Cluster {
         self.replacement(member, &vote, &transport, own)
     }
 
-    /// Makes the governance call that replaces `member` by a new member with the keys `vote` and
-    /// `transport` and with `store`.
+    /// Builds the governance call that replaces `member`. The new member uses `store` and the keys
+    /// `vote` and `transport`.
     fn replacement(
         &self,
         member: ReplicaId,
@@ -107,11 +107,11 @@ impl Cluster {
         Governance::Propose { change, ready: Some(ready) }
     }
 
-    /// Behaviour 36: proposes a member with a wrong vote key. The key already belongs to another
+    /// Behaviour 36: proposes a member with an illegal vote key. The key already belongs to another
     /// member or to the operator, or it is also the new member's transport key (G5).
     ///
     /// # Panics
-    /// If the member does not run.
+    /// If `member` is not running.
     pub fn bad_replacement(&mut self, member: ReplicaId) -> Governance {
         let other = ReplicaId::new((member.get() + 1) % self.members.count());
         // Use the other member's key from the genesis. One of its later keys may belong to no
@@ -129,7 +129,7 @@ impl Cluster {
     /// Behaviour 35: a member that has lost nothing asks to vote with a new store (L2).
     ///
     /// # Panics
-    /// If the member does not run.
+    /// If `member` is not running.
     pub fn recover_without_loss(&mut self, member: ReplicaId) -> Governance {
         let executed = self.status(member).expect("the replica runs").executed;
         let store = StoreId((u128::from(self.random.any()) << 64 | u128::from(self.now)).to_be_bytes());
@@ -150,11 +150,11 @@ impl Cluster {
         self.nodes[member.index()].stores_before += 1;
     }
 
-    /// The governance call with which a member asks to vote with its new store, once it has caught
-    /// up (L2).
+    /// The governance call that lets `member` vote with its new store. A member makes the call once
+    /// it has caught up (L2).
     ///
     /// # Panics
-    /// If the member does not run.
+    /// If `member` is not running.
     pub fn recover(&self, member: ReplicaId) -> Governance {
         let executed = self.status(member).expect("the replica runs").executed;
         let node = &self.nodes[member.index()];

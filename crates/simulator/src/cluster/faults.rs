@@ -1,4 +1,4 @@
-//! Faults of machines: wrong clocks, pauses, failing and lying disks, flipped bits.
+//! Machine faults: wrong clocks, pauses, failing and lying disks, flipped bits.
 
 use super::{Cluster, Network};
 use crate::random::Random;
@@ -27,7 +27,7 @@ pub enum DiskFault {
 /// The number of bytes that a misdirected write overwrites.
 const MISDIRECTED_BYTES: usize = 512;
 
-/// Flips a bit of a random file, or overwrites a part of it with bytes from another place.
+/// Flips a bit of a random file, or overwrites part of the file with bytes from another place.
 fn spoil(disk: &SimulatedDisk, bit: bool, random: &mut Random) {
     let names = disk.list().unwrap_or_default();
     let Some(name) = names.get(random.index(names.len())) else { return };
@@ -53,7 +53,7 @@ impl Cluster {
         self.nodes[member.index()].sync_micros = micros;
     }
 
-    /// Sets the duration of executing a block for one member.
+    /// Sets how long `member` takes to execute a block.
     pub fn set_execution_micros_of(&mut self, member: ReplicaId, micros: u64) {
         self.nodes[member.index()].execution_micros = micros;
     }
@@ -78,14 +78,14 @@ impl Cluster {
         }
     }
 
-    /// Makes a member remove old blocks. It keeps at least `blocks` blocks below its durable state.
-    /// It removes only whole files, so it may keep more.
+    /// Makes `member` prune old blocks, keeping at least `blocks` blocks below the height of its
+    /// durable state. Pruning removes only whole files, so more blocks may remain.
     pub fn set_retain_blocks(&mut self, member: ReplicaId, blocks: u64) {
         self.nodes[member.index()].retain_blocks = Some(blocks);
     }
 
-    /// The state transfer of a member: the height of the state, the parts received, and the parts
-    /// in total.
+    /// The progress of `member`'s state transfer: the height of the state, the number of parts
+    /// received, and the total number of parts.
     pub fn transfer(&self, member: ReplicaId) -> Option<(Seq, usize, usize)> {
         self.nodes[member.index()].process.as_ref()?.host.transfer()
     }
@@ -100,8 +100,8 @@ impl Cluster {
         self.nodes[member.index()].process.as_ref()?.blocks.disputed()
     }
 
-    /// Flips a bit of a stored value in a member's memory. Returns whether the member holds any
-    /// value. The member must count as faulty.
+    /// Flips a bit of a stored value in a member's memory. Returns `false` if the member is down or
+    /// stores no values. The caller must mark the member as faulty.
     pub fn corrupt_memory(&mut self, member: ReplicaId) -> bool {
         const AMONG: usize = 16;
         let Some(process) = &mut self.nodes[member.index()].process else { return false };
@@ -121,24 +121,25 @@ impl Cluster {
         }
     }
 
-    /// Pauses a member's process for `micros` microseconds. Its events wait.
+    /// Pauses a member's process for `micros` microseconds. Its events are delayed until the pause
+    /// ends.
     pub fn pause(&mut self, member: ReplicaId, micros: u64) {
         let until = self.now + micros;
         let node = &mut self.nodes[member.index()];
         node.paused_until = node.paused_until.max(until);
     }
 
-    /// Makes all syncs of a member's log fail until it restarts.
+    /// Makes all syncs of a member's log fail until the member restarts.
     pub fn fail_syncs(&mut self, member: ReplicaId) {
         self.nodes[member.index()].disks.log.fail_syncs();
     }
 
-    /// Makes all syncs of a member's blocks fail until it restarts.
+    /// Makes all syncs of a member's block store fail until the member restarts.
     pub fn fail_block_syncs(&mut self, member: ReplicaId) {
         self.nodes[member.index()].disks.blocks.fail_syncs();
     }
 
-    /// Limits the disks of a member to `room` more bytes until it restarts.
+    /// Leaves only `room` bytes of free space on a member's disks until the member restarts.
     pub fn fill_disks(&mut self, member: ReplicaId, room: usize) {
         let disks = &self.nodes[member.index()].disks;
         for disk in [&disks.log, &disks.blocks] {
@@ -184,7 +185,7 @@ impl Cluster {
     }
 
     /// Damages the disks of a member that is down. Also tells the model of its log (`expected_log`)
-    /// that records may be missing. This does not mark the member as faulty.
+    /// that records may be missing. Does not mark the member as faulty.
     pub fn damage(&mut self, member: ReplicaId, fault: DiskFault) {
         let node = &mut self.nodes[member.index()];
         match fault {
@@ -208,9 +209,9 @@ impl Cluster {
         }
     }
 
-    /// A hash of the coarse state of the cluster, to count distinct states. The hash covers whether
-    /// links are cut. It also covers each member's phase, what the member waits for, and its lead
-    /// over the slowest member.
+    /// A hash of the coarse state of the cluster, used to count distinct states. The hash covers
+    /// whether links are cut. It also covers each member's phase, what the member waits for, and
+    /// its lead over the slowest member.
     pub fn abstract_state(&self) -> u64 {
         let statuses: Vec<_> = self
             .nodes

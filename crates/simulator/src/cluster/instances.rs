@@ -7,7 +7,7 @@ use quorate_types::ReplicaId;
 
 impl Cluster {
     /// Adds a second process with a member's key, but with its own disks and clock. Does not start
-    /// the process. Returns its number, which is the lowest unused process number. From now on,
+    /// the process. Returns the ID of the new process, which is the lowest unused ID. From now on,
     /// both processes count as faulty.
     ///
     /// # Panics
@@ -32,7 +32,7 @@ impl Cluster {
         ReplicaId::all(self.members.count().saturating_add(twins))
     }
 
-    /// The member whose key a process has.
+    /// The member whose key the process `instance` holds.
     pub fn member_of(&self, instance: ReplicaId) -> ReplicaId {
         let twin = instance.index().checked_sub(usize::from(self.members.count()));
         twin.map_or(instance, |twin| self.twins[twin])

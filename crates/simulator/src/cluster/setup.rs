@@ -74,7 +74,8 @@ impl Cluster {
         quorate_types::SignedStatement { epoch, signer: member, statement, signature }
     }
 
-    /// Signs a transaction as a client. It stays valid for `valid_for_ms` from now on.
+    /// Signs a transaction as a client. The transaction expires `valid_for_ms` milliseconds from
+    /// now.
     pub fn transaction(
         &self,
         client: usize,

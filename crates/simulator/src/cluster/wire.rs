@@ -1,4 +1,4 @@
-//! Sends and delivers messages. On its way a message passes the sender's adversary (if the sender
+//! Sends and delivers messages. Each message passes through the sender's adversary (if the sender
 //! is Byzantine), the checkers, the network, and the verification at the receiver.
 
 use super::{Cluster, InFlight, Network, ScheduledEvent, Sent, StoryEvent};
@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 impl Cluster {
-    /// Makes a member Byzantine. `ways` holds the numbers of its behaviours (see
-    /// [`crate::adversary`]). The checkers then accept contradicting statements of this member.
+    /// Makes a member Byzantine. `ways` lists its behaviours by number (see [`crate::adversary`]).
+    /// The checkers then tolerate contradictory statements from `member`.
     pub fn corrupt(&mut self, member: ReplicaId, ways: &[u16]) {
         let seed = self.random.any();
         let key: Key = Box::new(vote_key(member));
@@ -27,13 +27,13 @@ impl Cluster {
         self.checkers.faulty.insert(member);
     }
 
-    /// Whether the receiver has restarted since this message was sent. Such a message is lost, as
-    /// it is when a real connection closes.
+    /// Whether the receiver has restarted since `flight` was sent. Such a message is lost, as it is
+    /// when a real connection closes.
     pub fn is_lost(&self, flight: &InFlight) -> bool {
         self.nodes[flight.to.index()].incarnation != flight.incarnation
     }
 
-    /// How often each behaviour changed a message, by the number of the behaviour.
+    /// How often each behaviour changed a message, keyed by behaviour number.
     pub fn lies(&self) -> BTreeMap<u16, u64> {
         let mut all = BTreeMap::new();
         for (way, count) in self.adversaries.values().flat_map(|adversary| &adversary.changes) {
@@ -55,8 +55,8 @@ impl Cluster {
         }
     }
 
-    /// Sends a message of a Byzantine replica. Its bytes may be invalid, and then no receiver can
-    /// decode them.
+    /// Sends a Byzantine replica's message. The encoding may be invalid, in which case no receiver
+    /// can decode the message.
     fn send_lie(&mut self, from: ReplicaId, to: ReplicaId, hold: u64, message: &Message) {
         let mut bytes = encode_message(message);
         if let Some(adversary) = self.adversaries.get_mut(&from) {
@@ -104,7 +104,7 @@ impl Cluster {
         }
     }
 
-    /// Charges the sender for signing its own statement.
+    /// Charges `from` the CPU time for signing, if `message` is its own statement.
     fn sign(&mut self, from: ReplicaId, message: &Message) {
         let Some(costs) = &self.costs else { return };
         if matches!(

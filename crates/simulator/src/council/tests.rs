@@ -10,8 +10,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Executes random requests on a ledger and on its model. Runs of whole clusters would execute far
-/// fewer requests in the same time.
+/// Executes random requests on a ledger and on its model. The test bypasses consensus, because a
+/// whole cluster would execute far fewer requests in the same time.
 #[test]
 fn s11_the_ledger_and_its_model_agree_on_who_may_do_what() {
     const ONE: ReplicaId = ReplicaId::new(1);
@@ -24,9 +24,9 @@ fn s11_the_ledger_and_its_model_agree_on_who_may_do_what() {
         cluster.start(ONE);
         for _ in 0..120 {
             if cluster.rules_version() == RULES {
-                // Without a running replica, virtual hours take no real time. The pauses are short,
-                // because the model does not know that sessions end after a day without
-                // transactions.
+                // Stop the replica, so that skipping hours of virtual time takes no real time. The
+                // pauses are short, because the model does not know that sessions end after a day
+                // without transactions.
                 cluster.crash(ONE);
                 let minutes = cluster.random.pick(&[0, 0, 0, 0, 1, 5, 61]);
                 cluster.run_for(Duration::from_secs(60 * minutes));

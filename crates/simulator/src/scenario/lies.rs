@@ -1,4 +1,4 @@
-//! Makes the messages that a scenario sends as a Byzantine replica (command `lie`).
+//! Builds the messages that a scenario sends on behalf of a Byzantine replica (command `lie`).
 
 use super::{Runner, after, members, number, option};
 use quorate_crypto::{HashedBatch, base_proof_digest, prepared_set_digest, transaction_id};
@@ -87,8 +87,8 @@ impl Runner {
         Ok(signed)
     }
 
-    /// Makes a VIEW-CHANGE without prepared slots. With `prepared=SEQ:DIGEST` it claims one
-    /// prepared slot, with PREPAREs signed by the members in `by=`.
+    /// Makes a VIEW-CHANGE without prepared slots. With `prepared=SEQ:DIGEST` the message claims
+    /// one prepared slot, with PREPAREs signed by the members in `by=`.
     fn view_change(&mut self, from: ReplicaId, view: View, words: &[&str]) -> Result<Message, String> {
         let mut prepared = Vec::new();
         if let Some(claim) = option(words, "prepared") {
@@ -111,7 +111,7 @@ impl Runner {
         Ok(Message::ViewChange(Arc::new(ViewChange { statement, base_proof, prepared })))
     }
 
-    /// Makes a STATUS of a replica that suspects the primary and has executed nothing.
+    /// Builds the STATUS of a replica that suspects the primary and has executed nothing.
     fn suspicion(&self, view: View) -> Message {
         Message::Notice(Notice::Status(Status {
             epoch: self.cluster.members().epoch(),

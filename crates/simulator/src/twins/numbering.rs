@@ -1,13 +1,13 @@
-//! Numbers all Twins scenarios for one size of cluster. Two scenarios count as one if they become
-//! equal when the two copies of a member change places.
+//! Assigns a number to every Twins scenario for a given cluster size. Scenarios that differ only by
+//! swapping the two copies of a member count as one.
 //!
 //! A script is a sequence of partitions. A swap exchanges the two copies of a member in all
 //! partitions of a script, and the scenario stays the same. To number each scenario once:
-//! - Swaps turn some partitions into each other. Only one partition of each such group is numbered
-//!   as the first of a script.
-//! - After that, only the swaps that leave the first partition unchanged still count. They form
-//!   groups in the same way, and only one partition of each group is numbered as the second, and so
-//!   on.
+//! - Partitions that swaps turn into each other form a class. Only one representative of each class
+//!   may begin a script.
+//! - For the second position, only the swaps that leave the first partition unchanged still count.
+//!   These swaps define new classes, and again only one representative of each class is used. Later
+//!   positions follow the same rule.
 
 use super::{PHASES, Scenario, Twinned, Variant};
 use crate::partitions::Partition;
@@ -15,8 +15,8 @@ use quorate_types::{Quorums, ReplicaId};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The number of scripted views. With more, the scenarios of seven members no longer fit into
-/// 128-bit numbers.
+/// The number of scripted views. With more views, the number of seven-member scenarios would
+/// overflow 128 bits.
 pub(crate) const VIEWS: usize = 3;
 const LENGTH: usize = VIEWS * PHASES;
 /// The maximum number of parts in a partition.
@@ -30,13 +30,13 @@ type Swaps = BTreeSet<u8>;
 /// set of swaps that leave the representative unchanged.
 type Distinct = BTreeMap<Swaps, Vec<Partition>>;
 
-/// All scenarios for a number of members, of which `f` are twinned.
+/// All scenarios for one cluster size, with `f` members twinned.
 #[derive(Debug)]
 pub struct Space {
     members: u16,
-    /// For each set of swaps that still count: the partitions that can come next in a script.
+    /// Maps each set of remaining swaps to the partitions that can come next in a script.
     distinct: BTreeMap<Swaps, Distinct>,
-    /// The number of scripts for each length and each set of swaps that still count.
+    /// The number of scripts for each length and each set of remaining swaps.
     counts: BTreeMap<(usize, Swaps), u128>,
     /// All choices of twinned members and variant, each with the swaps that leave the scenario the
     /// same.
@@ -44,10 +44,10 @@ pub struct Space {
 }
 
 impl Space {
-    /// The scenarios of clusters with this number of members.
+    /// Creates the scenario space for clusters of size `members`.
     ///
     /// # Panics
-    /// If a cluster cannot have this number of members.
+    /// If `members` is not a valid cluster size.
     pub fn new(members: u16) -> Self {
         let twins = Quorums::new(members).expect("a cluster can have this number of members").weak() - 1;
         let partitions = Partition::all(usize::from(members) + twins, MAX_PARTS);
@@ -69,10 +69,10 @@ impl Space {
         self.settings.iter().map(|(_, _, swaps)| self.counts[&(LENGTH, swaps.clone())]).sum()
     }
 
-    /// The scenario with this number. The numbers begin at 0 and end below [`Self::size`].
+    /// Returns scenario `number`. Numbers range from 0 up to, but not including, [`Self::size`].
     ///
     /// # Panics
-    /// If the number is not below the size.
+    /// If `number` is out of range.
     pub fn scenario(&self, number: u128) -> Scenario {
         let mut rest = number;
         for (twinned, variant, swaps) in &self.settings {
@@ -167,7 +167,7 @@ fn count(distinct: &BTreeMap<Swaps, Distinct>) -> BTreeMap<(usize, Swaps), u128>
 }
 
 /// All choices of twinned members and variant. Some variants affect the second copy of the first
-/// twinned member, and then its two copies are not interchangeable.
+/// twinned member. In those variants, that member's two copies are not interchangeable.
 fn settings(members: u16, twins: usize, all: &Swaps) -> Vec<(Twinned, Variant, Swaps)> {
     let mut settings = Vec::new();
     for twinned in choices(members, twins) {

@@ -33,7 +33,8 @@ impl Requests {
         self.waiting.len()
     }
 
-    /// Handles answers, creates new requests if `more` is set, and repeats requests that are due.
+    /// Handles answers, creates new requests if `more` is set, and resends those that are due for a
+    /// retry.
     pub(super) fn act(&mut self, cluster: &mut Cluster, more: bool) {
         while let Some((token, answer)) = cluster.answers.pop_front() {
             self.on_answer(cluster, token, &answer);
@@ -58,8 +59,7 @@ impl Requests {
         self.next += 1;
         let client = usize::try_from(number).unwrap_or(0) % CLIENTS;
         let (key, value) = (b"k".to_vec(), number.to_be_bytes().to_vec());
-        // Reads and conditional writes of one key, so that the order of execution shows in the
-        // results.
+        // All operations use the same key, so that the order of execution shows in the results.
         let operation = match number % 3 {
             0 => Operation::Put { key, value },
             1 => Operation::Cas { key, expected: Some((number - 1).to_be_bytes().to_vec()), value },

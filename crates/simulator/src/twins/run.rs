@@ -19,7 +19,7 @@ const TIMEOUT_MS: u64 = 200;
 const VIEW_LIMIT_MICROS: u64 = 2 * TIMEOUT_MS * 1_000;
 /// The maximum duration of the script. Then the network heals.
 const SCRIPT_MICROS: u64 = 8_000_000;
-/// The time after healing in which clients still send new requests.
+/// How long clients keep sending new requests after the network heals.
 const HEALED_MICROS: u64 = 500_000;
 /// The approximate message delay after healing, in microseconds.
 const HEALED_DELAY_MICROS: u64 = 1_000;
@@ -27,8 +27,8 @@ const HEALED_DELAY_MICROS: u64 = 1_000;
 /// The report of a scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// How often correct members, taken together, received two contradicting votes of a twinned
-    /// member for one view and slot.
+    /// How many votes of twinned members reached the correct members in two conflicting versions
+    /// for the same view and slot. The two versions may have reached different members.
     pub conflicts: usize,
     /// How often a view became active at a replica.
     pub view_changes: usize,
@@ -37,12 +37,12 @@ pub struct Report {
     /// The number of agreed blocks.
     pub height: u64,
     pub answered: u64,
-    /// The number of members that their own statements convict.
+    /// How many members are proven faulty by their own signed statements.
     pub convicted: usize,
     /// The number of heights at which correct members hold different blocks.
     pub disagreements: usize,
-    /// The number of processes that learned of lost votes from their peers: votes that are signed
-    /// with the process's key but are missing from its log.
+    /// How many processes learned from their peers that they had lost votes. A lost vote is signed
+    /// with the process's key but is missing from the process's log.
     pub amnesiacs: usize,
     /// The virtual time at the end, in microseconds.
     pub virtual_time: u64,
@@ -51,14 +51,14 @@ pub struct Report {
     pub trace: u64,
 }
 
-/// The property that a run violated, and the report of the run until then.
+/// The property that a run violated, and the run's report up to the violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     pub report: Report,
     pub violation: Violation,
 }
 
-/// A function that gets the cluster after every step.
+/// A callback that is called with the cluster after every step.
 type Watcher<'w> = &'w mut dyn FnMut(&mut Cluster);
 
 /// Runs a scenario. The seed determines everything that is random during the run.
@@ -91,8 +91,8 @@ struct Run<'s> {
     scenario: &'s Scenario,
     cluster: Cluster,
     requests: Requests,
-    /// The process that the variant affects, and the virtual times at which it stops and starts, in
-    /// microseconds.
+    /// The process that the variant affects, and the virtual times at which the process stops and
+    /// starts, in microseconds.
     victim: Option<(ReplicaId, u64, u64)>,
     script_ended: bool,
 }
@@ -214,8 +214,8 @@ impl<'s> Run<'s> {
         }
     }
 
-    /// Heals the network and starts all processes, both copies included. All waiting requests must
-    /// be answered within the bound (V6).
+    /// Heals the network and starts all processes, including twins. All waiting requests must be
+    /// answered within the bound (V6).
     fn heal(&mut self, watch: Watcher<'_>) -> Result<(), Box<Failure>> {
         self.cluster.network = Network::Automatic(LinkFaults::healthy(HEALED_DELAY_MICROS));
         if let Some(script) = &mut self.cluster.script {
@@ -260,8 +260,8 @@ impl<'s> Run<'s> {
         (1..=self.cluster.checkers.height()).filter(splits).count()
     }
 
-    /// Whether all correct members run, have executed the highest block, and do not just follow the
-    /// ledger without voting (property L2).
+    /// Whether every correct member is running, has executed the highest block, and is not merely
+    /// following the ledger without voting (property L2).
     fn converged(&self) -> bool {
         let height = self.cluster.checkers.height();
         self.correct().map(|member| self.cluster.status(member)).all(|status| {

@@ -71,10 +71,10 @@ impl Script {
         self.views.get(usize::try_from(view.get()).ok()?)?.get(phase)
     }
 
-    /// Whether a message that is sent now is delivered. A message without a view follows the
-    /// partition of the current view, until that view has lasted for `view_limit`. From then on
-    /// such messages pass every partition. They include the VIEW-CHANGEs that end a view. Without
-    /// this exception, most scripts would never leave their first view.
+    /// Whether the network delivers `message` if it is sent at `now`. A message without a view
+    /// follows the partition of the current view, until that view has lasted for `view_limit`. From
+    /// then on such messages, including the VIEW-CHANGEs that end a view, cross every partition.
+    /// Without this exception, most scripts would never leave their first view.
     pub(crate) fn delivers(&self, now: u64, (from, to): (ReplicaId, ReplicaId), message: &Message) -> bool {
         if self.is_over() {
             return true;
@@ -91,8 +91,8 @@ impl Script {
         self.partition(view, phase).is_none_or(|partition| partition.joins(from, to))
     }
 
-    /// Notes a delivered message, to find statements of a twinned member that contradict each
-    /// other.
+    /// Records a delivered message, in order to detect conflicting statements from a twinned
+    /// member.
     pub(crate) fn arrives(&mut self, to: ReplicaId, message: &Message) {
         let Some(signed) = own(message) else { return };
         let (Some(view), Some(seq)) = (signed.statement.view(), signed.statement.seq()) else { return };
@@ -107,8 +107,8 @@ impl Script {
         }
     }
 
-    /// How often correct members, taken together, received two contradicting votes of a twinned
-    /// member for one view and slot.
+    /// How many votes of twinned members reached the correct members in two conflicting versions
+    /// for the same view and slot. The two versions may have reached different members.
     pub(crate) fn conflicts(&self) -> usize {
         self.conflicts.len()
     }

@@ -1,13 +1,13 @@
-//! Permutes the numbers below any size pseudorandomly, without a table. A Feistel network works on
-//! the bit length of the size, rounded up to an even number. It is applied repeatedly until the
+//! A pseudorandom permutation of `0..size` that needs no table. A Feistel network works on the bit
+//! length of the size, rounded up to an even number. The network is applied repeatedly until the
 //! result is below the size (Black and Rogaway, *Ciphers with Arbitrary Finite Domains*, 2002).
 
 use crate::random::Random;
 
 const ROUNDS: u64 = 6;
 
-/// The number at position `place` of the shuffled order. Each number below `size` has one position
-/// below `size`. `size` must not be zero.
+/// The number at position `place` of the shuffled order. Each number below `size` appears at
+/// exactly one position in `0..size`. `size` must not be zero.
 pub(crate) fn shuffled(place: u128, size: u128) -> u128 {
     let bits = u128::BITS - size.saturating_sub(1).leading_zeros();
     let half = bits.div_ceil(2).max(1);

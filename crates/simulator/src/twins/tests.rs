@@ -9,7 +9,7 @@ fn the_order_visits_every_number_once() {
         assert_eq!(visited.len() as u128, size);
         assert!(visited.last() < Some(&size));
     }
-    // There are too many numbers to visit. Check that those in a sample are distinct and spread
+    // There are too many numbers to visit. Check that the sampled numbers are distinct and spread
     // over the whole range.
     let size = 1 << 110;
     let visited: BTreeSet<u128> = (0..1_000).map(|place| shuffled(place, size)).collect();
@@ -48,8 +48,8 @@ fn scripts_that_differ_by_swaps_count_once() {
     // the swap leaves unchanged).
     let (all, kept) = (41u128.pow(9), 15u128.pow(9));
     let (whole, halved) = (all, all.midpoint(kept));
-    // Any of four members can have the twin. Two variants affect one particular copy, so all
-    // scripts differ. The other four variants treat both copies alike, so scripts that differ only
-    // by a swap count once.
+    // Any of four members can have the twin. Two variants affect one particular copy, so every
+    // script counts separately. The other four variants treat both copies alike, so scripts that
+    // differ only by a swap count once.
     assert_eq!(Space::new(4).size(), 4 * (2 * whole + 4 * halved));
 }

@@ -1,4 +1,4 @@
-//! Measures how much throughput one Byzantine replica costs, and sends changed messages to honest
+//! Measures how much throughput one Byzantine replica costs, and sends mutated messages to honest
 //! replicas.
 
 use crate::world::{World, id, small};
@@ -70,8 +70,8 @@ fn l1_one_byzantine_replica_costs_a_limited_part_of_the_throughput() {
     }
 }
 
-/// A changed copy of a message: flipped bits, an extreme number, or a piece that is missing,
-/// repeated or taken from another message.
+/// Mutates an encoded message: flips a bit, writes an extreme number, truncates the message,
+/// repeats a range of bytes, or overwrites a range with bytes from `other`.
 fn changed(random: &mut Random, mut bytes: Vec<u8>, other: &[u8]) -> Vec<u8> {
     let at = random.index(bytes.len());
     match random.below(6) {
@@ -98,7 +98,7 @@ fn changed(random: &mut Random, mut bytes: Vec<u8>, other: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Signs the statements of the Byzantine replica again, so that changed messages pass verification.
+/// Re-signs the statements of `liar`, so that mutated messages pass verification.
 fn signed_again(world: &World, liar: ReplicaId, message: Message) -> Message {
     let sign = |signed: SignedStatement| {
         if signed.signer == liar { world.cluster.signed_by(liar, signed.statement) } else { signed }
@@ -124,9 +124,9 @@ fn caps(members: &Members) -> Caps {
     Caps::new(members, &small())
 }
 
-/// With each delivered message, a Byzantine replica sends the receiver two changed copies. No
-/// replica may panic or violate a property, and the cluster must go on afterwards without the
-/// Byzantine replica.
+/// Whenever a message is delivered, a Byzantine replica sends two mutated copies to the same
+/// receiver. No replica may panic or violate a property. Afterwards the cluster must make progress
+/// without the Byzantine replica.
 fn changed_messages(n: u16, seed: u64, steps: u64) -> [usize; 2] {
     let mut world = World::new(n, small(), seed);
     let liar = id(u16::try_from(seed % u64::from(n)).unwrap());

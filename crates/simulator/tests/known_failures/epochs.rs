@@ -1,5 +1,5 @@
-//! Changes members under load (G, L2): present replicas go on, absent ones catch up, and none of
-//! them equivocates.
+//! Tests membership changes under load (G, L2). Running replicas keep working, absent ones catch
+//! up, and no replica equivocates.
 
 use crate::world::{World, id, small};
 use quorate_pbft::Phase;
@@ -16,7 +16,7 @@ fn loaded(seed: u64) -> World {
     world
 }
 
-/// Keeps up the load until a condition holds.
+/// Keeps up the load until `done` returns `true`.
 fn busy_until(world: &mut World, what: &str, done: impl Fn(&World) -> bool) {
     for _ in 0..TIME_LIMIT.as_millis() / 10 {
         if done(world) {
@@ -54,8 +54,8 @@ fn g1_all_keys_rotate_under_load_one_after_the_other() {
     world.until("all clients are answered", TIME_LIMIT, |world| world.unanswered() == 0 && world.agreed());
 }
 
-/// F1: replicas decide slots beyond the end of an epoch before they know that it ends. They must
-/// not execute these slots.
+/// F1: replicas decide slots beyond the end of an epoch before they know where the epoch ends. They
+/// must not execute these slots.
 #[test]
 fn f1_execution_is_behind_when_an_epoch_ends() {
     execution_is_behind_when_an_epoch_ends();
@@ -194,7 +194,7 @@ fn m1_a_replica_ahead_of_its_blocks_keeps_few_of_them_in_memory() {
     rotate(&mut world, 0, 1);
     world.cluster.follow(id(3), id(0));
     world.restart(id(3));
-    // Each step checks that no collection of a replica exceeds its size limit.
+    // Each step checks that none of a replica's collections exceeds its size limit.
     world.step();
     let status = world.status(3);
     assert!(status.epoch == Epoch::new(1) && status.executed < status.stable_checkpoint, "{status:?}");
@@ -203,7 +203,7 @@ fn m1_a_replica_ahead_of_its_blocks_keeps_few_of_them_in_memory() {
     busy_until(&mut world, "the replica follows", |world| {
         let status = world.status(3);
         // X1: in the new epoch, clients that read at this replica's executed height must see all
-        // blocks of the old one.
+        // blocks of the old epoch.
         assert!(!status.may_serve_read_index || status.executed >= opening, "{status:?}");
         everyone_in(world, 1)
     });
@@ -236,7 +236,8 @@ fn d1_power_cuts_around_the_end_of_an_epoch() {
     }
 }
 
-/// F8, F11: the replica has lost its votes, so it signs nothing until an epoch names its new store.
+/// F8, F11: the replica has lost its votes, so it signs nothing until a later epoch admits its new
+/// store.
 #[test]
 fn l2_a_member_that_lost_its_disks_votes_again_in_the_next_epoch() {
     let mut world = loaded(4);
@@ -302,7 +303,7 @@ fn t1_a_state_brings_the_proof_of_its_checkpoint() {
     panic!("the state waits for a proof: {:?}", world.status(3));
 }
 
-/// No peer still has the blocks of the epoch in which the replica went down. The replica must
+/// All peers have pruned the blocks of the epoch in which the replica went down. The replica must
 /// continue from a fetched state, without these blocks.
 #[test]
 fn t1_a_replica_that_missed_epochs_continues_from_a_fetched_state() {

@@ -1,4 +1,5 @@
-//! F5: a proof that a transaction can never execute stays true, whatever the ledger forgets.
+//! F5: once a transaction is proven never to execute, the proof stays true even after the ledger
+//! forgets old data.
 
 use quorate_crypto::{HashedBatch, genesis_ledger_id, transaction_id};
 use quorate_ledger::{Machine, built_in_applications};

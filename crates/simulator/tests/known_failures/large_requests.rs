@@ -12,7 +12,8 @@ fn submit(world: &mut World, count: u64) -> u64 {
     world.cluster.submit_together(id(2), signed)
 }
 
-/// Sixteen such transactions fit into the 4 MiB that one sender may have in the pool.
+/// Only sixteen of the 250 KB transactions fit into a sender's 4 MiB pool quota, so the gateway
+/// must refuse the rest as busy.
 #[test]
 fn c5_each_request_beyond_the_quota_of_its_sender_gets_busy() {
     let mut world = World::new(4, small(), 1);
@@ -22,8 +23,8 @@ fn c5_each_request_beyond_the_quota_of_its_sender_gets_busy() {
     assert_eq!(busy.map(|(token, _)| token - first).collect::<Vec<_>>(), [16, 17]);
 }
 
-/// The primary is down. So the backup forwards the requests at once, again after some time, and once
-/// more in the next view.
+/// The primary is down. So the backup forwards the requests at once, again after some time, and
+/// once more in the next view. Each time, the messages must fit into frames.
 #[test]
 fn m4_forwarded_requests_fit_into_frames() {
     let mut world = World::new(4, small(), 1);

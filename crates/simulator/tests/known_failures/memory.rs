@@ -6,8 +6,8 @@ use quorate_simulator::cluster::InFlight;
 use quorate_types::{Message, StatementKind};
 use std::time::Duration;
 
-/// A cluster in which a stored value has changed in the memory of member 3, so that its results
-/// differ from those of the other members.
+/// A cluster in which a stored value has changed in the memory of member 3, so that that member's
+/// results differ from those of the other members.
 fn flipped() -> World {
     let mut world = World::new(4, small(), 11);
     world.submit_put(id(0), b"flag".to_vec(), b"up".to_vec());
@@ -19,7 +19,7 @@ fn flipped() -> World {
     world
 }
 
-/// The same cluster, after member 3 has noticed that its results differ, and has halted.
+/// The cluster from `flipped`, after member 3 has noticed that its results differ and has halted.
 fn failing_memory() -> World {
     let mut world = flipped();
     for _ in 0..400 {
@@ -46,8 +46,8 @@ fn k4_a_member_whose_memory_failed_is_alone_and_comes_back() {
     }
     assert!(world.status(0).executed > at.plus(10), "the others go on");
     assert_eq!(world.status(3).executed, wrong, "the replica executes nothing more");
-    // From now on the memory of member 3 is sound. The checkers hold the replica to all its
-    // statements, even to those from before the crash.
+    // From now on the memory of member 3 is sound. The checkers require the replica to be
+    // consistent with all its statements, even those from before the crash.
     world.cluster.crash(id(3));
     world.cluster.checkers.faulty.remove(&id(3));
     world.cluster.start(id(3));
@@ -71,8 +71,8 @@ fn k4_a_member_whose_memory_failed_is_alone_and_comes_back() {
     );
 }
 
-/// The replica attests a wrong result and restarts before any peer contradicts it. It executes the
-/// block again and gets a different result, which it must not attest.
+/// The replica attests a wrong result and restarts before any peer disputes the result. The replica
+/// then executes the block again and gets a different result, which it must not attest.
 #[test]
 fn k4_a_result_that_changed_after_a_restart_is_not_attested() {
     a_changed_result_is_not_attested();
@@ -99,7 +99,7 @@ pub(crate) fn a_changed_result_is_not_attested() {
     assert!(world.cluster.disputed(id(3)).is_some(), "the replica has set its wrong blocks aside");
     for _ in 0..50 {
         world.load(6);
-        // Every step checks that the replica does not attest that block again.
+        // Every step checks that the replica does not attest the re-executed block a second time.
         world.step_with(&mut |in_flight| untold(in_flight));
     }
     assert!(world.status(3).executed > before, "the replica has executed that block again");

@@ -1,4 +1,4 @@
-//! Restarts replicas after every message of a run, and wipes disks.
+//! Tests recovery from a restart after each message of a run, and from wiped disks.
 
 use crate::world::{World, id, small};
 use quorate_pbft::Phase;
@@ -20,8 +20,9 @@ const ENDS: [End; 4] = [
     End::At(CrashPoint::AfterEffects(1)),
 ];
 
-/// A cluster with two requests in two open slots, submitted through gateways 2 and 3. With `again`,
-/// the first primary has left its view, so that the next primary must propose both requests again.
+/// A cluster with two requests in two open slots, submitted through gateways 2 and 3. If `again` is
+/// set, the first primary has left its view, so that the next primary must propose both requests
+/// again.
 fn two_under_way(again: bool) -> World {
     let mut world = World::new(4, small(), 3);
     world.submit(id(2));
@@ -42,7 +43,7 @@ fn two_under_way(again: bool) -> World {
     world
 }
 
-/// Delivers `count` messages. Returns whether there were that many.
+/// Delivers `count` messages. Returns `false` if the network runs out of messages first.
 fn deliver_some(world: &mut World, count: usize) -> bool {
     for _ in 0..count {
         let Some(message) = world.take() else { return false };
@@ -63,8 +64,8 @@ fn restart_after(again: bool, count: usize, victims: &[ReplicaId], end: End) -> 
             End::At(point) => world.cluster.crash_at(*victim, point),
         }
     }
-    // A planned crash happens at the next log sync. If no sync comes with these messages, the crash
-    // is cancelled.
+    // A planned crash happens at the next log sync. If the next six deliveries trigger no sync, the
+    // crash is cancelled.
     deliver_some(&mut world, 6);
     world.cluster.cancel_crashes();
     for victim in victims {
@@ -111,8 +112,8 @@ fn d2_members_restart_at_every_step_with_two_values_proposed_again() {
     }
 }
 
-/// L1: a replica that restarts with empty disks follows the ledger and signs nothing, and the
-/// others go on.
+/// L1: a replica that restarts with empty disks follows the ledger and signs nothing. The other
+/// replicas keep making progress.
 #[test]
 fn l1_a_wiped_replica_follows_and_does_not_vote() {
     for wiped in [id(0), id(3)] {
@@ -144,7 +145,7 @@ fn l1_a_wiped_replica_follows_and_does_not_vote() {
     }
 }
 
-/// Whether the message carries a statement that this member signed.
+/// Whether `message` carries a statement signed by `member`.
 fn is_its_own(member: ReplicaId, message: &Message) -> bool {
     match message {
         Message::Vote(signed) => signed.signer == member,

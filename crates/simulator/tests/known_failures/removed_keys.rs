@@ -16,7 +16,7 @@ fn mallory() -> TestSigner {
     TestSigner::named("mallory")
 }
 
-/// A write of Mallory.
+/// A write transaction signed by Mallory.
 fn write(cluster: &Cluster, number: u64) -> SignedTransaction {
     let put = Operation::Put { key: b"stolen".to_vec(), value: number.to_be_bytes().to_vec() };
     cluster.signed_with(&mallory(), (1, number), (operation::APP, Operations(vec![put]).to_payload()))
@@ -40,8 +40,8 @@ fn removal() -> AccessChange {
     AccessChange::RemoveClient(mallory().public_key())
 }
 
-/// The primary proposes transactions of a removed client in all blocks. The checkers verify that
-/// these transactions take no effect. No replica leaves the view because of them.
+/// The primary includes a removed client's transactions in every block. The checkers verify that
+/// these transactions have no effect. No replica leaves the view because of them.
 #[test]
 fn a2_a_lying_primary_cannot_write_for_a_removed_client() {
     let mut world = with_mallory(8);
@@ -61,7 +61,7 @@ fn a2_a_lying_primary_cannot_write_for_a_removed_client() {
 
 /// Two gateways still hold requests of a client when they execute the client's removal. The primary
 /// gets these requests too late to order them. The gateways do not suspect the primary for leaving
-/// them unordered.
+/// the requests unordered.
 #[test]
 fn a2_requests_of_a_removed_client_change_no_view() {
     removals_change_no_view();
@@ -84,8 +84,8 @@ pub(crate) fn removals_change_no_view() {
 }
 
 /// The primary dies after the replicas have prepared a client's removal and that client's next
-/// transactions. The NEW-VIEW proposes all of them again. The removal takes effect first, and no
-/// further view change follows.
+/// transactions. The NEW-VIEW proposes both the removal and the transactions again. The removal
+/// takes effect first, and no further view change follows.
 #[test]
 fn a2_a_new_view_cannot_write_for_a_removed_client() {
     let mut world = with_mallory(1);
@@ -148,7 +148,7 @@ pub(crate) fn replaced_keys_end() {
     ask(&mut cluster, signed);
     let height = cluster.checkers.height();
     assert!(cluster.may_send(&old.public_key()) && cluster.may_send(&new.public_key()));
-    // All clocks show about ten seconds before the end of the hour.
+    // Set all clocks to about ten seconds before the replaced key expires.
     for member in ReplicaId::all(4) {
         cluster.set_clock(member, i64::from(HOUR_MS) - 10_000);
     }
@@ -193,7 +193,7 @@ pub(crate) fn a_removed_client_has_no_key_left() {
     let replaced = world.ask(id(1), signed);
     world.until("the key is replaced", Duration::from_secs(2), |world| !world.waits_for(replaced));
     world.change(vec![removal()]);
-    // A lying primary proposes what all other gateways refuse.
+    // A lying primary proposes the transactions that all other gateways refuse.
     world.cluster.corrupt(id(0), &[58]);
     for number in 0..20 {
         for key in [mallory(), thief.clone()] {

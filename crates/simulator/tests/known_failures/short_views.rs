@@ -4,13 +4,14 @@ use crate::world::{World, id, small};
 use quorate_types::Message;
 use std::collections::VecDeque;
 
-/// All proposals and batches take 1.5 view timeouts, and all other messages arrive at once. Until
-/// the timeout grows, each view therefore opens in time but ends before its first proposal arrives.
+/// All proposals and batches are delayed by 1.5 view timeouts, and all other messages arrive at
+/// once. Until the timeout grows, each view therefore opens in time but ends before its first
+/// proposal arrives.
 pub(crate) fn late_proposals_are_ordered() -> bool {
     are_ordered_after(small().view_timeout_ms * 3 / 2)
 }
 
-/// Whether clients get answers if all proposals and batches take `delay_ms`.
+/// Whether clients get answers if all proposals and batches are delayed by `delay_ms`.
 pub(crate) fn are_ordered_after(delay_ms: u64) -> bool {
     let delay_steps = delay_ms / 10;
     let mut world = World::new(4, small(), 1);

@@ -1,5 +1,5 @@
 //! T1 to T3: after a long absence, a replica fetches a state because its peers have removed the
-//! blocks that it lacks.
+//! blocks that it would need to catch up.
 
 use crate::world::{World, id, small};
 use quorate_pbft::Report;
@@ -8,7 +8,8 @@ use quorate_types::{Message, Seq};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Three members go on without member 3, and keep few blocks.
+/// A cluster in which three members have advanced without member 3 and have pruned all but a few
+/// blocks.
 fn gone_for_long() -> World {
     let mut world = World::new(4, small(), 7);
     for member in 0..4 {
@@ -100,7 +101,7 @@ fn t2_a_new_replica_fetches_each_part_once_despite_wrong_parts() {
     );
 }
 
-/// The number of parts that a new replica needs, and the number that it fetches from honest peers.
+/// Returns how many state parts a new replica needs, and how many it fetches from honest peers.
 pub(crate) fn fresh_member() -> (usize, usize) {
     let mut world = World::new(4, small(), 11);
     for member in 0..4 {
@@ -157,7 +158,8 @@ pub(crate) fn fresh_member() -> (usize, usize) {
     (parts.len(), parts.values().sum())
 }
 
-/// One of three peers never answers a request for a state.
+/// One of three peers never answers a request for a state. Its silence must not hold up the
+/// transfer.
 #[test]
 fn t2_a_peer_that_sends_no_state_delays_nothing() {
     let mut world = gone_for_long();

@@ -64,8 +64,9 @@ fn v2_to_v9_a_view_change_at_every_checkpoint_with_seven_members() {
 
 const SEEDS: u64 = 6;
 
-/// One replica lags several windows behind when the others leave the view. As f members are down,
-/// there is no NEW-VIEW and no commit without this replica. Messages arrive in random order.
+/// One replica lags several windows behind when the others leave the view. Because f members are
+/// down, the others need the lagging replica both for the NEW-VIEW and to commit. Messages arrive
+/// in random order.
 fn catch_up_during_a_view_change(n: u16) {
     let dead: Vec<ReplicaId> = (0..(n - 1) / 3).map(id).collect();
     let laggard = n - 1;
@@ -126,8 +127,8 @@ fn t1_v2_catching_up_during_a_view_change_with_seven_members() {
     catch_up_during_a_view_change(7);
 }
 
-/// Cuts off each member in turn for 3 seconds. This may end a view only if the member was its
-/// primary.
+/// Cuts off each member in turn for 3 seconds. A view change is allowed only if the isolated member
+/// is the primary.
 #[test]
 fn v10_a_replica_that_was_cut_off_disturbs_no_other() {
     for n in [4, 7] {
@@ -149,8 +150,9 @@ fn v10_a_replica_that_was_cut_off_disturbs_no_other() {
     }
 }
 
-/// Drops all NEW-VIEWs for 20 seconds, so that views and timeouts grow. Then q members, or all,
-/// restart at once without client traffic. V6 bounds the time until they are in one view.
+/// Drops all NEW-VIEWs for 20 seconds, so that views and timeouts grow. Then either q members or
+/// all members restart at once without client traffic. V6 bounds how long they take to reach the
+/// same view.
 #[test]
 fn v6_restarted_replicas_meet_in_one_view_after_failed_ones() {
     for (n, all) in [(4, false), (4, true), (7, false), (7, true)] {
@@ -188,8 +190,8 @@ fn v6_timeouts_grow_if_views_open_but_commit_nothing() {
     assert!(!short_views::are_ordered_after(longest * 3 / 2), "no timeout is long enough");
 }
 
-/// V6: one primary that orders nothing may be faulty, so it does not make the timeout grow. If two
-/// in a row order nothing, the timeout may be too short.
+/// V6: if a single primary orders nothing, it may simply be faulty, so the timeout stays the same.
+/// If two primaries in a row order nothing, the timeout may be too short, so it grows.
 #[test]
 fn v6_one_faulty_primary_keeps_the_timeout() {
     let first = small().view_timeout_ms;

@@ -1,4 +1,4 @@
-//! A cluster whose messages a test delivers, with clients that retry until they are answered.
+//! A cluster in which the test controls message delivery. Clients retry until they get an answer.
 
 use quorate_engine::Answer;
 use quorate_pbft::{Phase, ReplicaStatus};
@@ -19,7 +19,7 @@ pub(crate) fn id(member: u16) -> ReplicaId {
     ReplicaId::new(member)
 }
 
-/// Short checkpoint intervals, so that windows pass quickly.
+/// Parameters with short checkpoint intervals, so that the window advances quickly.
 pub(crate) fn small() -> Parameters {
     Parameters {
         checkpoint_every: 2,
@@ -96,7 +96,7 @@ impl World {
         self.cluster.status(id(member)).unwrap_or_else(|| panic!("{member} is down"))
     }
 
-    /// The primary of the highest view of any present member.
+    /// The primary of the highest view that any present member has reached.
     pub(crate) fn primary(&self) -> ReplicaId {
         self.present().iter().max_by_key(|status| status.view).expect("someone is present").primary
     }
@@ -123,7 +123,7 @@ impl World {
         }
     }
 
-    /// Delivers all messages that pass the filter. The others are lost.
+    /// Delivers the messages for which `keep` returns `true`, and drops the rest.
     pub(crate) fn deliver(&mut self, keep: &mut dyn FnMut(&InFlight) -> bool) {
         for _ in 0..200_000 {
             let Some(message) = self.take() else { return };
@@ -134,14 +134,14 @@ impl World {
         panic!("the cluster does not come to rest");
     }
 
-    /// Advances time by 10 ms and delivers all messages that pass the filter.
+    /// Advances time by 10 ms and delivers the messages for which `keep` returns `true`.
     pub(crate) fn step_with(&mut self, keep: &mut dyn FnMut(&InFlight) -> bool) {
         self.deliver(keep);
         self.pass();
         self.deliver(keep);
     }
 
-    /// Advances time by 10 ms for clients and timers. Messages of replicas wait.
+    /// Advances time by 10 ms for clients and timers. Delivers no messages between replicas.
     pub(crate) fn pass(&mut self) {
         self.steps += 1;
         self.ask_again();
@@ -162,7 +162,7 @@ impl World {
         }
     }
 
-    /// Advances time until a condition holds.
+    /// Advances time until `done` returns `true`.
     ///
     /// # Panics
     /// If `done` is still false after the virtual duration `within`.
@@ -181,14 +181,14 @@ impl World {
         );
     }
 
-    /// Submits a new transaction. Returns its number.
+    /// Submits a new transaction. Returns the transaction number.
     pub(crate) fn submit(&mut self, gateway: ReplicaId) -> u64 {
         let number = self.next;
         let key = format!("key{}", number % 7).into_bytes();
         self.submit_put(gateway, key, number.to_be_bytes().to_vec())
     }
 
-    /// Submits a new transaction that writes a key. Returns its number.
+    /// Submits a new transaction that sets `key` to `value`. Returns the transaction number.
     pub(crate) fn submit_put(&mut self, gateway: ReplicaId, key: Vec<u8>, value: Vec<u8>) -> u64 {
         let number = self.next;
         self.next += 1;
@@ -203,7 +203,7 @@ impl World {
         number
     }
 
-    /// Submits a governance call of the operator. Returns its number.
+    /// Submits the governance call `asked` on behalf of the operator. Returns the call's number.
     pub(crate) fn governance_call(&mut self, gateway: ReplicaId, asked: &Governance) -> u64 {
         let transaction = self.cluster.governance_call(self.next_call(), asked);
         self.ask(gateway, transaction)
@@ -216,8 +216,8 @@ impl World {
         (1 << 40) + self.governance_calls + 1
     }
 
-    /// Submits a transaction of any kind, again and again until it has an outcome. Returns the
-    /// number of this call.
+    /// Submits `transaction`, which may be of any kind, and retries until it has an outcome.
+    /// Returns the number of this call.
     pub(crate) fn ask(&mut self, gateway: ReplicaId, transaction: SignedTransaction) -> u64 {
         let number = self.next_call();
         self.governance_calls += 1;
@@ -235,7 +235,7 @@ impl World {
         }
     }
 
-    /// Lets the operator change clients or operators.
+    /// Proposes `changes` on behalf of the operator.
     pub(crate) fn change(&mut self, changes: Vec<AccessChange>) {
         self.operator_call(AccessRequest::Propose { changes }.to_payload());
     }
@@ -248,7 +248,7 @@ impl World {
         self.until("the operator has an answer", Duration::from_secs(5), |world| !world.waits_for(number));
     }
 
-    /// Whether the transaction with this number has no outcome yet.
+    /// Whether transaction `number` is still waiting for its outcome.
     pub(crate) fn waits_for(&self, number: u64) -> bool {
         self.waiting.contains_key(&number)
     }

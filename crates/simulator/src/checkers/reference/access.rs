@@ -1,4 +1,4 @@
-//! The model's rules about who may send transactions, and who may change these rights (A). The
+//! Models access control: who may send transactions, and who may change the access rights (A). The
 //! model keeps one entry for each client, with all its keys. The ledger has a record for each key
 //! instead.
 
@@ -17,20 +17,20 @@ const FIRST_VERSION: u32 = 3;
 const HOUR_MS: u64 = 3_600_000;
 /// A proposal stays open for approvals for one day.
 const PROPOSAL_MS: u64 = 24 * HOUR_MS;
-/// How many proposals of one person may wait for approvals at the same time.
+/// How many pending proposals one person may have at a time.
 const MAX_WAITING: usize = 4;
-/// The lowest value to which operators can set the longest view timeout.
+/// The lowest `view_timeout_max_ms` that operators may set.
 const SHORTEST_CAP_MS: u64 = 1_000;
 
-/// A client with all keys that it ever had, the newest last.
+/// A client and every key it has ever had, oldest key first.
 #[derive(Clone, Debug)]
 struct Client {
-    /// Each key and, if another key has replaced it, the time at which it expires.
+    /// The client's keys. Each key that has been replaced comes with its expiry time.
     keys: Vec<(PublicKey, Option<LedgerTime>)>,
     /// When the client last replaced its key.
     replaced: Option<LedgerTime>,
-    /// Whether the client has a place in the registry. On an open ledger, operators can also freeze
-    /// and remove senders that are not registered.
+    /// Whether the client is registered. On an open ledger, operators can also freeze and remove
+    /// senders that are not registered.
     registered: bool,
     frozen: bool,
     /// The block in which the client was removed.
@@ -69,7 +69,7 @@ struct Proposal {
     approvals: Vec<PublicKey>,
 }
 
-/// A transaction of the governance application, with the block that it is in.
+/// A governance transaction and the block that contains it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Call {
     pub(super) id: TransactionId,
@@ -78,16 +78,16 @@ pub(super) struct Call {
     pub(super) time: LedgerTime,
 }
 
-/// What a governance call leads to.
+/// The effect of a governance call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Refused,
     Done,
-    /// The members change. `None` if a member only continues with another store.
+    /// The members change. `None` if a member merely switches to another store.
     Members(Option<Change>),
 }
 
-/// Who may send transactions, and who may change these rights.
+/// The access rights: who may send transactions, and who may change the rights.
 #[derive(Clone, Debug)]
 pub(crate) struct Access {
     ledger: LedgerId,
@@ -97,12 +97,12 @@ pub(crate) struct Access {
     approvals: u16,
     clients: Vec<Client>,
     operators: BTreeSet<PublicKey>,
-    /// Maps each current or former operator key to its owner, who is identified by the owner's
-    /// first key.
+    /// Maps each current or former operator key to its owner. Owners are identified by their first
+    /// key.
     persons: BTreeMap<PublicKey, PublicKey>,
     proposals: BTreeMap<TransactionId, Proposal>,
     member_names: BTreeSet<String>,
-    /// The keys of all members so far.
+    /// The keys of all current and former members.
     member_keys: BTreeSet<PublicKey>,
     /// The names of all leases that clients hold. Operators can end these leases.
     pub(super) leases: BTreeSet<Vec<u8>>,
@@ -131,7 +131,7 @@ impl Access {
         self.version >= FIRST_VERSION
     }
 
-    /// Notes the keys of new members.
+    /// Records the keys of the members in `set`.
     pub(super) fn joined(&mut self, set: &MemberSet) {
         self.member_keys.extend(set.seats.iter().flat_map(|seat| [seat.member.vote, seat.member.transport]));
     }
@@ -148,7 +148,7 @@ impl Access {
             && (registered || self.registry == RegistryMode::Open)
     }
 
-    /// The block in which the client with this key was removed.
+    /// The height of the block that removed the owner of `key`.
     pub(super) fn removed(&self, key: &PublicKey) -> Option<Seq> {
         self.client(key)?.removed
     }
@@ -162,7 +162,7 @@ impl Access {
         self.client(key).is_none() && !self.persons.contains_key(key) && !self.member_keys.contains(key)
     }
 
-    /// Whether enough persons who are still operators approve.
+    /// Whether `approvals` reaches the threshold. Only current operators count.
     fn suffice(&self, approvals: &[PublicKey]) -> bool {
         let present = approvals.iter().filter(|key| self.operators.contains(key));
         let persons: BTreeSet<_> = present.map(|key| self.persons[key]).collect();
@@ -186,7 +186,7 @@ impl Access {
         self.proposals.insert(call.id, proposal);
     }
 
-    /// Executes a request about clients and operators. Returns whether it is possible.
+    /// Executes the access request `asked`. Returns `false` if the rules forbid it.
     pub(super) fn request(&mut self, call: Call, asked: &AccessRequest) -> bool {
         match asked {
             AccessRequest::Propose { changes } => {
@@ -254,7 +254,7 @@ impl Access {
         step
     }
 
-    /// Applies `changes` in order. Returns whether all of them are possible together.
+    /// Applies `changes` in order. Returns whether the rules allow the whole sequence.
     fn make(&mut self, changes: &[AccessChange], call: Call) -> bool {
         let persons = |access: &Self| {
             access.operators.iter().map(|key| access.persons[key]).collect::<BTreeSet<_>>().len()
@@ -363,8 +363,7 @@ impl Access {
         true
     }
 
-    /// Compares the rights in this model with those in the state after a block. Returns the first
-    /// difference.
+    /// Compares the rights in this model with the rights in `state`. Returns the first difference.
     pub(super) fn difference(&self, state: &State) -> Option<String> {
         let keys = self.clients.iter().flat_map(|client| client.keys.iter().map(|(key, _)| key));
         let mut keys = keys.chain(self.persons.keys()).chain(&self.member_keys);

@@ -1,4 +1,4 @@
-//! Tests the check of replicas that may have lost votes.
+//! Tests the checker for replicas that may have lost votes.
 
 use super::*;
 

@@ -1,10 +1,10 @@
-//! Tests the check of leases.
+//! Tests the lease checker.
 
 use super::*;
 
-/// The first client relies on its lease for 8 of the 10 seconds. The time of the second block runs
-/// ahead, so the lease has expired by ledger time and goes to the second client. This is a
-/// violation if the 8 seconds are not over.
+/// The first client relies on its 10-second lease for 8 seconds. The time of the second block runs
+/// ahead, so the lease has expired by ledger time and goes to the second client. The second grant
+/// violates S15 if the first client still relies on the lease.
 #[test]
 fn s15_two_holders_at_once() {
     let cluster = cluster();

@@ -1,4 +1,5 @@
-//! Tests the checks of durable records: of the log itself, and of messages that depend on it.
+//! Tests the durability checks, which cover the log itself and the messages that depend on its
+//! records.
 
 use super::*;
 use crate::expected_log::{ExpectedLog, LostRecords};
@@ -79,8 +80,8 @@ fn d_a_commit_without_its_certificate_or_batch() {
         assert_eq!(found, Some("certificate"));
     }
 
-    // The batch can also be part of a proposal for this slot, from any view, or of a certified
-    // block.
+    // The batch also counts as logged if it is part of a certified block, or of a proposal for the
+    // same slot in any view.
     for (seq, expected) in [(1, None), (2, Some("batch"))] {
         let proposed = Statement::PrePrepare { view: View::ZERO, seq: Seq::new(seq), digest: own.digest };
         let proposal = Proposal { pre_prepare: cluster.signed_by(TWO, proposed), batch: body.clone() };
@@ -107,8 +108,8 @@ fn d_a_commit_that_needs_fewer_records() {
     assert_eq!(missing(&message, &[batch, Record::Prepared(again.clone())]), None);
     assert_eq!(missing(&message, &[Record::Prepared(again)]), Some("batch"));
 
-    // A COMMIT at or below the stable checkpoint needs no records, since replicas no longer vote
-    // there.
+    // A COMMIT at or below the stable checkpoint needs no records, since replicas no longer vote on
+    // those slots.
     let block = execute(&mut machine(&cluster), Vec::new());
     let stable = super::certificate(&block, &cluster, 3);
     assert_eq!(missing(&message, &[Record::StableCheckpoint(stable)]), None);

@@ -14,7 +14,8 @@ fn class(script: &[Partition], swaps: &Swaps, members: usize, twins: usize) -> V
 
 #[test]
 fn scripts_that_differ_by_swaps_have_one_number() {
-    // Short scripts can be enumerated: two partitions of five processes, with one pair of copies.
+    // Enumerate all short scripts. Each consists of two partitions of five processes, and two of
+    // the processes are twins.
     let space = Space::new(4);
     let partitions = Partition::all(5, 3);
     let swaps: Swaps = [0, 1].into();
@@ -32,8 +33,8 @@ fn swaps_of_two_pairs_are_counted_too() {
     let classes: BTreeSet<_> =
         partitions.iter().map(|one| class(std::slice::from_ref(one), &swaps, 7, 2)).collect();
     assert_eq!(space.counts[&(1, swaps.clone())], classes.len() as u128);
-    // Burnside's lemma: the number of classes is the average, over all swaps, of the number of
-    // scripts that a swap leaves unchanged.
+    // Burnside's lemma: count the scripts that each swap leaves unchanged. The average of these
+    // counts is the number of classes.
     let alone = |swap: u8| partitions.iter().filter(|one| swapped(one, swap, 7, 2) == **one).count() as u128;
     let kept: u128 = swaps.iter().map(|swap| alone(*swap).pow(9)).sum();
     assert_eq!(space.counts[&(9, swaps)], kept / 4);

@@ -41,7 +41,7 @@ fn each_phase_has_its_partition() {
     assert!(delivers(1, 2, &first) && !delivers(1, 3, &first) && delivers(3, 4, &first));
     let commit = vote(1, Statement::Commit { view: View::ZERO, seq: Seq::new(1), digest: Digest([1; 32]) });
     assert!(!delivers(1, 2, &commit) && delivers(1, 4, &commit) && delivers(3, 0, &commit));
-    // Views after the script have no partition.
+    // The network is not partitioned in views beyond the end of the script.
     assert!(delivers(1, 3, &vote(1, prepare(2, 1))));
 }
 
