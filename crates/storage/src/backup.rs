@@ -37,7 +37,7 @@ const ENTRIES_PER_WRITE: usize = 1_024;
 /// Why a backup cannot be made or restored.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// The file system refused an operation on this path.
+    /// A file system operation failed on the given path.
     #[error("{0}: {1}")]
     Io(PathBuf, io::Error),
     /// The blocks of the source cannot be read.
@@ -67,8 +67,7 @@ pub enum BackupError {
         /// The height of the new state.
         state: Seq,
     },
-    /// The backup has a block at the height of the state, but the state belongs to a different
-    /// block.
+    /// The state does not match the block that the backup holds at the same height.
     #[error("the state belongs to a block {0} that differs from block {0} of the backup")]
     OtherState(Seq),
     /// The source or the backup has no state with a checkpoint certificate.
@@ -77,8 +76,8 @@ pub enum BackupError {
     /// The ledger has no checkpoint yet, but its first blocks are missing.
     #[error("the blocks begin at {0}, and there is no state of an earlier block")]
     NoBeginning(Seq),
-    /// Another process writes to the backup. Or another process reads the backup, and this process
-    /// wants to write to it.
+    /// Another process holds a conflicting lock. Either it is writing to the backup, or it is
+    /// reading while this process wants to write.
     #[error("{0} is in use by another process")]
     InUse(PathBuf),
     /// The directory is not a backup but the data directory of a node.
@@ -90,7 +89,7 @@ pub enum BackupError {
     /// The first backup into this directory was interrupted, and its blocks are damaged.
     #[error("{0} has the damaged beginning of a backup: {1}")]
     Unfinished(PathBuf, AuditError),
-    /// The backup has a later state than the new one.
+    /// The state in the backup is newer than the state that would replace it.
     #[error("the backup has the state of block {held}; the new state is older, of block {given}")]
     Older {
         /// The height of the state in the backup.
@@ -112,8 +111,8 @@ pub struct Backup {
     _lock: File,
 }
 
-/// Locks an open file of a backup. If the file system supports no locks, this function assumes that
-/// no other process uses the backup.
+/// Locks `file` by calling `lock`. If the file system does not support locks, this function assumes
+/// that no other process uses the backup.
 fn locked(path: &Path, file: File, lock: fn(&File) -> Result<(), TryLockError>) -> Result<File, BackupError> {
     match lock(&file) {
         Err(TryLockError::WouldBlock) => Err(BackupError::InUse(path.to_owned())),
@@ -125,13 +124,13 @@ fn locked(path: &Path, file: File, lock: fn(&File) -> Result<(), TryLockError>) 
 /// `None` if the directory has no lock file.
 ///
 /// # Errors
-/// If another process writes to the backup.
+/// If another process is writing to the backup.
 pub fn lock_for_reading(path: &Path) -> Result<Option<File>, BackupError> {
     let file = File::open(path.join(LOCK_FILE)).ok();
     file.map(|file| locked(path, file, File::try_lock_shared)).transpose()
 }
 
-/// Checks that a backup may be written to this path: the directory does not exist yet, is empty, or
+/// Checks that a backup may be written to `path`: the directory does not exist yet, is empty, or
 /// has a backup. The root of a new file system, which has only `lost+found`, counts as empty. This
 /// function changes nothing.
 fn check_directory(path: &Path) -> Result<(), BackupError> {
@@ -144,15 +143,15 @@ fn check_directory(path: &Path) -> Result<(), BackupError> {
     if !path.exists() || !at(path, std::fs::read_dir(path))?.any(is_other) {
         return Ok(());
     }
-    // [`Backup::open`] creates this file before the blocks, so even an interrupted backup has it.
+    // [`Backup::open`] creates the state file before the blocks, so even an interrupted backup has
+    // a state file.
     if !path.join(STATE_FILE).is_file() {
         return Err(BackupError::NoBackup(path.to_owned()));
     }
     Ok(())
 }
 
-/// Checks that the blocks in a directory, if there are any, are those of this ledger. This function
-/// changes nothing.
+/// Checks that any blocks under `path` belong to `ledger`. Changes nothing on disk.
 fn check_ledger(path: &Path, ledger: LedgerId) -> Result<(), BackupError> {
     let blocks = path.join("blocks");
     if !blocks.exists() {
@@ -180,11 +179,11 @@ fn at<T>(path: &Path, result: io::Result<T>) -> Result<T, BackupError> {
 }
 
 impl Backup {
-    /// Opens the backup in a directory, or creates one.
+    /// Opens the backup at `path`, creating it if necessary.
     ///
     /// # Errors
-    /// If the disk fails. Also if the directory has other files, a damaged backup or a backup of
-    /// another ledger, or if another process uses the backup; no block is then changed.
+    /// If the disk fails. Also fails, without changing any block, if another process is using the
+    /// backup or if `path` holds unrelated files, a damaged backup or another ledger's backup.
     pub fn open(path: &Path, ledger: LedgerId) -> Result<Self, BackupError> {
         check_directory(path)?;
         at(path, create_folder(path))?;
@@ -199,9 +198,9 @@ impl Backup {
         };
         let blocks = disk("blocks")?;
         // When the block store opens, it treats any damage above block `durable` as an interrupted
-        // write, and truncates the blocks there. In a backup, that could lose blocks that the
-        // source has already pruned. So this function reads all blocks first, and fails on any
-        // damage other than an incomplete frame at the end.
+        // write, and truncates the blocks at the damage. In a backup, truncation could lose blocks
+        // that the source has already pruned. So this function reads all blocks first, and fails on
+        // any damage other than an incomplete frame at the end.
         let durable = state.position()?.unwrap_or(Seq::ZERO);
         match read_entries(&blocks, ledger, |_, _| true) {
             Ok(_) => {}
@@ -245,7 +244,8 @@ impl Backup {
     }
 
     /// Copies the missing blocks up to `upto` from `source`, with their certificates. A node may be
-    /// writing to the source at the same time. `see` gets the number of bytes read so far.
+    /// writing to the source at the same time. `see` is called with the number of bytes read so
+    /// far.
     ///
     /// If the source has no block `upto` yet, the backup gets the blocks that exist. This is not an
     /// error, since the node may still write the other blocks, and the caller can copy again.
@@ -318,9 +318,9 @@ impl Backup {
         at(&self.path, write(&mut self.blocks))
     }
 
-    /// Adds the handovers that the backup lacks. Skips a handover if its block is not in the
-    /// backup. Such a handover would tell a restored node about a later epoch, and the node would
-    /// then not continue from the last block of the backup.
+    /// Adds the handovers that the backup lacks. Skips a handover if it proves a block above the
+    /// backup's tip. Such a handover would tell a restored node about a later epoch, and the node
+    /// would then not continue from the last block of the backup.
     ///
     /// # Errors
     /// If the disk fails.
@@ -335,7 +335,7 @@ impl Backup {
         Ok(())
     }
 
-    /// The height of the checkpoint whose state the backup has; `None` if it has no state with a
+    /// The height of the backup's checkpoint state, or `None` if the backup has no state with a
     /// proof.
     ///
     /// # Errors
@@ -345,7 +345,7 @@ impl Backup {
     }
 
     /// Begins to replace the state of the backup. No blocks can be added until the caller has
-    /// passed the draft to [`Backup::finish`] or dropped it.
+    /// passed the returned draft to [`Backup::finish`] or dropped it.
     ///
     /// # Errors
     /// If the disk fails.
@@ -353,13 +353,13 @@ impl Backup {
         Ok(self.state.begin_replacing()?)
     }
 
-    /// Replaces the state of the backup atomically, together with the certificate of its
-    /// checkpoint. `header_hash` is the hash of the header to which the state belongs. The caller
-    /// must have verified the state and the certificate.
+    /// Atomically replaces the backup's state and checkpoint certificate. `header_hash` is the hash
+    /// of the header to which the state belongs. The caller must have verified the state and the
+    /// certificate.
     ///
     /// # Errors
-    /// If the backup lacks the state's block, has another block at this height, or has a later
-    /// state, or if the disk fails.
+    /// If the disk fails, or if the backup lacks the state's block, holds a different block at that
+    /// height, or already holds a later state.
     pub fn finish(
         &mut self,
         state: StateDraft,
@@ -369,8 +369,8 @@ impl Backup {
         let header = self.header_of_state(header_hash, &certificate)?;
         let proof = StateProof { header: header.clone(), certificate: certificate.clone() };
         state.finish((header.height, header_hash), &proof)?;
-        // The backup may have copied this block before the source had the certificate. So this
-        // function adds the certificate.
+        // Add the certificate, because the backup may have copied the block before the source had a
+        // certificate for it.
         let certified = self.blocks.append_certificate(certificate).and_then(|()| self.blocks.sync());
         at(&self.path, certified)?;
         Ok(header)
@@ -396,8 +396,8 @@ impl Backup {
         Ok(header)
     }
 
-    /// Stores the state after block 0, for a ledger without a checkpoint. `genesis` is the machine
-    /// after block 0. A node that is restored from the backup executes all blocks again.
+    /// Stores the state after block 0, for a ledger without a checkpoint. `genesis` is the state
+    /// machine after block 0. A node that is restored from the backup executes all blocks again.
     ///
     /// # Errors
     /// If the backup does not begin with block 1, or the disk fails.

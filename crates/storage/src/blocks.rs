@@ -65,16 +65,16 @@ fn name_of(file: u64) -> String {
     format!("{file:016}.blk")
 }
 
-/// The number of the block file with this name; `None` for other files.
+/// Parses the number from a block file's `name`. Returns `None` for other files.
 fn number_of(name: &str) -> Option<u64> {
     let number = name.strip_suffix(".blk")?.parse().ok()?;
     (name_of(number) == name).then_some(number)
 }
 
-/// The suffix of the names of damaged files that were set aside.
+/// The file name suffix that marks damaged files that were set aside.
 const SET_ASIDE_SUFFIX: &str = ".damaged";
 
-/// Sets all blocks on this disk aside: renames the block files and the base file. The file
+/// Sets all blocks on `disk` aside by renaming the block files and the base file. The file
 /// `disputed` stays, since it records the heights at which this replica must not sign again.
 ///
 /// # Errors
@@ -82,7 +82,7 @@ const SET_ASIDE_SUFFIX: &str = ".damaged";
 pub fn set_aside<D: Disk>(disk: &mut D) -> io::Result<()> {
     let names = disk.list()?;
     for name in names.iter().filter(|name| number_of(name).is_some() || *name == base::NAME) {
-        // The new name must be free, since files that were set aside earlier stay on the disk.
+        // Find an unused name, since files that were set aside earlier stay on the disk.
         let numbered = (2..).map(|number| format!("{name}{SET_ASIDE_SUFFIX}.{number}"));
         let mut aside = std::iter::once(format!("{name}{SET_ASIDE_SUFFIX}")).chain(numbered);
         let free = aside
@@ -109,10 +109,10 @@ impl<D: Disk> BlockStore<D> {
         Self::open_with(disk, ledger, FILE_BYTES, Seq::ZERO)
     }
 
-    /// [`BlockStore::open`] with another file size. The caller knows that the blocks up to
-    /// `durable` were synced. So if one of them is damaged, an interrupted write is not the cause.
-    /// This function writes all blocks above `durable` again, since the process that wrote them may
-    /// have ended before a sync.
+    /// Like [`BlockStore::open`], but begins a new file after `file_bytes` bytes. The caller
+    /// guarantees that the blocks up to `durable` were synced, so damage to them cannot come from
+    /// an interrupted write. All blocks above `durable` are rewritten, since the process that wrote
+    /// them may have ended before a sync.
     ///
     /// # Errors
     /// As [`BlockStore::open`], and `InvalidData` if a block up to `durable` is damaged or missing.
@@ -160,8 +160,8 @@ impl<D: Disk> BlockStore<D> {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, what));
             }
             if end < bytes.len() {
-                // The store writes new frames here. Without this truncation, old frames could
-                // follow the new ones after a power cut.
+                // The store will write new frames starting at `end`. Without this truncation, old
+                // frames could follow the new ones after a power cut.
                 store.disk.truncate(&name_of(file), end as u64)?;
                 torn = true;
             }
@@ -180,7 +180,7 @@ impl<D: Disk> BlockStore<D> {
 
     /// Rewrites the bytes of `file` that follow block `durable`. The process that wrote these bytes
     /// may have been killed before it synced the file, or the sync may have failed. After a failed
-    /// sync the operating system treats the unwritten pages as clean, so a mere second sync would
+    /// sync the operating system treats the unwritten pages as clean, so simply syncing again would
     /// write nothing.
     fn write_again(&mut self, file: u64, bytes: &[u8], durable: Seq) -> io::Result<()> {
         if mutant(Mutant::TrustUnsyncedBlocks) {
@@ -199,7 +199,7 @@ impl<D: Disk> BlockStore<D> {
         }
     }
 
-    /// Reads the intact frames of one file and notes their positions. Returns the offset after the
+    /// Reads the intact frames of `file` and records their positions. Returns the offset after the
     /// last of these frames.
     fn scan(&mut self, file: u64, bytes: &[u8]) -> usize {
         let binding = FrameBinding::new(self.ledger, file);
@@ -226,7 +226,8 @@ impl<D: Disk> BlockStore<D> {
         offset
     }
 
-    /// The height below the first stored block: the height of the base, or zero without a base.
+    /// The height just below the first stored block: the height of the base, or zero without a
+    /// base.
     fn below_first(&self) -> Seq {
         self.base.as_ref().map_or(Seq::ZERO, |base| base.header.height)
     }
@@ -256,7 +257,7 @@ impl<D: Disk> BlockStore<D> {
         last.map_or(self.certified, |at| self.certified.plus(at as u64 + 1))
     }
 
-    /// The index of a block in `blocks`, if it is stored.
+    /// The index in `blocks` of the block at `height`, if that block is stored.
     fn at(&self, height: Seq) -> Option<usize> {
         let at = usize::try_from(height.get().checked_sub(self.first().get())?).ok()?;
         (at < self.blocks.len()).then_some(at)
@@ -300,8 +301,8 @@ impl<D: Disk> BlockStore<D> {
         Ok(true)
     }
 
-    /// Removes all blocks. The next block of the store is then the one after `header`, which
-    /// `certificate` proves (T3). The change is durable when this function returns.
+    /// Removes all blocks. The store then continues with the block after `header`. `certificate` is
+    /// the proof of `header` (T3). The change is durable when this function returns.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).
@@ -377,7 +378,7 @@ impl<D: Disk> BlockStore<D> {
     /// If the disk fails; the process must then stop (D3).
     ///
     /// # Panics
-    /// If the block is not the next one.
+    /// If `stored` does not directly follow the tip.
     pub fn append(&mut self, stored: StoredBlock) -> io::Result<()> {
         assert_eq!(stored.block.header.height, self.tip().next(), "blocks are stored in order");
         let block = self.write(&Entry::Block(stored))?;
@@ -425,7 +426,7 @@ impl<D: Disk> BlockStore<D> {
         quorate_codec::decode(frame).map_err(|_| damaged())
     }
 
-    /// A block with its results.
+    /// Reads the block at `height`, with its results.
     ///
     /// # Errors
     /// If the disk fails or the block is damaged.

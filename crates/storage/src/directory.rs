@@ -47,7 +47,7 @@ struct Meta {
 }
 
 impl Meta {
-    /// Replaces META.toml atomically. A directory without this file is no data directory.
+    /// Replaces META.toml atomically. A directory without this file is not a data directory.
     fn write(&self, path: &Path) -> Result<(), DirectoryError> {
         let io = |error| DirectoryError::Io(path.to_owned(), error);
         let text = toml::to_string(self).map_err(|error| io(io::Error::other(error)))?;
@@ -66,7 +66,7 @@ fn read_meta<D: Disk>(disk: &mut D) -> io::Result<String> {
     String::from_utf8(disk.read(META)?).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
-/// The directory of a file.
+/// The directory that contains `path`.
 pub(crate) fn parent_of(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
@@ -83,7 +83,7 @@ pub(crate) fn create_folder(path: &Path) -> io::Result<()> {
 }
 
 fn create_with_mode(path: &Path, mode: u32) -> io::Result<()> {
-    /// The mode of new parents, before the operating system applies the umask.
+    /// The mode of newly created parent folders, before the operating system applies the umask.
     const PARENT_MODE: u32 = 0o777;
     if path.is_dir() {
         return Ok(());
@@ -100,7 +100,7 @@ pub enum DirectoryError {
     /// The directory has no META.toml.
     #[error("{0} is not a data directory: it has no META.toml")]
     NotInitialised(PathBuf),
-    /// The directory already has files, so no new data directory can be created at this path.
+    /// The directory is not empty, so it cannot be initialised as a data directory.
     #[error("{0} exists already")]
     AlreadyInitialised(PathBuf),
     /// Another process has locked the directory.
@@ -108,7 +108,7 @@ pub enum DirectoryError {
     Locked {
         /// The directory.
         path: PathBuf,
-        /// The id of the process.
+        /// The id of the process that holds the lock.
         holder: String,
     },
     /// The directory belongs to another ledger or member.
@@ -118,17 +118,17 @@ pub enum DirectoryError {
         path: PathBuf,
         /// What differs: the ledger or a key.
         what: &'static str,
-        /// The value in the directory.
+        /// The value recorded in the directory.
         found: String,
-        /// The value of this node.
+        /// The value that this node expects.
         expected: String,
     },
-    /// A newer version has written the directory.
+    /// A newer version of Quorate wrote the directory.
     #[error("{path} has format {found}; this program reads formats up to {}", limits::MARKED_STORE_FORMAT)]
     TooNew {
         /// The directory.
         path: PathBuf,
-        /// Its format.
+        /// The directory's format version.
         found: u32,
     },
     /// The directory needs a version of the rules that the program does not know.
@@ -143,7 +143,7 @@ pub enum DirectoryError {
 }
 
 impl DirectoryError {
-    /// The code of the error for users.
+    /// The error code that is shown to users.
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::NotInitialised(_) => ErrorCode::NotInitialised,
@@ -170,10 +170,10 @@ pub struct StoreAt {
     pub must_be_named: bool,
 }
 
-/// Reads the description of the data directory at this path.
+/// Reads the description of the data directory at `path`.
 ///
 /// # Errors
-/// If the path has no data directory, or its description cannot be read.
+/// If `path` is not a data directory, or its description cannot be read.
 pub fn store_at(path: &Path) -> Result<StoreAt, DirectoryError> {
     let io = |error| DirectoryError::Io(path.to_owned(), error);
     let text = std::fs::read_to_string(path.join(META)).map_err(io)?;
@@ -200,7 +200,7 @@ impl DataDirectory {
     /// Creates a data directory.
     ///
     /// # Errors
-    /// If the path already has a data directory, or the disk fails.
+    /// If `path` already holds a data directory, or the disk fails.
     pub fn init(path: &Path, node: &str, identity: &Identity) -> Result<StoreId, DirectoryError> {
         Self::make(path, node, identity, false)
     }
@@ -275,12 +275,12 @@ impl DataDirectory {
     }
 
     /// Opens and locks the data directory of this node. `identities` has an entry for each pair of
-    /// keys that the node holds: the directory may still name old keys that the member has
+    /// keys that the node holds, because the directory may still name old keys that the member has
     /// replaced.
     ///
     /// # Errors
-    /// If the directory is not initialised, in use or damaged, or has another ledger, member or
-    /// format.
+    /// If the directory is uninitialised, in use or damaged, belongs to another ledger or member,
+    /// or has an unsupported format.
     pub fn open(path: &Path, identities: &[Identity]) -> Result<Self, DirectoryError> {
         let io = |error| DirectoryError::Io(path.to_owned(), error);
         if !path.join(META).try_exists().map_err(io)? {
@@ -290,7 +290,7 @@ impl DataDirectory {
         let text = RealDisk::open(path).and_then(|mut disk| read_meta(&mut disk)).map_err(io)?;
         match sync_folder(parent_of(path)) {
             // The parent folder may belong to another user, so the node may lack the permission to
-            // read it. The node then starts without this sync.
+            // read it. The node then starts without syncing the parent.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
             synced => synced.map_err(io)?,
         }
@@ -360,7 +360,7 @@ impl DataDirectory {
         }
     }
 
-    /// Stores the new keys of the member durably.
+    /// Durably records the keys in `identity` as the member's new keys.
     ///
     /// # Errors
     /// If the disk fails.
@@ -414,7 +414,7 @@ impl DataDirectory {
         Ok(path)
     }
 
-    /// The folder for the parts of a state that the replica fetches. This function creates the
+    /// The folder that holds the parts received during a state transfer. This function creates the
     /// folder if it is missing.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! The trait through which the log and the block store use files, and its implementation for the
+//! The file access trait used by the log and the block store, and its implementation for the real
 //! file system.
 
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ pub trait Disk {
     /// If the file is missing or cannot be read.
     fn read(&self, name: &str) -> io::Result<Vec<u8>>;
 
-    /// Part of a file's content, exactly `len` bytes.
+    /// Reads exactly `len` bytes from the file `name`, starting at `offset`.
     ///
     /// # Errors
     /// If the file is missing, too short, or cannot be read.
@@ -33,7 +33,8 @@ pub trait Disk {
     /// If the file exists or the disk fails.
     fn create(&mut self, name: &str, len: u64) -> io::Result<()>;
 
-    /// Writes at an offset. The bytes are durable after the next [`Disk::sync`].
+    /// Writes `bytes` to the file `name` at `offset`. The bytes are durable after the next
+    /// [`Disk::sync`].
     ///
     /// # Errors
     /// If the disk fails or is full.
@@ -63,7 +64,7 @@ pub trait Disk {
     /// If the disk fails.
     fn remove(&mut self, name: &str) -> io::Result<()>;
 
-    /// Cuts a file to `len` bytes.
+    /// Truncates the file `name` to `len` bytes.
     ///
     /// # Errors
     /// If the disk fails.
@@ -90,7 +91,7 @@ pub(crate) fn replace_file<D: Disk>(disk: &mut D, name: &str, bytes: &[u8]) -> i
 }
 
 /// Makes the first `len` bytes of the file `name` durable. An earlier process wrote these bytes. If
-/// a sync of that process failed, the operating system treats the unwritten pages as clean, and a
+/// a sync failed in that process, the operating system treats the unwritten pages as clean, and a
 /// later sync does not write them. So this function writes the bytes again before it syncs them.
 pub(crate) fn write_again<D: Disk>(disk: &mut D, name: &str, len: u64) -> io::Result<()> {
     const CHUNK: usize = 1 << 20;
@@ -183,8 +184,8 @@ impl Disk for RealDisk {
     fn sync(&mut self, name: &str) -> io::Result<()> {
         match self.open.get(name) {
             Some(file) => file.sync_data(),
-            // The file does not stay open. A store syncs all its files when it starts, and
-            // thousands of open files could exceed the limit of the process.
+            // Close the file again after the sync. A store syncs all its files when it starts, and
+            // thousands of open files could exceed the process's file descriptor limit.
             None => File::open(self.path(name))?.sync_data(),
         }
     }

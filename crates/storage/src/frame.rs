@@ -9,10 +9,11 @@
 use quorate_crypto::sha256_of;
 use quorate_types::LedgerId;
 
-/// Bytes of a frame without its payload: length 4, mark 8, checksum 16.
+/// The size of a frame without its payload: 4 bytes of length, 8 of mark and 16 of checksum.
 pub(crate) const OVERHEAD: usize = 28;
 
-/// The ledger and the file number, which the checksum of each frame in a file covers.
+/// Binds frames to one ledger and one file: each frame's checksum covers the ledger id and the file
+/// number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FrameBinding {
     ledger: LedgerId,
@@ -104,8 +105,8 @@ impl FrameBinding {
         (self.checksum(offset, head, payload) == checksum).then_some(Frame { mark, payload, end })
     }
 
-    /// The payload of one frame; `None` if the frame is damaged. `bytes` has exactly this frame,
-    /// which begins at `offset` of the file.
+    /// The payload of one frame; `None` if the frame is damaged. `bytes` must hold exactly one
+    /// frame, and `offset` is where that frame begins in its file.
     pub(crate) fn read_alone<'a>(&self, bytes: &'a [u8], offset: usize) -> Option<&'a [u8]> {
         let head = bytes.get(..12)?;
         let payload = bytes.get(12..bytes.len().checked_sub(16)?)?;
@@ -114,11 +115,11 @@ impl FrameBinding {
         (length == payload.len() && self.checksum(offset, head, payload) == checksum).then_some(payload)
     }
 
-    /// The highest mark among the intact frames that begin anywhere after `offset` and have a mark
-    /// of at least `least`. This function skips the checksums of frames with lower marks, for the
-    /// following reason. A reused file still has old content, and a client could have chosen this
-    /// content so that a large frame seems to begin at every offset. It would take very long to
-    /// compute the checksums of all these frames.
+    /// Returns the highest mark of any intact frame that begins after `offset`. Frames with a mark
+    /// below `least` are skipped without computing their checksums. Skipping matters because a
+    /// reused file still holds old content, which a client could have crafted so that a large frame
+    /// seems to begin at every offset. Hashing all those apparent frames would take a very long
+    /// time.
     pub(crate) fn highest_mark_after(
         &self,
         bytes: &[u8],

@@ -18,7 +18,7 @@ pub struct Handovers<D> {
 }
 
 impl<D: Disk> Handovers<D> {
-    /// Makes a handle on the handovers that are stored on this disk.
+    /// Creates a handle to the handovers stored on `disk`.
     pub fn new(disk: D, ledger: LedgerId) -> Self {
         Self { disk, ledger }
     }
@@ -44,8 +44,8 @@ impl<D: Disk> Handovers<D> {
         self.disk.sync_directory()
     }
 
-    /// The height of the last block before the epoch to which the log `records` belong. Zero in
-    /// epoch 0, or if the handover of the previous epoch is missing.
+    /// Given a log's `records`, returns the height at which the previous epoch ended. Returns zero
+    /// if the log belongs to epoch 0, or if the previous epoch's handover is missing.
     ///
     /// # Errors
     /// If the disk fails or the handover's file is damaged.
@@ -57,7 +57,7 @@ impl<D: Disk> Handovers<D> {
         Ok(self.get(epoch.previous())?.map_or(Seq::ZERO, |handover| handover.header.height))
     }
 
-    /// The handover of an epoch, if it is known.
+    /// The handover that ends `epoch`, if it is stored.
     ///
     /// # Errors
     /// If the disk fails or the file is damaged.

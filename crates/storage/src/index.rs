@@ -9,8 +9,8 @@ use quorate_types::{
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// The index entry of one transaction that was committed or has failed. A transaction that a block
-/// includes but does not execute (a void inclusion) has no index entry (C1).
+/// The index entry of an executed transaction, whether it committed or failed. A transaction that a
+/// block includes but does not execute (a void inclusion) has no index entry (C1).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexEntry {
     /// The height of the transaction's block.
@@ -21,12 +21,12 @@ pub struct IndexEntry {
     pub id: TransactionId,
     /// The [`number_key`] of the transaction.
     pub number: Vec<u8>,
-    /// The topic entries that the transaction appended: topic, index of the entry in the topic,
-    /// index of the operation in the transaction.
+    /// The topic entries that the transaction appended. Each tuple holds the topic, the entry's
+    /// index in the topic, and the operation's index in the transaction.
     pub appended: Vec<(Vec<u8>, u64, u32)>,
 }
 
-/// The key of a used number in the index: sender ‖ session ‖ number.
+/// The index key for a transaction number: sender ‖ session ‖ number.
 pub fn number_key(sender: &PublicKey, session: SessionId, number: Number) -> Vec<u8> {
     [&sender.0[..], &session.get().to_be_bytes(), &number.get().to_be_bytes()].concat()
 }

@@ -2,7 +2,7 @@
 //!
 //! Before a replica sends messages, it syncs the log and nothing else. Blocks and state are synced
 //! once per checkpoint (D1). After a crash the replica restores newer blocks from the log or from
-//! peers, and executes them again. Names in brackets, such as D1, refer to clauses of
+//! peers, and executes them again. Names in parentheses, such as D1, refer to clauses of
 //! `docs/protocol.md`.
 //!
 //! A data directory has the following files. Most of them consist of frames, which
@@ -11,18 +11,18 @@
 //! - `wal`: the log, in segments.
 //! - `blocks`: blocks, results and certificates. If old files were removed, `blocks/base` has the
 //!   header and certificate of the last removed block, and the number of the first remaining file.
-//! - `blocks/disputed`: the range of heights at which a replica got another header when it executed
-//!   its blocks again after a restart (K4). The files `*.disputed` keep the blocks with the headers
-//!   from before the restart.
+//! - `blocks/disputed`: the range of heights at which a replica got different headers when it
+//!   re-executed its blocks after a restart (K4). The files `*.disputed` keep the blocks as they
+//!   were before the restart.
 //! - `handovers`: one file for each epoch that ended, with the proof of the members of the next
 //!   epoch.
 //! - `transfer/transfer`: the parts of a state that the replica has fetched so far. Instead of
-//!   frames, this file has messages of peers, each with its length as a `u32` in front. After a
+//!   frames, this file holds messages from peers, each prefixed with its length as a `u32`. After a
 //!   restart, the replica verifies these messages again.
 //! - `state.redb`: a redb database. The table `state_leaves` has the state of a recent local
 //!   checkpoint. The table `meta` has the height and header hash of this checkpoint (`position`),
-//!   and its header with the certificate (`proof`). The other tables are indexes of transactions,
-//!   numbers and topic entries.
+//!   and its header with the certificate (`proof`). The other tables are indexes of transaction
+//!   ids, transaction numbers and topic entries.
 //! - `*.damaged`, `*.damaged.N`: block files that a node set aside because blocks were damaged or
 //!   missing. No program reads them.
 

@@ -16,11 +16,12 @@ use std::path::Path;
 
 /// Copies a backup into a new data directory. Returns the height of the last copied block.
 ///
-/// The new node executes the blocks above the last checkpoint again when it starts. A node with an
-/// intact log has at most `window` such blocks, so this function copies no more than that many.
+/// At startup, the new node re-executes the blocks above the last checkpoint. A node with an intact
+/// log has at most `window` such blocks, so this function copies no more than that many.
 ///
 /// # Errors
-/// If the backup has no state with a proof, another process writes to it, or the disk fails.
+/// If the backup has no state with a proof, another process is writing to the backup, or the disk
+/// fails.
 pub fn restore(backup: &Path, data: &Path, (ledger, window): (LedgerId, u64)) -> Result<Seq, BackupError> {
     let _lock = lock_for_reading(backup)?;
     let checkpoint = match open_state_file(&backup.join(STATE_FILE))? {

@@ -106,7 +106,8 @@ fn a_backup_adds_new_blocks_and_can_be_restored() {
 }
 
 /// The newest blocks can belong to a later epoch than the state. A node does not start if its log
-/// belongs to an earlier epoch than its last block.
+/// belongs to an earlier epoch than its last block, so the restored log must begin in the later
+/// epoch.
 #[test]
 fn a_backup_made_after_a_change_of_members_continues_in_the_new_epoch() {
     let place = tempfile::tempdir().unwrap();
@@ -149,7 +150,8 @@ fn a_backup_made_after_a_change_of_members_continues_in_the_new_epoch() {
     assert_eq!(handovers.get(Epoch::new(1)).unwrap(), None, "the backup ends before this handover");
 }
 
-/// A ledger with few transactions may have no checkpoint for weeks.
+/// A ledger with few transactions may have no checkpoint for weeks, so backups must work without
+/// one.
 #[test]
 fn a_ledger_without_a_checkpoint_can_be_backed_up() {
     let place = tempfile::tempdir().unwrap();
@@ -248,15 +250,16 @@ fn only_its_owner_may_enter_a_new_backup() {
     drop(Backup::open(&path, LEDGER).unwrap());
     let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!((mode(&path), mode(&path.join("blocks"))), (0o700, 0o700));
-    // A directory that others may enter keeps its mode, but the state in it is private.
+    // An existing directory keeps its permissions even if other users can enter it, but the state
+    // file is private.
     let open = place.path().join("open");
     std::fs::create_dir(&open).unwrap();
     drop(Backup::open(&open, LEDGER).unwrap());
     assert_eq!(mode(&open.join(STATE_FILE)), 0o600);
 }
 
-/// If two jobs wrote to one backup at the same time, one could take the unfinished data of the
-/// other for damage.
+/// If two jobs wrote to one backup at the same time, one could mistake the other's unfinished
+/// writes for damage. A writer therefore needs exclusive access.
 #[test]
 fn a_backup_has_one_writer_or_several_readers() {
     let place = tempfile::tempdir().unwrap();
@@ -299,8 +302,8 @@ fn a_directory_with_other_files_is_refused() {
     Backup::open(place.path(), LEDGER).unwrap();
 }
 
-/// Without a state, nothing shows how many blocks the backup had. If some were lost, the source may
-/// have removed them too. So a damaged backup is refused.
+/// Without a state, nothing shows how many blocks the backup had. If the backup has lost blocks,
+/// the source may have pruned them in the meantime. So a damaged backup is refused.
 #[test]
 fn a_first_backup_that_was_interrupted_is_continued_only_if_it_is_whole() {
     let place = tempfile::tempdir().unwrap();
@@ -324,8 +327,8 @@ fn a_first_backup_that_was_interrupted_is_continued_only_if_it_is_whole() {
     finish(copied(&path, &disk, 16).unwrap(), state(16)).unwrap();
 }
 
-/// The state and the blocks can come from different nodes. The node with the blocks may not have
-/// written the last of them yet.
+/// The state and the blocks can come from different nodes. The node that supplies the blocks may
+/// lag behind the state, so the caller must be able to copy the remaining blocks later.
 #[test]
 fn a_source_that_ends_early_can_be_copied_again() {
     let place = tempfile::tempdir().unwrap();

@@ -11,15 +11,15 @@ use std::io;
 /// What follows the last intact frame of the block files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tail {
-    /// The number of bytes of an incomplete frame, which an interrupted write has left. A node cuts
-    /// these bytes off when it starts.
+    /// The length in bytes of the incomplete frame left by an interrupted write. A node truncates
+    /// these bytes at startup.
     pub torn: usize,
 }
 
-/// Why not all blocks can be read.
+/// An error that prevents reading all the blocks.
 #[derive(Debug, thiserror::Error)]
 pub enum AuditError {
-    /// The disk failed, or a small file is damaged.
+    /// The disk failed, or a metadata file, such as the base file, is damaged.
     #[error("{0}")]
     Io(#[from] io::Error),
     /// A frame is damaged. An interrupted write is not the cause, since more frames follow.

@@ -13,9 +13,9 @@ pub(super) const NAME: &str = "base";
 /// The block before the first stored one.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Base {
-    /// The header of this block.
+    /// The base block's header.
     pub header: Header,
-    /// The certificate of exactly this block.
+    /// The base block's own certificate, never that of a later block.
     pub certificate: BlockCertificate,
     /// The number of the first block file in use. The store removes earlier files right after it
     /// has written the base, or at the next start.
@@ -29,7 +29,7 @@ impl Base {
     }
 }
 
-/// Reads the base of the store on this disk; `None` if the store begins with block 1.
+/// Reads the base of the store on `disk`; `None` if the store begins with block 1.
 ///
 /// # Errors
 /// If the disk fails or the file is damaged.

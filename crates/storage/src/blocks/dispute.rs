@@ -1,8 +1,8 @@
 //! Disputed blocks (K4). After a restart, a replica executes its stored blocks again. If a
 //! resulting header differs from the stored one, that block and all later ones are disputed. The
 //! replica sets these blocks aside as evidence, and fetches the blocks that the members have
-//! certified. The replica may have signed the disputed headers, so it signs nothing more at these
-//! heights.
+//! certified. The replica may have signed the disputed headers, so it signs nothing more at the
+//! disputed heights.
 
 use super::{BlockStore, name_of, small_file};
 use crate::disk::Disk;
@@ -11,7 +11,7 @@ use quorate_types::{LedgerId, Seq};
 use std::io;
 
 const NAME: &str = "disputed";
-/// The suffix of the names of files that keep the old blocks as evidence.
+/// The file name suffix that marks the copies of disputed blocks, which are kept as evidence.
 const EVIDENCE_SUFFIX: &str = ".disputed";
 
 /// The heights at which a replica may have signed wrong headers.
@@ -42,7 +42,7 @@ impl<D: Disk> BlockStore<D> {
     /// If the disk fails; the process must then stop (D3).
     ///
     /// # Panics
-    /// If the block is not stored, or a stored certificate proves it.
+    /// If the block at `height` is not stored, or a stored certificate proves it.
     pub fn dispute(&mut self, height: Seq) -> io::Result<Disputed> {
         assert!(self.next_certified(height).is_none(), "a certified block cannot be disputed");
         let at = usize::try_from(height.above(self.below_first()) - 1)

@@ -12,7 +12,7 @@ pub(super) struct FrameLocation {
 }
 
 impl FrameLocation {
-    /// Each frame must begin below this offset of its file.
+    /// The exclusive upper limit on the file offset at which a frame may begin.
     pub(super) const OFFSET_LIMIT: usize = u32::MAX as usize;
 
     /// # Panics

@@ -10,8 +10,8 @@ use std::io;
 const HEADER_BYTES: usize = 256;
 
 impl<D: Disk> BlockStore<D> {
-    /// The first block from `height` on that has a certificate of its own. `None` if the block at
-    /// `height` is not stored.
+    /// The first block at or above `height` that has a certificate of its own. `None` if the block
+    /// at `height` is not stored.
     pub(super) fn next_certified(&self, height: Seq) -> Option<Seq> {
         if self.base.as_ref().is_some_and(|base| base.header.height == height) {
             return Some(height);
@@ -37,8 +37,8 @@ impl<D: Disk> BlockStore<D> {
     }
 
     /// Returns blocks with their proofs for a peer, starting at height `from`. The list has at most
-    /// `most` blocks. It ends when its size reaches `most_bytes`, or before a block whose proof
-    /// would need more than `most_links` headers (M8).
+    /// `most` blocks. The list ends early once its size reaches `most_bytes`, or before a block
+    /// whose proof would need more than `most_links` headers (M8).
     ///
     /// # Errors
     /// If the disk fails.
@@ -71,8 +71,8 @@ impl<D: Disk> BlockStore<D> {
         Ok(found)
     }
 
-    /// Changes `links` to the headers of `height + 1 ..= last`. `links` may already have some of
-    /// these headers from the proof of the previous block.
+    /// Updates `links` to hold the headers at heights `height + 1 ..= last`. `links` may already
+    /// have some of these headers from the proof of the previous block.
     fn extend_links(&self, links: &mut VecDeque<Header>, height: Seq, last: Seq) -> io::Result<()> {
         while links.front().is_some_and(|link| link.height <= height) {
             links.pop_front();

@@ -6,8 +6,8 @@ use bincode::{Decode, Encode};
 use quorate_types::LedgerId;
 use std::io;
 
-/// The checksums of small files cover this file number. Block files are numbered from 1, so a frame
-/// of a small file is never valid in a block file.
+/// The file number that goes into the checksums of small files. Block files are numbered from 1, so
+/// a frame of a small file is never valid in a block file.
 const FILE_NUMBER: u64 = 0;
 
 pub(super) fn damaged(name: &str) -> io::Error {

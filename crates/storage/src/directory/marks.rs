@@ -25,7 +25,8 @@ pub struct RulesMark {
     pub until_ms: Option<u64>,
 }
 
-/// The newest version of an application's rules, or of the ledger's own, that this program knows.
+/// The newest rules version that this program knows for `application`, which may also name the
+/// ledger itself.
 pub fn newest_known(application: &str) -> u32 {
     if application == raise::LEDGER {
         return rules::NEWEST;
@@ -35,7 +36,7 @@ pub fn newest_known(application: &str) -> u32 {
 }
 
 impl Meta {
-    /// Checks that this program knows the versions in the marks.
+    /// Checks that this program knows every marked rules version.
     pub(super) fn check_marks(&self, path: &Path) -> Result<(), DirectoryError> {
         let known = |mark: &RulesMark| newest_known(&mark.application);
         match self.rules.iter().find(|mark| mark.version > known(mark)) {
@@ -55,11 +56,11 @@ impl DataDirectory {
         &self.meta.rules
     }
 
-    /// Marks the directory durably for a raise, that is, for a possible switch of the ledger to a
-    /// newer version of the rules. As long as the raise can take effect, only programs that know
-    /// the new version can open the directory. If the directory already has a mark for the same
-    /// version, the mark keeps the later deadline, since the member may have signed declarations
-    /// for both raises.
+    /// Durably marks the directory for the raise `target`. A raise is a proposed upgrade of the
+    /// ledger to a newer rules version. As long as the raise can take effect, only programs that
+    /// know the new version can open the directory. If the directory already has a mark for the
+    /// same version, the mark keeps the later deadline, since the member may have signed
+    /// declarations for both raises.
     ///
     /// # Errors
     /// If the disk fails.
@@ -82,8 +83,9 @@ impl DataDirectory {
         self.set_marks(marks)
     }
 
-    /// Marks the directory durably for `followed`, the versions in force after a block. `time` is
-    /// the time of that block. Removes marks for raises that can no longer take effect.
+    /// Durably marks the directory with the versions in `followed`. These are the versions in force
+    /// after the block whose time is `time`. Removes marks for raises that can no longer take
+    /// effect.
     ///
     /// # Errors
     /// If the disk fails.

@@ -2,12 +2,12 @@ use super::*;
 use crate::SimulatedDisk;
 
 /// A replica gets new keys and is killed before the name of the new META.toml is durable. The next
-/// process reads the new keys and votes with them, so a power cut must not restore the old ones.
+/// process reads the new keys and votes with them, so a power cut must not restore the old keys.
 #[test]
 fn d5_the_keys_that_a_start_reads_survive_a_power_cut() {
     let mut disk = SimulatedDisk::new();
     replace_file(&mut disk, META, b"old keys").unwrap();
-    // The last operation of the second `replace_file` fails: the sync of the directory.
+    // Fail the directory sync, which is the last operation of the second `replace_file`.
     let before = disk.operations();
     let counting = disk.fork();
     replace_file(&mut counting.clone(), META, b"new keys").unwrap();

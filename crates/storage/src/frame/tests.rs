@@ -2,7 +2,7 @@ use super::*;
 use std::time::{Duration, Instant};
 
 /// A reused file still contains values that a client wrote, and these values look like the
-/// beginnings of long frames.
+/// beginnings of long frames. They must not slow down recovery.
 #[test]
 fn old_content_of_a_reused_file_does_not_slow_a_start() {
     let binding = FrameBinding::new(LedgerId([7; 32]), 9);
@@ -14,7 +14,7 @@ fn old_content_of_a_reused_file_does_not_slow_a_start() {
     bytes.extend(head.iter().cycle().take(2 << 20));
     let start = Instant::now();
     assert_eq!(binding.highest_mark_after(&bytes, end, least), None);
-    // It would take minutes to hash all the frames that seem to begin here.
+    // The scan must skip the fake frames in the old content. Hashing them all would take minutes.
     assert!(start.elapsed() < Duration::from_secs(10), "{:?}", start.elapsed());
     let mark = Position { file: 9, offset: end };
     binding.write(bytes.len(), mark, b"and synced", &mut bytes);

@@ -48,13 +48,13 @@ fn d4_a_damaged_handover_is_refused_by_name() {
         assert!(error.to_string().contains(&name), "{error}");
         raw.write_at(&name, at, &[*byte]).unwrap();
     }
-    // The file has the handover of another epoch.
+    // A file that holds another epoch's handover is rejected.
     raw.rename(&name, &name_of(Epoch::new(1))).unwrap();
     assert!(handovers.get(Epoch::new(1)).is_err());
 }
 
 /// A process is killed before the file name of a handover is durable. The next process reads this
-/// handover, so it begins the next epoch and drops the log records of the previous one. A later
+/// handover, so it begins the next epoch and drops the log records of the previous epoch. A later
 /// power cut must therefore not lose the handover.
 #[test]
 fn g2_the_handover_that_a_start_reads_survives_a_power_cut() {

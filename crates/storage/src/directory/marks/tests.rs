@@ -25,8 +25,8 @@ fn target(version: u32, until_ms: u64) -> RaiseTarget {
     RaiseTarget { application: raise::LEDGER.to_owned(), version, until: LedgerTime(until_ms) }
 }
 
-/// Programs that do not know marks can read only format 1. They refuse a directory of format 2 and
-/// do not change it.
+/// Programs that do not support marks can read only format 1. They refuse a directory of format 2
+/// and do not change it.
 #[test]
 fn a_directory_has_format_2_while_a_raise_may_happen() {
     let (_place, path) = made();
