@@ -1,7 +1,7 @@
 //! The configuration of a node, merged key by key: a flag overrides the environment, which
 //! overrides the file, which overrides the default. Unknown keys are errors.
 //!
-//! Parameters that replicas must agree on are in the genesis and not here.
+//! Parameters that replicas must agree on are in the genesis rather than in the configuration.
 
 mod names;
 
@@ -36,8 +36,8 @@ pub struct NodeSection {
     pub genesis: PathBuf,
     /// The directory of vote.pem and transport.pem.
     pub keys: PathBuf,
-    /// If the keys are encrypted: a file whose first line is the passphrase of both keys. Only the
-    /// owner of this file may have access to it.
+    /// A file whose first line is the passphrase for the vote key and the transport key. Needed
+    /// only if the keys are encrypted. Only the owner of this file may have access to it.
     pub key_passphrase_file: Option<PathBuf>,
     /// Records every input of the protocol to a file in this directory, for `quorate debug replay`.
     /// Each start of the node begins a new file.
@@ -61,11 +61,12 @@ impl Default for NodeSection {
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct ApiSection {
     pub listen: SocketAddr,
-    /// The certificate in PEM. If this and `tls-key` are set, the client API accepts only TLS.
+    /// The server certificate, in PEM format. If both `tls-cert` and `tls-key` are set, the client
+    /// API accepts only TLS.
     pub tls_cert: Option<PathBuf>,
     pub tls_key: Option<PathBuf>,
-    /// The certificates of authorities in PEM. If set, each client must show a certificate that one
-    /// of these authorities issued.
+    /// CA certificates, in PEM format. If set, each client must present a certificate issued by one
+    /// of these CAs.
     pub tls_clients: Option<PathBuf>,
     /// How many transactions per second one client key may submit to this node. By default there is
     /// no such limit.
@@ -79,7 +80,7 @@ pub struct ApiSection {
 }
 
 impl ApiSection {
-    /// The URL of this node's client API for a process on the same machine.
+    /// The URL at which a process on the same machine can reach this node's client API.
     pub fn own_endpoint(&self) -> String {
         let mut listen = self.listen;
         if listen.ip().is_unspecified() {
@@ -117,11 +118,11 @@ pub struct PeerSection {
     /// and the member set name.
     pub gateways: Vec<String>,
     /// The certificates in PEM that this node trusts when it connects to `gateways` over TLS. If
-    /// such a gateway asks for a certificate, this node shows `gateways-cert`.
+    /// such a gateway asks for a certificate, this node presents `gateways-cert`.
     pub gateways_trust: Option<PathBuf>,
-    /// The certificate that this node shows to gateways, in PEM, and its key. By default it shows
-    /// the certificate of its own client API. The API's certificate must then be valid for both
-    /// server and client authentication.
+    /// The client certificate that this node presents to gateways, in PEM format, and the matching
+    /// key. The default is the certificate of the node's own client API, which must then be valid
+    /// for both server and client authentication.
     pub gateways_cert: Option<PathBuf>,
     pub gateways_key: Option<PathBuf>,
 }
@@ -166,10 +167,10 @@ pub enum LogFormat {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct ThreadSection {
-    /// Threads of the network and the API. 0 means one per CPU core.
+    /// How many threads run the network and the API. 0 means one per CPU core.
     pub runtime: usize,
-    /// Threads that verify signatures. 0 means one per CPU core. With 1 the thread that runs the
-    /// protocol verifies them itself, which is best where several replicas share CPU cores.
+    /// How many threads verify signatures. 0 means one per CPU core. If set to 1, the protocol
+    /// thread verifies signatures itself, which works best when several replicas share CPU cores.
     pub verify: usize,
 }
 
@@ -177,12 +178,12 @@ pub struct ThreadSection {
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct StorageSection {
     /// How many blocks to keep below the local checkpoint. By default, the node keeps all blocks.
-    /// It removes only whole files of blocks, so it may keep some more.
+    /// It removes only whole files of blocks, so it may keep more blocks than requested.
     pub retain_blocks: Option<u64>,
     /// The size of a block file in MiB. Values above 4,095 are capped at 4 GiB.
     pub block_file_mib: NonZeroU16,
-    /// If the data directory is larger than this, in MiB, the node warns the operator. Exceeding
-    /// this limit never makes the node remove data.
+    /// The node warns the operator when the data directory exceeds this size in MiB. Exceeding this
+    /// limit never makes the node remove data.
     pub max_disk_mib: Option<u64>,
 }
 
@@ -206,14 +207,14 @@ impl StorageSection {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct TestnetSection {
-    /// Allows the faults below. Without this key, a configuration with a fault is an error.
+    /// Allows the faults below. Configuring a fault without enabling `fault-injection` is an error.
     pub fault_injection: bool,
     /// How much longer every sync of the log takes, in milliseconds.
     pub slow_log_sync_ms: u64,
     /// After this many successful syncs of the log the next one fails.
     pub fail_log_sync_after: Option<u64>,
     /// Flips a bit of this key's value in memory, once the key exists. The replica's ledger then
-    /// differs from that of the others.
+    /// differs from the ledgers of the other replicas.
     pub corrupt_key: Option<String>,
 }
 
@@ -244,14 +245,16 @@ pub enum ConfigError {
 }
 
 impl FileConfig {
-    /// The files of the certificate that this node shows to gateways, and of its key.
+    /// Returns the paths of the certificate and the key with which this node authenticates to
+    /// gateways.
     pub fn shown_certificate(&self) -> Option<(&PathBuf, &PathBuf)> {
         let own = self.peer.gateways_cert.as_ref().zip(self.peer.gateways_key.as_ref());
         own.or_else(|| self.api.tls_cert.as_ref().zip(self.api.tls_key.as_ref()))
     }
 
-    /// Reads a file. The environment overrides single keys: `QUORATE_API__LISTEN` is `api.listen`.
-    /// Paths are relative to the file.
+    /// Reads the configuration file at `path`. Variables in `environment` override individual keys:
+    /// for example, `QUORATE_API__LISTEN` overrides `api.listen`. Paths in the configuration are
+    /// relative to the file.
     ///
     /// # Errors
     /// If the file cannot be read, or has an unknown key or a malformed value.
@@ -266,7 +269,7 @@ impl FileConfig {
         Self::from_text(path, &text, environment)
     }
 
-    /// Like [`FileConfig::load`], for a file that is already read.
+    /// Like [`FileConfig::load`], but takes the contents of the file as `text`.
     ///
     /// # Errors
     /// If the text has an unknown key or a malformed value.
@@ -338,7 +341,8 @@ impl FileConfig {
     }
 }
 
-/// The variables of this process that may override keys, for [`FileConfig::load`].
+/// Returns the environment variables that may override configuration keys. Pass the result to
+/// [`FileConfig::load`].
 ///
 /// # Errors
 /// If the value of such a variable is not UTF-8.
@@ -353,7 +357,7 @@ pub fn environment() -> Result<Vec<(String, String)>, ConfigError> {
         .collect()
 }
 
-/// Sets a key to the value of an environment variable.
+/// Sets `section.key` in `table` to `text`, the value of the environment variable `name`.
 fn override_key(
     table: &mut toml::Table,
     name: &str,

@@ -61,7 +61,7 @@ pub enum TlsError {
 }
 
 impl NodeError {
-    /// If the node cannot listen: the protocol, the address, and the error of the system.
+    /// Returns the protocol, the address and the OS error if the node failed to listen on a socket.
     pub fn socket(&self) -> Option<(&'static str, SocketAddr, &std::io::Error)> {
         match self {
             Self::Listen(address, error) => Some(("tcp", *address, error)),

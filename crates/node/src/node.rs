@@ -55,7 +55,7 @@ struct ApiSocket {
     log: Option<AccessLog>,
 }
 
-/// Runs a node until `stop` resolves. The node then finishes the work that it has begun, and marks
+/// Runs a node until `stop` resolves. The node then finishes the work that it has begun, and notes
 /// in its log that all records are durable.
 ///
 /// # Errors
@@ -68,8 +68,8 @@ pub async fn run(
     run_with(config, None, ready, stop).await
 }
 
-/// Like [`run`]. If `outgoing` is set, the node hands it all messages for peers instead of sending
-/// them.
+/// Like [`run`]. If `outgoing` is set, the node passes all peer messages to `outgoing` instead of
+/// sending them.
 ///
 /// # Errors
 /// As [`run`].
@@ -135,8 +135,9 @@ pub async fn run_with(
         } else {
             tracing::info!(event = "epoch_over", "the epoch is over; the next one begins");
         }
-        // This ends the streams of clients, so the clients connect again. The listener stays open,
-        // so clients that connect between two epochs wait until the next epoch serves them.
+        // Ending the run closes the clients' streams, which makes the clients reconnect. The
+        // listener stays open, so clients that connect between two epochs wait until the next epoch
+        // serves them.
         shared.end_run();
         server.abort();
         if stopped {
@@ -153,8 +154,8 @@ impl RunningNode {
         &self.network
     }
 
-    /// Lets the threads finish their work, then closes all files and sockets. Waits for the threads
-    /// no longer than `limit`. Passes the open stores to `keep`, and returns what `keep` returns.
+    /// Lets the threads finish their work, then closes all files and sockets. Waits at most `limit`
+    /// for the threads. Passes the open stores to `keep`, and returns what `keep` returns.
     async fn stop(self, limit: Duration, keep: fn(Stores) -> Option<Stores>) -> Option<Stores> {
         let Handles { shared, verify, core, state_server } = self.handles;
         post(&core, CoreInput::Stop);
@@ -168,8 +169,9 @@ impl RunningNode {
             let (execution, execution_thread) = execution;
             post(&execution, ExecutionInput::Stop);
             let kept = execution_thread.join().ok().flatten().and_then(keep);
-            // Stores that stay open need no lock on the directory. Another process that wants to
-            // change them must first open the state file, and this file has a lock of its own.
+            // The directory lock can be released even if the stores stay open. To change the
+            // stores, another process would first have to open the state file, which has its own
+            // lock.
             shared.directory.close();
             kept
         });
@@ -193,7 +195,7 @@ async fn start(
     let is_restart = previous.metrics.is_some();
     let loaded = load(config, keys, previous)?;
     let member = &loaded.member;
-    // The unknown name may belong to a member that has yet to join, so it causes only a warning.
+    // Only warn about an unknown name, because it may belong to a member that has yet to join.
     if let Err(unknown) = peer_names::check(&config.peer.addresses, &member.trust) {
         tracing::warn!(event = "unknown_peer", %unknown, "{unknown}");
     }
@@ -289,10 +291,10 @@ async fn start_network(
     }
 }
 
-/// The addresses to try for each member. An address in the configuration overrides all others.
-/// Without one, the node tries the address in the state, then the one in the proven member set,
-/// then the one in the genesis. Operators can change the address in the state (A9). A wrong address
-/// is harmless, since peers prove their identity with their keys.
+/// The addresses to try for each member. An address in the configuration overrides all others. If
+/// no address is configured, the node tries the address in the state, then the one in the proven
+/// member set, then the one in the genesis. Operators can change the address in the state (A9). A
+/// wrong address is harmless, since peers prove their identity with their keys.
 fn addresses(config: &FileConfig, member: &Member, state: SharedState) -> Addresses {
     let overrides: &BTreeMap<String, String> = &config.peer.addresses;
     let genesis = &member.trust.genesis().members;

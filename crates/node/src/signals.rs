@@ -1,4 +1,5 @@
-//! Handles the signals that an operator sends to a node, and tells systemd that the node runs.
+//! Handles the signals that an operator sends to a node, and tells systemd that the node has
+//! started.
 
 use std::future::Future;
 use std::io;
@@ -36,7 +37,7 @@ pub fn stop_signal(on_terminal: bool) -> io::Result<impl Future<Output = ()> + S
     })
 }
 
-/// Tells systemd that the node runs, if the unit has `Type=notify`.
+/// Tells systemd that the node has started, if the unit has `Type=notify`.
 pub(crate) fn notify_started() {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else { return };
     let sent = UnixDatagram::unbound().and_then(|from| from.send_to(b"READY=1", socket));

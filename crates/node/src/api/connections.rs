@@ -1,5 +1,5 @@
-//! Limits the connections to the client API. Otherwise clients could use up the file descriptors
-//! that the node needs for the ledger's files.
+//! Limits how many connections to the client API are open, so that clients cannot use up the file
+//! descriptors that the node needs for the ledger's files.
 
 use crate::api::access_log::{AccessLog, Caller};
 use axum::serve::Listener;
@@ -16,7 +16,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Sleep;
 
-/// A new connection is closed if its first bytes take longer than this.
+/// The node closes a new connection if the first bytes do not arrive within this time.
 const SILENCE_LIMIT: Duration = Duration::from_secs(10);
 /// How many bytes must arrive within `SILENCE_LIMIT`. Every HTTP/2 connection begins with a preface
 /// of this length. Nearly every HTTP/1 request is longer.
@@ -26,14 +26,14 @@ const MAX_CONNECTIONS: u64 = 8_192;
 /// How many spare connections the node accepts beyond the limit for clients. On a spare connection,
 /// it answers only health probes and requests for metrics.
 const PROBE_CONNECTIONS: usize = 32;
-/// After `KEEP_ALIVE_IDLE` without traffic, the system asks whether the client's machine still
-/// knows the connection. Without an answer, it asks again at each `KEEP_ALIVE_INTERVAL`, and closes
-/// the connection after `KEEP_ALIVE_TRIES` tries.
+/// After `KEEP_ALIVE_IDLE` without traffic, the operating system sends a TCP keepalive probe. It
+/// repeats an unanswered probe every `KEEP_ALIVE_INTERVAL`, and closes the connection after
+/// `KEEP_ALIVE_TRIES` probes.
 const KEEP_ALIVE_IDLE: Duration = Duration::from_secs(60);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 const KEEP_ALIVE_TRIES: u32 = 4;
 
-/// Raises the limit of open files as far as the system allows. Returns how many connections to the
+/// Raises the limit on open files as far as the system allows. Returns how many connections to the
 /// client API may be open: half of that limit, but at most [`MAX_CONNECTIONS`].
 pub(crate) fn max_connections() -> usize {
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap_or((1_024, 1_024));
@@ -56,8 +56,8 @@ pub(crate) fn set_options(tcp: &TcpStream) {
     let _ = SockRef::from(tcp).set_tcp_keepalive(&keep_alive);
 }
 
-/// A listener that keeps a limited number of connections open. Once all of these are taken, it
-/// accepts a few more, which only health probes may use. Further clients wait until a connection
+/// A listener that limits the number of open connections. At the limit, it still accepts a few
+/// spare connections, which only health probes may use. Further clients wait until a connection
 /// closes.
 pub(crate) struct Limited<L> {
     listener: L,
@@ -65,7 +65,8 @@ pub(crate) struct Limited<L> {
     probes: Arc<Semaphore>,
     silence_limit: Duration,
     log: Option<AccessLog>,
-    /// Whether all connections for clients were taken when the last client connected.
+    /// Whether the limit on client connections had been reached when the most recent client
+    /// connected.
     is_full: bool,
 }
 
@@ -86,7 +87,7 @@ impl<L: Listener<Addr = SocketAddr>> Limited<L> {
         Self { log, ..self }
     }
 
-    /// Waits until the limits allow one more connection, and until a client connects.
+    /// Waits until the limits allow one more connection, then waits for a client to connect.
     pub(crate) async fn accept(&mut self) -> Connection<L::Io> {
         let permit = |places: &Arc<Semaphore>| {
             let places = places.clone();
@@ -99,7 +100,7 @@ impl<L: Listener<Addr = SocketAddr>> Limited<L> {
         };
         let (io, from) = self.listener.accept().await;
         // If another client has disconnected in the meantime, this connection gets that client's
-        // place.
+        // permit.
         if only_probes && let Ok(free) = self.clients.clone().try_acquire_owned() {
             (permit, only_probes) = (free, false);
         }
@@ -117,7 +118,7 @@ impl<L: Listener<Addr = SocketAddr>> Limited<L> {
     }
 }
 
-/// A connection that fails if its first bytes take too long.
+/// A connection that fails if its first bytes take too long to arrive.
 pub(crate) struct Connection<I> {
     io: I,
     _permit: OwnedSemaphorePermit,
@@ -125,7 +126,7 @@ pub(crate) struct Connection<I> {
     pub(crate) only_probes: bool,
     /// `None` if there is no access log.
     pub(crate) caller: Option<Caller>,
-    /// How many bytes have arrived while the timer runs.
+    /// How many bytes have arrived. Counted only while the `silence` timer runs.
     received: usize,
     /// The timer for the first bytes. `None` once they have arrived, or the node has answered.
     silence: Option<Pin<Box<Sleep>>>,

@@ -9,12 +9,12 @@ use quorate_types::{LedgerTime, StateKey};
 /// How many expiry records the node examines for one answer. The limit is low, since the scan
 /// blocks execution.
 const EXAMINED: usize = 4_096;
-/// An expiry record in the state consists of a time of this many bytes, followed by the key that
-/// expires.
+/// The length of the timestamp in an expiry record. In the state, each record consists of the
+/// timestamp followed by the key that expires.
 const TIME_BYTES: usize = 8;
 
-/// Up to `limit` keys that will expire, without their values. Also returns the cursor for the next
-/// page. The cursor is empty if there are no more such keys.
+/// Returns up to `limit` keys that will expire, without their values. Also returns the cursor for
+/// the next page. The cursor is empty if there are no more such keys.
 ///
 /// When a client changes the time at which a key expires, the old expiry record stays in the state.
 /// So one key may have several records, of which only one is in effect (see `counting_expiry`). The
@@ -50,9 +50,9 @@ fn entry(state: &State, expiry: &[u8], prefix: &[u8]) -> Option<KvEntry> {
     counts.then(|| KvEntry { key: key.to_vec(), value, height: stored.height, index, expires_ms })
 }
 
-/// Finds the expiry record that is in effect for `key`, and returns the time in that record. This
-/// time is `expires`, rounded up to a multiple of some power of two. If several records of `key`
-/// have such a time, the earliest one is in effect.
+/// Finds the expiry record that is in effect for `key`, and returns the time in that record. The
+/// returned time is `expires`, rounded up to a multiple of some power of two. If several records of
+/// `key` have such a time, the earliest one is in effect.
 fn counting_expiry(state: &State, key: &[u8], expires: LedgerTime) -> Option<[u8; TIME_BYTES]> {
     let steps = (0..u64::BITS).map(|bit| 1_u64 << bit);
     let mut times = steps.map(|step| expires.0.div_ceil(step).saturating_mul(step).to_be_bytes());

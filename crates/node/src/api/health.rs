@@ -1,4 +1,4 @@
-//! Finds out whether this node can take transactions. `grpc.health.v1`, `/readyz` and the status
+//! Finds out whether this node can accept transactions. `grpc.health.v1`, `/readyz` and the status
 //! report the result.
 
 use crate::diagnostics::stall::results_text;
@@ -20,9 +20,9 @@ const MAX_SILENCE_MS: u64 = 4_000;
 /// The services that a health check can name. The empty name stands for the whole server.
 const KNOWN_SERVICES: [&str; 2] = ["", "quorate.v1.Ledger"];
 
-/// Why this node cannot take transactions, or why no quorum can commit them; `None` if the node is
-/// ready. The check ignores the age of the last commit, so that the nodes of an idle ledger stay
-/// ready.
+/// Returns why this node cannot accept transactions, or why no quorum can commit them. Returns
+/// `None` if the node is ready. The check ignores the age of the last commit, so that the nodes of
+/// an idle ledger stay ready.
 pub(crate) fn why_not_ready(shared: &Shared) -> Option<String> {
     let published = shared.published();
     let status = published.status;

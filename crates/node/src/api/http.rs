@@ -1,4 +1,4 @@
-//! Plain HTTP beside gRPC on the same listener: metrics, health, and the ledger as JSON.
+//! Serves metrics, health probes and the JSON API over plain HTTP, on the same listener as gRPC.
 
 pub(crate) mod json;
 pub(crate) mod paths;
@@ -31,8 +31,8 @@ struct Probed {
     network: Statistics,
 }
 
-/// All routes: those of gRPC and those of HTTP. `local` says that the listener accepts only
-/// connections from this machine.
+/// Combines the gRPC and HTTP routes. `local` is true if the listener accepts connections only from
+/// this machine.
 pub(crate) fn routes(grpc: Router, service: Service, local: bool, network: Statistics) -> Router {
     let shared = service.shared.clone();
     let probes = OpenApiRouter::new()
@@ -51,8 +51,8 @@ pub(crate) fn routes(grpc: Router, service: Service, local: bool, network: Stati
     paths::tidied(router)
 }
 
-/// Whether a request is gRPC. The answer to a gRPC request must have a gRPC status, even if it is
-/// an error.
+/// Whether a request is gRPC. A gRPC request must be answered with a gRPC status, even when the
+/// request fails.
 pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
     headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }

@@ -15,8 +15,9 @@ use tonic::Status;
 /// The largest number of handovers in one answer.
 const MAX_HANDOVERS: usize = 64;
 
-/// What a node needs to sign two statements for clients. READY says that the node follows the
-/// ledger (G3). READ-MARK says how far the node has executed (X1). Neither is a vote.
+/// The data that a node needs to sign READY and READ-MARK statements for clients. READY says that
+/// the node follows the ledger (G3). READ-MARK says how far the node has executed (X1). Neither is
+/// a vote.
 pub(crate) struct Readiness {
     pub(crate) store: StoreId,
     keys: Mutex<Vec<Ed25519Signer>>,
@@ -28,8 +29,9 @@ impl Readiness {
         Self { store, keys: Mutex::new(keys), config }
     }
 
-    /// The current vote key, and the next one if there is one. An operator may create the next key
-    /// while the node runs, so this function looks for the key file again.
+    /// Returns the current vote key, and the next one if there is one. An operator may create the
+    /// next key while the node runs, so this function looks for that key's file on each call until
+    /// it finds the file.
     pub(crate) fn keys(&self) -> Vec<Ed25519Signer> {
         let mut keys = lock(&self.keys);
         if keys.len() < 2
@@ -52,8 +54,8 @@ impl Service {
     pub(crate) fn members(&self) -> v1::Members {
         let state = self.shared.state.read();
         let mut epoch = self.shared.trust.members().epoch();
-        // `trust` has the epoch of the core thread. The execution thread may already have executed
-        // the last block of that epoch. The answer then has the members of the next epoch.
+        // `trust` describes the epoch that the core thread is in. If the execution thread has
+        // already executed the last block of that epoch, answer with the members of the next epoch.
         while state.member_set(epoch.next()).is_some_and(|next| next.after <= state.height()) {
             epoch = epoch.next();
         }
@@ -79,8 +81,7 @@ impl Service {
         named.then(|| next.after.next())
     }
 
-    /// X1: signs the height of the last block that this member has executed, for a linearizable
-    /// read.
+    /// X1: serves a linearizable read by signing the height of this member's last executed block.
     pub(crate) fn read_index(&self, nonce: &[u8]) -> Result<v1::Mark, Status> {
         let nonce: Nonce = nonce.try_into().map_err(|_| Status::invalid_argument("a nonce has 32 bytes"))?;
         let members = self.shared.trust.members();

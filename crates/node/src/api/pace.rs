@@ -1,4 +1,4 @@
-//! Slows down a client's stream after the node has refused transactions from it (C5). The node
+//! Slows down a client's stream after the node has refused some of its transactions (C5). The node
 //! stops reading the stream for a while. Flow control then slows down this client and no other.
 
 use quorate_engine::Answer;
@@ -6,20 +6,20 @@ use quorate_types::{ErrorCode, limits};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long the node stops reading after it refuses a transaction in one of three ways: before
-/// verification, with `Busy`, or for an invalid signature.
+/// How long the node stops reading after a refusal. The pause applies if the transaction was
+/// refused before verification, with `Busy`, or for an invalid signature.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(50);
-/// How long the node stops reading for each useless transaction. Such a transaction has a valid
-/// signature, but its sender could have foreseen the refusal. The pause is about a hundred times as
-/// long as verifying the signature.
+/// How long the node stops reading for each useless transaction. A transaction is useless if it is
+/// validly signed but refused for a reason that its sender could have foreseen. The pause is about
+/// a hundred times as long as verifying the signature.
 const USELESS_PAUSE: Duration = Duration::from_millis(5);
-/// How many transactions a new stream may have in flight. Each executed transaction allows one
-/// more.
+/// How many transactions a new stream may have in flight. Each executed transaction raises the
+/// limit by one.
 const INITIAL_IN_FLIGHT: usize = 64;
 /// The stream ends after this many invalid signatures.
 const MAX_INVALID: u32 = 64;
 
-/// How fast the node reads one stream. This depends on the outcomes of the stream's earlier
+/// Controls how fast the node reads one stream, based on the outcomes of the stream's earlier
 /// transactions.
 #[derive(Debug)]
 pub(crate) struct Pace {
@@ -48,12 +48,12 @@ impl Pace {
         self.paused_until = None;
     }
 
-    /// Call this when a transaction was refused before its signature was verified.
+    /// Records that a transaction was refused before its signature was verified.
     pub(crate) fn refused_at_once(&mut self) {
         self.pause(REFUSAL_PAUSE);
     }
 
-    /// Call this when the core has answered a transaction.
+    /// Adjusts the pace according to the core's `answer` to a transaction.
     pub(crate) fn answered(&mut self, answer: &Answer) {
         match answer {
             Answer::Outcome(_) => {
@@ -79,8 +79,8 @@ impl Pace {
         (self.invalid >= MAX_INVALID).then_some(self.invalid)
     }
 
-    /// Pauses the stream for the time `pause` from now on. Several refusals at the same moment make
-    /// only one pause.
+    /// Pauses the stream for `pause`, starting now. The pauses for simultaneous refusals overlap
+    /// instead of adding up.
     fn pause(&mut self, pause: Duration) {
         let until = Instant::now() + pause;
         self.paused_until = self.paused_until.max(Some(until));

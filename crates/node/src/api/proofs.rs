@@ -20,8 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const MAX_WAIT: Duration = Duration::from_secs(30);
 
 impl Service {
-    /// The values of the keys after the last executed block. Waits until a certificate proves that
-    /// block.
+    /// Returns the values of the keys in `asked` as of the last executed block. Waits until a
+    /// certificate proves that block.
     pub(crate) async fn prove_state(&self, asked: v1::ProveStateRequest) -> Result<v1::ProvenState, Status> {
         if asked.keys.is_empty() || asked.keys.len() > MAX_KEYS {
             return Err(Status::invalid_argument(format!("ask for 1 to {MAX_KEYS} keys")));
@@ -70,7 +70,8 @@ impl Service {
         state.height().get() >= asked.at_least && state.time().0 >= asked.not_before_ms
     }
 
-    /// Waits until a certificate proves the block, and returns the leaves with that proof.
+    /// Waits until a certificate proves the block at `height`, then returns `leaves` together with
+    /// that proof.
     async fn proven(&self, height: Seq, leaves: Vec<ProvenLeaf>) -> Result<ProvenState, Status> {
         let most_links = self.shared.trust.genesis().parameters.most_links();
         loop {

@@ -92,15 +92,15 @@ impl Service {
         Ok(response)
     }
 
-    /// Up to `limit` keys, as many as fit into an answer, and whether there are more.
+    /// Returns as many keys as fit into an answer, up to `limit`, and whether more keys remain.
     fn kv_page(&self, asked: &KvKeys, limit: usize, with_values: bool) -> (Vec<v1::KvEntry>, Option<bool>) {
         let entries = self.kv_entries(asked, limit, with_values);
         let more = entries.last().is_some_and(|last| self.has_key_after(&asked.prefix, &last.key));
         (entries, Some(more))
     }
 
-    /// Reads the state in several pages, so that execution can go on in between. The entries can
-    /// therefore come from different blocks.
+    /// Reads the state in several pages, so that execution can continue between pages. The entries
+    /// can therefore come from different blocks.
     fn kv_entries(&self, asked: &KvKeys, limit: usize, with_values: bool) -> Vec<v1::KvEntry> {
         let mut after = Some(asked.after.clone()).filter(|after| !after.is_empty());
         let (mut found, mut bytes) = (Vec::new(), 0);
@@ -123,7 +123,7 @@ impl Service {
         }
     }
 
-    /// Whether there is a key with this prefix after `last`.
+    /// Whether any key after `last` begins with `prefix`.
     fn has_key_after(&self, prefix: &[u8], last: &[u8]) -> bool {
         let mut after = last.to_vec();
         loop {
@@ -153,7 +153,7 @@ fn query_text(query: Option<&Query>) -> Value {
     json!({ field: access_log::text(name) })
 }
 
-/// Up to `limit` topics, and whether there are more.
+/// Returns up to `limit` topics, and whether more topics remain.
 fn topic_page(state: &State, asked: &TopicPage, limit: usize) -> (Vec<v1::TopicInfo>, Option<bool>) {
     let after = Some(&asked.after[..]).filter(|after| !after.is_empty());
     let found = state.topics(&asked.prefix, after, limit);

@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 use tonic::Status;
 
 impl Service {
-    /// The versions of the rules that the ledger follows, and the newest versions that this program
-    /// knows.
+    /// Returns which versions of the rules are in force, and the newest versions that this program
+    /// supports.
     pub(crate) fn rules(&self) -> Vec<v1::RulesStatus> {
         let application = self.shared.trust.genesis().app.clone();
         let (active, known) = (self.shared.state.read().versions(), known(&application));

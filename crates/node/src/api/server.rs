@@ -14,8 +14,8 @@ use std::io;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-/// Starts to serve, and returns the task. Connections end when the epoch ends or the node stops.
-/// Calls go to the access log, if there is one.
+/// Spawns and returns the task that serves the client API. Connections close when the epoch ends or
+/// the node stops. If `log` is set, calls are recorded in it.
 pub(crate) fn start(
     listener: TcpListener,
     service: Service,

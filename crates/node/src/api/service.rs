@@ -1,4 +1,4 @@
-//! The gRPC service: one line for each method, and what all methods share.
+//! The gRPC service: a short entry point for each method, and the helpers that the methods share.
 //!
 //! Clients need not trust this node's answers to writes and proven reads, since these answers carry
 //! signatures of members.
@@ -27,7 +27,7 @@ pub(crate) struct Service {
     pub(crate) state_server: Sender<StateInput>,
     /// Signs READY and READ-MARK for clients.
     pub(crate) readiness: Arc<Readiness>,
-    /// A permit for each client that may still subscribe to blocks.
+    /// Limits the number of block subscriptions. Each subscription holds one permit.
     pub(crate) subscriptions: Arc<Semaphore>,
     /// `None` if this API has no TLS.
     pub(crate) tls: Option<Arc<RenewedTls>>,

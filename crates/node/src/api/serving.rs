@@ -20,23 +20,23 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 
-/// How long the headers of a request may take with HTTP/1. An idle connection ends after this time
-/// too.
+/// How long an HTTP/1 client may take to send the headers of a request. An idle connection is also
+/// closed after this time.
 const HEADERS_LIMIT: Duration = Duration::from_secs(60);
 /// How often the node sends a ping over an idle HTTP/2 connection, and how long the answer may
 /// take.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_LIMIT: Duration = Duration::from_secs(20);
-/// How many calls one HTTP/2 connection may have at the same time. One client may wait for the
-/// outcomes of 1,024 transactions, and needs room for other calls too.
+/// How many concurrent calls one HTTP/2 connection may carry. One client may wait for the outcomes
+/// of 1,024 transactions, and needs room for other calls too.
 const CALLS_PER_CONNECTION: u32 = 4_096;
-/// If only health probes may use a connection, the node closes it after this time.
+/// How long the node keeps a spare connection open. Only health probes may use such connections.
 const PROBE_LIMIT: Duration = Duration::from_secs(5);
 /// The paths that health probes request.
 const PROBES: [&str; 4] = ["/livez", "/readyz", "/metrics", "/grpc.health.v1.Health/Check"];
 
 /// Accepts connections until `ended` resolves. When this function returns or is aborted, each
-/// connection finishes the requests that it has, and then closes.
+/// connection finishes its in-flight requests, and then closes.
 pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
     mut listener: Limited<L>,
     app: Router,
@@ -86,8 +86,8 @@ where
     let _ = serving.await;
 }
 
-/// Passes health probes on. Answers other requests with an error, since the node has no room for
-/// their connection.
+/// Lets health probes through. Answers all other requests with an error, because their connection
+/// exceeds the limit for clients.
 async fn refuse_others(request: Request, next: Next) -> Response {
     if PROBES.contains(&request.uri().path()) {
         return next.run(request).await;

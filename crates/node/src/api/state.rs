@@ -1,4 +1,4 @@
-//! Parts of the state for clients that verify or copy the ledger.
+//! Serves parts of the state to clients that verify or copy the ledger.
 
 use crate::api::service::Service;
 use crate::pipeline::inputs::StateInput;
@@ -8,8 +8,8 @@ use tokio::sync::oneshot;
 use tonic::Status;
 
 impl Service {
-    /// The part of the state that the request names, as the message that a peer would get. Empty if
-    /// this replica does not have that part.
+    /// Returns the part of the state that `asked` names, encoded in the same message that a peer
+    /// would receive. The message is empty if this replica does not have that part.
     pub(crate) async fn state_message(&self, asked: v1::GetStateRequest) -> Result<v1::StateMessage, Status> {
         use v1::get_state_request::What;
         let fetch = match asked.what {

@@ -39,8 +39,8 @@ impl Service {
         if let Some(from) = self.named_from().filter(|_| state == "learner") {
             why = format!("{VOTES_FROM} {from} on");
         }
-        // The lock is released at the end of this block, since a thread that locks the state twice
-        // can deadlock.
+        // Release the lock at the end of this scope, since a thread that locks the state twice can
+        // deadlock.
         let (ledger_time_ms, registry, spare_operator_keys) = {
             let state = shared.state.read();
             (state.time().0, state.registry_mode().name(), spare_operator_keys(&state))
@@ -206,15 +206,17 @@ fn timer_name(timer: WaitTimer) -> &'static str {
     }
 }
 
-/// K4: why a replica answers no reads after its ledger contradicted a certificate.
+/// K4: the reason that a replica gives for refusing reads once its ledger has contradicted a
+/// certificate.
 pub(crate) const QUARANTINED: &str =
     "its ledger contradicts a certificate, so it answers no reads: see its log";
 
 /// Once the next member set names a learner's store, the learner's status contains this text and
-/// the height of the first block for which it votes.
+/// the height of the first block for which the learner votes.
 pub const VOTES_FROM: &str = "votes with this store from block";
 
-/// The state of a node in one word, and what it waits for if it does not vote.
+/// Returns a one-word name for the node's state and, if the node is not voting, what it is waiting
+/// for.
 fn describe(published: &Published, may_vote: bool) -> (&'static str, String) {
     let status = &published.status;
     match status.phase {

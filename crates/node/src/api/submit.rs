@@ -21,7 +21,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 /// Streams take turns to have their signatures verified. All unary calls together count as one
-/// stream, which has this number.
+/// stream, which has this id.
 const UNARY_CALLS: u64 = 0;
 /// The longest time that a client may ask a call to wait.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(300);
@@ -32,13 +32,14 @@ pub(crate) type OutcomeStream = Pin<Box<dyn Stream<Item = Result<v1::Outcome, St
 struct Submitted {
     id: TransactionId,
     sender: PublicKey,
-    /// The key for looking up the transaction's sender, session and number in the store's index.
+    /// The lookup key for the store's index, built from the transaction's sender, session and
+    /// number.
     number: Vec<u8>,
 }
 
 impl Service {
-    /// Queues a transaction for verification. Its answer will be sent to `to`, with the returned
-    /// token.
+    /// Queues a transaction for verification. The answer is later sent on the channel `to`, tagged
+    /// with the token that this function returns.
     ///
     /// # Errors
     /// Returns the outcome if the transaction is refused at once.
@@ -71,9 +72,9 @@ impl Service {
         Ok((Submitted { id, sender, number }, token))
     }
 
-    /// Turns an answer of the core into an outcome for the client. The core knows only recent
-    /// blocks. So before a client gets a refusal, this function looks in the store for an older
-    /// block that used the transaction's number.
+    /// Turns the core's `answer` into an outcome for the client. The core knows only recent blocks.
+    /// So before a client gets a refusal, this function looks in the store for an older block that
+    /// used the transaction's number.
     fn settle(&self, submitted: &Submitted, answer: &Answer) -> v1::Outcome {
         let id = submitted.id;
         let Answer::Refused(refusal) = answer else { return answered(id, answer) };
@@ -81,9 +82,9 @@ impl Service {
             let name = || access_log::name_of(&self.shared.state.read(), &submitted.sender);
             access_log::refused_sender(&submitted.sender, name);
         }
-        // With these refusals, the signature is invalid or was not verified, so anybody can have
-        // made the transaction. Only the owner of the sender's key may learn which transaction used
-        // the number.
+        // After `Busy` or `BadSignature`, the signature is unverified or invalid, so anybody could
+        // have created the transaction. Only the owner of the sender's key may learn which
+        // transaction used the number.
         if matches!(refusal.code, ErrorCode::Busy | ErrorCode::BadSignature) {
             return answered(id, answer);
         }
@@ -106,10 +107,10 @@ impl Service {
                     v1::Outcome { txid: id.0.to_vec(), result: Some(result) }
                 }
                 // This replica accepts no transactions at present, but still serves receipts. It
-                // has none for this number, so the client gets the refusal.
+                // has no receipt for the transaction's number, so the client gets the refusal.
                 Ok(None) if refusal.code == ErrorCode::NotReady => answered(id, answer),
                 Ok(None) if self.is_pruned(height) => refused(id, ErrorCode::Pruned, 0),
-                // The block is committed, but this replica has no certificate of it yet. So the
+                // The block is committed, but this replica has no certificate for it yet, so the
                 // client must ask again soon.
                 _ => refused(id, ErrorCode::Busy, 100),
             },

@@ -1,5 +1,5 @@
-//! TLS on the client API. It keeps requests and answers secret. Clients check receipts and proofs
-//! by the signatures of members, with or without TLS.
+//! TLS for the client API. TLS keeps requests and answers confidential. With or without TLS,
+//! clients verify receipts and proofs against the members' signatures.
 
 use crate::api::access_log::AccessLog;
 use crate::api::certificate::{RenewedTls, Served, expiry_ms};
@@ -24,10 +24,10 @@ use tokio_rustls::server::TlsStream;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many handshakes may run at the same time. Further connections wait.
 const MAX_HANDSHAKES: usize = 1_024;
-/// The pause after an error of the listener, such as too many open files.
+/// How long to pause after `accept` fails, for example because too many files are open.
 const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Reads a file, and returns what `parse` finds in it.
+/// Reads the file at `path` and parses its contents with `parse`.
 fn read<T>(path: &Path, parse: impl Fn(&[u8]) -> Result<T, String>) -> Result<T, TlsError> {
     let file = std::fs::read(path).map_err(|error| error.to_string());
     file.and_then(|file| parse(&file)).map_err(|why| TlsError::File(path.to_owned(), why))
@@ -77,7 +77,7 @@ pub(crate) struct TlsListener {
 }
 
 impl TlsListener {
-    /// Failed handshakes go to the access log, if there is one.
+    /// Creates the listener. If `log` is set, failed handshakes are recorded in it.
     pub(crate) fn new(
         listener: TcpListener,
         tls: Arc<RenewedTls>,
@@ -120,7 +120,7 @@ async fn accept(
 }
 
 impl Drop for TlsListener {
-    /// Releases the socket for the next epoch of this node.
+    /// Releases the socket so that the node can use it in the next epoch.
     fn drop(&mut self) {
         self.accepting.abort();
     }

@@ -13,8 +13,8 @@ use tonic::Status;
 /// operation's index in the transaction.
 type Place = (Seq, u32, u32);
 
-/// The batch and the transaction that were read last. Neighbouring entries are mostly in the same
-/// transaction, which then need not be read again.
+/// Caches the most recently read batch and transaction. Neighbouring entries usually belong to the
+/// same transaction, so the cache avoids repeated reads.
 #[derive(Default)]
 struct LastRead {
     batch: Option<(Seq, Option<Arc<Batch>>)>,
@@ -29,8 +29,8 @@ struct ReadTransaction {
 }
 
 impl Service {
-    /// Up to `limit` entries of a topic, as many as fit into an answer. `length` is the number of
-    /// entries that the topic has after the block at `height`.
+    /// Returns as many entries of a topic as fit into an answer, up to `limit`. `length` is the
+    /// number of entries that the topic has after the block at `height`.
     ///
     /// # Errors
     /// If this replica lacks the first requested entry, `read.from`.
@@ -63,8 +63,9 @@ impl Service {
                 break;
             }
         }
-        // A new entry is in the state a moment before it is in the index. If the index lacks the
-        // entry only for this reason, the client gets an empty answer instead of an error.
+        // A new entry appears in the state shortly before it appears in the index. If the index
+        // lacks the entry only for this reason, the client gets an empty answer instead of an
+        // error.
         let is_indexed = self.shared.status().executed >= height;
         if entries.is_empty() && read.from < length && is_indexed {
             let held = first_held(read.from, length, |index| Ok::<_, Status>(place(index)?.is_some()))?;
@@ -75,8 +76,9 @@ impl Service {
 }
 
 impl LastRead {
-    /// The entry at this place, with the id of its transaction. `batch` reads the batch at a
-    /// height. `None` if there is no such batch, because its block was removed in the meantime.
+    /// Returns the entry at the given `Place`, with the id of its transaction. The callback `batch`
+    /// loads the batch for a height. Returns `None` if the batch is missing because its block has
+    /// been removed in the meantime.
     fn entry<E>(
         &mut self,
         (height, index, operation): Place,
@@ -101,8 +103,8 @@ impl LastRead {
     }
 }
 
-/// An error message that says that this replica lacks the entry `from`, and which later entries the
-/// replica has. `held` is the index of the first such entry.
+/// Builds the error message for a replica that lacks entry `from`. The message also says which
+/// later entries are available. `held` is the index of the first available entry.
 fn lacks(from: u64, held: Option<u64>) -> String {
     let has = match held {
         Some(held) => format!("it has the entries from {held} on"),
@@ -114,9 +116,9 @@ fn lacks(from: u64, held: Option<u64>) -> String {
     )
 }
 
-/// The first entry after `from` that a replica has. The replica lacks the entry `from` itself. A
-/// replica can lack the oldest entries of a topic, and for a moment also the newest ones, until it
-/// has indexed their block.
+/// Returns the index of the first available entry after the missing entry `from`. A replica may
+/// lack the oldest entries of a topic. It may also briefly lack the newest entries, until it has
+/// indexed their block.
 fn first_held<E>(
     from: u64,
     length: u64,

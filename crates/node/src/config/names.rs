@@ -1,5 +1,5 @@
-//! The names of all configuration keys and of their environment variables. They serve to suggest a
-//! correction for a misspelt name.
+//! The names of all configuration keys and of their environment variables. The node uses these
+//! lists to suggest a correction for a misspelt name.
 
 /// All keys by section. A test compares them with [`super::FileConfig`].
 const KEYS: [(&str, &[&str]); 7] = [
@@ -22,18 +22,18 @@ pub fn variables() -> impl Iterator<Item = String> {
     keys().map(|key| format!("QUORATE_{}", key.replace('.', "__").replace('-', "_").to_uppercase()))
 }
 
-/// The name that a user most likely meant. `None` if none is similar.
+/// Returns the entry of `known` that is closest to `name`, or `None` if no entry is similar.
 pub fn nearest<'n>(name: &str, known: impl Iterator<Item = &'n str>) -> Option<&'n str> {
     let plain = |name: &str| name.replace(['_', '-', '.'], "").to_lowercase();
     let name = plain(name);
     let distance = |known: &&str| strsim::damerau_levenshtein(&name, &plain(known));
-    // With one letter changed, a short name can be another word. So a short name must match
+    // Changing one letter can turn a short name into a different word, so a short name must match
     // exactly, apart from case and separators.
     let most = if name.len() < 6 { 0 } else { 2 };
     known.map(|known| (distance(&known), known)).filter(|(far, _)| *far <= most).min().map(|(_, known)| known)
 }
 
-/// The key that a user most likely meant by an unknown key in a file.
+/// Suggests the most likely correction for an unknown key in `file`.
 pub(super) fn meant(file: &toml::Table) -> Option<String> {
     let known: Vec<String> = keys().collect();
     let in_file = file.iter().flat_map(|(section, keys)| match keys {
@@ -54,7 +54,8 @@ mod tests {
     use super::*;
     use crate::config::FileConfig;
 
-    /// The error for an unknown key lists all keys that exist.
+    /// The error for an unknown key lists all valid keys, so the test can compare that list with
+    /// `KEYS`.
     #[test]
     fn all_keys_are_known() {
         let error =

@@ -10,15 +10,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
-/// How many lines may wait for the disk. Further lines are lost.
+/// How many lines may be queued for writing. Further lines are dropped.
 const QUEUE_LEN: usize = 4_096;
 /// How many bytes are written at once.
 const MAX_WRITE_BYTES: usize = 256 * 1024;
 /// How often the writer checks whether a program such as logrotate has moved the file.
 const MOVED_CHECK: Duration = Duration::from_secs(1);
 
-/// Appends lines to a file, in a thread of its own. This thread ends when the last clone is
-/// dropped.
+/// Appends lines to a file from a dedicated thread. The thread exits when the last clone of the
+/// `AccessFile` is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct AccessFile {
     lines: SyncSender<String>,
@@ -26,9 +26,8 @@ pub(crate) struct AccessFile {
 }
 
 impl AccessFile {
-    /// Opens the file. Before a write that would make it larger than `max_bytes`, the file is
-    /// renamed, and a new file begins. The new name has the ending `.1`. If a file with this name
-    /// exists already, the renamed file replaces it.
+    /// Opens the file at `path`. Before a write would grow the file beyond `max_bytes`, the writer
+    /// appends `.1` to the file's name and starts a new file. Any existing `.1` file is replaced.
     ///
     /// # Errors
     /// If the file cannot be opened.
@@ -43,8 +42,8 @@ impl AccessFile {
         Ok(Self { lines, lost })
     }
 
-    /// Appends a line, which must not contain a line end. Counts the line as lost if too many
-    /// others wait.
+    /// Appends `line`, which must not contain a newline. If the queue is full, the line is dropped
+    /// and counted as lost.
     pub(crate) fn append(&self, line: String) {
         if self.lines.try_send(line).is_err() {
             self.lost.fetch_add(1, Ordering::Relaxed);
@@ -63,7 +62,7 @@ fn run(mut writer: Writer, lines: &Receiver<String>, lost: &AtomicU64) {
             count += 1;
             next = if text.len() < MAX_WRITE_BYTES { lines.try_recv().ok() } else { None };
         }
-        // If lines were lost, a line of its own says how many are missing here.
+        // If lines were lost, insert an extra line that reports how many.
         let missing = lost.swap(0, Ordering::Relaxed);
         if missing > 0 {
             text.insert_str(0, &format!("{{\"event\":\"lost\",\"lines\":{missing}}}\n"));
@@ -104,7 +103,8 @@ impl Writer {
         Ok(Self { path: path.to_owned(), max_bytes, file, len, checked: Instant::now() })
     }
 
-    /// Appends whole lines. If the write fails, the file keeps no part of these lines.
+    /// Appends `lines`, which must be complete lines. If the write fails, any partly written data
+    /// is removed from the file.
     fn append(&mut self, lines: &[u8]) -> io::Result<()> {
         let size = lines.len() as u64;
         if self.len > 0 && self.len.saturating_add(size) > self.max_bytes {

@@ -26,13 +26,14 @@ impl Corruption {
     }
 }
 
-/// The disk of the log. It measures each sync, and can be slow or fail on purpose.
+/// Wraps the disk that holds the log. The wrapper times each sync, and can inject delays and
+/// failures.
 pub(crate) struct LogDisk {
     disk: RealDisk,
     metrics: Arc<Metrics>,
     /// How much longer each sync takes than on the real disk.
     delay: Duration,
-    /// How many syncs still succeed before one fails. `None`: no sync fails on purpose.
+    /// How many syncs still succeed before one fails. `None` if no failure is injected.
     syncs_left: Option<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! Log lines on stderr, for people or as JSON.
+//! Writes log lines to stderr, either as human-readable text or as JSON.
 
 use crate::config::{FileConfig, LogFormat};
 use nix::poll::{PollFd, PollFlags, poll};
@@ -36,16 +36,16 @@ impl<W: Write> Write for Lossy<'_, W> {
     }
 }
 
-/// How long a log line waits for a slow reader of stderr.
+/// How long the logger waits for stderr to become writable when the reader is slow.
 const PATIENCE_MS: u8 = 50;
-/// If `poll` reports that a pipe is ready, the pipe takes this many bytes without blocking.
+/// If `poll` reports that a pipe is ready, the pipe accepts this many bytes without blocking.
 const PIPE_BYTES: usize = 4_096;
-/// Whether the last line was lost because the reader of stderr took nothing. The next line then
-/// does not wait for the reader.
+/// Whether the last line was lost because nothing was being read from stderr. If so, the logger
+/// does not wait for the reader when it writes the next line.
 static IS_STUCK: AtomicBool = AtomicBool::new(false);
 
-/// stderr for log lines. A reader that takes nothing, such as a terminal after Ctrl-S or a service
-/// that hangs, must not stop the replica.
+/// Writes log lines to stderr without blocking indefinitely. A stalled reader, such as a terminal
+/// after Ctrl-S or a hung service, must not stop the replica.
 struct Stderr;
 
 impl Write for Stderr {
@@ -62,7 +62,7 @@ impl Write for Stderr {
     }
 }
 
-/// Writes a line. Fails if the reader takes nothing for `patience_ms`.
+/// Writes `line`. Fails if `to` does not become writable within `patience_ms`.
 fn write_if_ready(mut to: impl Write + AsFd, line: &[u8], patience_ms: u8) -> io::Result<()> {
     for part in line.chunks(PIPE_BYTES) {
         let mut ready = [PollFd::new(to.as_fd(), PollFlags::POLLOUT)];
@@ -74,8 +74,8 @@ fn write_if_ready(mut to: impl Write + AsFd, line: &[u8], patience_ms: u8) -> io
     Ok(())
 }
 
-/// The level that a word names. Also takes common words that `tracing` does not know, such as
-/// `verbose`.
+/// Returns the log level that `word` names. Also accepts common synonyms that `tracing` does not
+/// know, such as `verbose`.
 fn level(word: &str) -> Option<&'static str> {
     Some(match word.to_ascii_lowercase().as_str() {
         "0" | "off" | "none" => "off",
@@ -89,8 +89,8 @@ fn level(word: &str) -> Option<&'static str> {
 }
 
 /// Translates `text`, the value of `log.level`, into filter directives for `tracing`. Rejects an
-/// unknown level, since `tracing` would mistake it for a module name and log only that module. If
-/// `text` names only modules, all other modules still log their warnings.
+/// unknown level, since `tracing` would mistake the level for a module name and log only that
+/// module. If `text` names only modules, all other modules still log their warnings.
 fn directives(text: &str) -> Result<String, String> {
     let unknown =
         |word: &str| format!("{word:?} is no level. The levels are off, error, warn, info, debug and trace");

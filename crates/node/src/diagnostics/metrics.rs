@@ -376,8 +376,8 @@ impl Metrics {
         self.streams.dec();
     }
 
-    /// Sets how long the certificate of the client API is still valid. Both times are in
-    /// milliseconds since 1970.
+    /// Sets the remaining lifetime of the client API's certificate. `expires_ms` and `now_ms` are
+    /// in milliseconds since 1970.
     pub(crate) fn certificate_expires(&self, expires_ms: Option<u64>, now_ms: u64) {
         let left = |expires_ms: u64| Duration::from_millis(expires_ms.saturating_sub(now_ms)).as_secs_f64();
         self.certificate_left.set(expires_ms.map_or(f64::INFINITY, left));
@@ -411,7 +411,7 @@ impl Metrics {
     }
 }
 
-/// Raises a counter to `counted`, a total that another part of the program has counted.
+/// Raises `counter` to `counted`, a running total that is kept elsewhere in the program.
 fn raise(counter: &Counter, counted: u64) {
     counter.inc_by(counted.saturating_sub(counter.get()));
 }

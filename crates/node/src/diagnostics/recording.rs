@@ -3,10 +3,11 @@
 //! For each input, the file also has the signatures that the replica made, and a digest of the
 //! effects. So [`replay`] needs neither the data directory nor the private key.
 //!
-//! A file is a sequence of frames. Each has a length (4 bytes, big-endian) and a value that
-//! `quorate_codec` encodes. The first two frames describe the start of the replica, and the effects
-//! of this start. Two frames follow for each input: the input, and its effects. If the process is
-//! killed, the last frame may be incomplete. It is then ignored.
+//! A file is a sequence of frames. Each frame consists of a length (4 bytes, big-endian) and a
+//! value that `quorate_codec` encodes. The first two frames describe the replica's initial state
+//! and the effects that it produced at startup. Two frames follow for each input: the input, and
+//! its effects. If the process is killed, the last frame may be incomplete. An incomplete frame is
+//! ignored.
 
 use quorate_codec::{Caps, DecodeError, decode, decode_message, encode, encode_message};
 use quorate_crypto::{
@@ -37,9 +38,9 @@ type Signatures = Arc<Mutex<VecDeque<Signature>>>;
 
 type Executed = (Seq, Digest, LedgerTime, Vec<TransactionNonce>, PendingWork);
 type RecordedInstall = (Seq, Digest, LedgerTime, PendingWork, BlockCertificate);
-/// The start of a replica. The first tuple has the version of the format, the genesis file, the
-/// epoch with its members, this member and whether it may vote, the nonce, and the clocks. The
-/// second tuple has what the replica recovered from disk.
+/// The data with which a replica started. The first tuple holds the format version, the genesis
+/// file, the epoch with its members, this member's id and whether it may vote, the nonce, and the
+/// clocks. The second tuple holds what the replica recovered from disk.
 type StartFrame = (
     (u32, String, (Epoch, MemberSet), (ReplicaId, bool), [u8; 32], (u64, u64)),
     (Vec<Record>, (Seq, Digest, LedgerTime), Vec<(Seq, Digest)>, Seq, Vec<(Seq, Digest)>, (PendingWork, Seq)),
@@ -129,7 +130,7 @@ fn clocks(now: Now) -> (u64, u64) {
 }
 
 impl FileRecorder {
-    /// Begins a recording in a new file of this directory.
+    /// Begins a recording in a new file in `directory`.
     pub(crate) fn begin(directory: &Path, beginning: &Beginning<'_>, made: Signatures) -> io::Result<Self> {
         std::fs::create_dir_all(directory)?;
         let path = directory.join(format!("{:016}-{}.recording", beginning.now.wall.0, beginning.config.me));
@@ -156,7 +157,7 @@ impl FileRecorder {
         Ok(recorder)
     }
 
-    /// Records the effects of the replica's start.
+    /// Records the effects that the replica produced at startup.
     pub(crate) fn started(&mut self, outbox: &Outbox) {
         self.outcome_of(None, outbox);
     }
@@ -245,8 +246,8 @@ pub struct Replayed {
     pub cut_bytes: usize,
 }
 
-/// Instead of signing, returns the recorded signatures in order. Each must be valid for the given
-/// bytes.
+/// A signer that returns the recorded signatures in order instead of signing. Each signature must
+/// be valid for the bytes that the replica asks to sign.
 #[derive(Clone, Debug)]
 struct ReplaySigner {
     key: PublicKey,
@@ -386,7 +387,7 @@ impl Replayer {
         self.signatures += made.len() as u64;
         self.recorded.lock().unwrap_or_else(PoisonError::into_inner).extend(made);
         // The core relies on its host to execute committed slots in order, but the inputs in a
-        // damaged file may have another order.
+        // damaged file may be out of order.
         let status = self.replica.status();
         if let Input::Executed(execution) = &input
             && (execution.seq != status.executed.next() || execution.seq > status.committed)

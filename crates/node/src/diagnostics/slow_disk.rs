@@ -1,4 +1,4 @@
-//! Notices a disk on which the log's syncs are slow. Every commit waits for such syncs.
+//! Detects when syncing the log to disk is slow. Slow syncs delay every commit.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -6,8 +6,8 @@ use std::time::Duration;
 
 /// The first words of the alarm about a slow disk.
 pub const SLOW_DISK: &str = "the disk is slow";
-/// A sync is slow if it takes longer than this. If half of the last [`SYNCS`] syncs were slow,
-/// there is an alarm.
+/// A sync is slow if it takes longer than this. If half of the last [`SYNCS`] syncs were slow, the
+/// node raises an alarm.
 const LIMIT: Duration = Duration::from_millis(100);
 /// How many of the last syncs the alarm considers.
 const SYNCS: usize = 32;

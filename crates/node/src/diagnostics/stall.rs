@@ -14,7 +14,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(crate) struct StallWatch {
     executed: Seq,
-    /// The last time at which a new block was executed, or no request waited.
+    /// The last time that a new block was executed or that no requests were waiting.
     since: Instant,
     logged: Option<Instant>,
 }
@@ -24,7 +24,7 @@ impl StallWatch {
         Self { executed: Seq::ZERO, since: now, logged: None }
     }
 
-    /// How long the stall has lasted, if it is time to log a line about it.
+    /// Returns how long the stall has lasted if a log line is due, and `None` otherwise.
     pub(crate) fn look(&mut self, executed: Seq, waiting: bool, now: Instant) -> Option<Duration> {
         if executed != self.executed || !waiting {
             *self = Self { executed, since: now, logged: None };
@@ -39,7 +39,7 @@ impl StallWatch {
     }
 }
 
-/// The members that computed each result, such as `a, c | b, d`.
+/// Formats the members in groups by the result that they computed, for example `a, c | b, d`.
 pub(crate) fn sides_text(sides: &[Vec<&str>]) -> String {
     sides.iter().map(|side| side.join(", ")).collect::<Vec<_>>().join(" | ")
 }

@@ -1,8 +1,9 @@
 //! Channels between the threads of a node.
 //!
-//! A receiver sleeps while its channel is empty, and does not spin. A sender notifies only a
-//! receiver that sleeps. Spinning would gain little, since the threads exchange messages only some
-//! hundred times a second. It would also take CPU time from other replicas on the same machine.
+//! A receiver sleeps while its channel is empty, and does not spin. A sender notifies the receiver
+//! only if the receiver is asleep. Spinning would gain little, since the threads exchange messages
+//! only a few hundred times a second. It would also take CPU time from other replicas on the same
+//! machine.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::RecvTimeoutError;
@@ -12,10 +13,10 @@ use std::time::{Duration, Instant};
 pub(crate) struct State<T> {
     items: VecDeque<T>,
     senders: usize,
-    /// Whether the receiver is dropped. The channel then refuses new items.
+    /// Whether the receiver has been dropped. The channel then refuses new items.
     closed: bool,
     receiver_sleeps: bool,
-    /// Senders that wait for room.
+    /// How many senders are waiting for room.
     blocked_senders: usize,
 }
 
@@ -52,7 +53,7 @@ pub(crate) fn bounded<T>(capacity: usize) -> (Sender<T>, Receiver<T>) {
 }
 
 impl<T> Sender<T> {
-    /// Sends an item, and waits while the channel is full.
+    /// Sends `item`, blocking while the channel is full.
     ///
     /// # Errors
     /// Returns the item if the receiver is dropped.
@@ -177,8 +178,8 @@ impl<T> Drop for Receiver<T> {
     }
 }
 
-/// Sends an item to another thread. If that thread has ended, drops the item: this happens only
-/// when the epoch ends or the node stops.
+/// Sends `item` to another thread, or drops it if that thread has exited. Threads exit only when
+/// the epoch ends or the node stops.
 pub(crate) fn post<T>(sender: &Sender<T>, item: T) {
     let _ = sender.send(item);
 }

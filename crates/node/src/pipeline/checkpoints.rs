@@ -1,5 +1,5 @@
 //! The checkpoint thread: makes blocks durable and stores the states of local checkpoints while
-//! execution goes on (K1). Storing a state takes as long as executing many blocks.
+//! execution continues (K1). Storing a state takes as long as executing many blocks.
 
 use crate::diagnostics::fatal::disk_failed;
 use crate::pipeline::channel::{Receiver, Sender, bounded, lock, post};
@@ -23,7 +23,8 @@ enum Work {
     Replace(Box<(StoredState, StateProof)>, Sender<()>),
 }
 
-/// A handle of the checkpoint thread. Dropping it waits until the thread has finished its work.
+/// A handle to the checkpoint thread. Dropping the handle blocks until the thread has finished its
+/// work.
 pub(crate) struct Checkpoints {
     work: Option<Sender<Work>>,
     thread: Option<JoinHandle<()>>,
@@ -34,7 +35,7 @@ pub(crate) struct Checkpoints {
 
 impl Checkpoints {
     /// # Panics
-    /// If the system refuses a thread.
+    /// If the operating system fails to spawn a thread.
     pub(crate) fn start(shared: Arc<Shared>, core: Sender<CoreInput>, retain_blocks: Option<u64>) -> Self {
         // The queue has room for only one piece of work. So if the disk is slow, the execution
         // thread must wait too, and unstored changes do not pile up in memory.
@@ -66,16 +67,16 @@ impl Checkpoints {
         }
     }
 
-    /// Replaces the stored state with a fetched one, after all earlier work. The new state is
-    /// durable when this returns.
+    /// Replaces the stored state with the fetched `state` once all earlier work is done. Blocks
+    /// until the new state is durable.
     pub(crate) fn replace(&self, state: StoredState, proof: StateProof) {
         let (done, durable) = bounded(1);
         self.give(Work::Replace(Box::new((state, proof)), done));
         let _ = durable.recv();
     }
 
-    /// The height of the last state that became durable, if there is a new one since the last call.
-    /// The `Machine` then no longer needs to keep its changes up to this height.
+    /// Returns the height of the latest durable state, or `None` if no state has become durable
+    /// since the last call. The `Machine` can discard its changes up to the returned height.
     pub(crate) fn became_durable(&self) -> Option<Seq> {
         lock(&self.durable).take()
     }

@@ -1,5 +1,6 @@
-//! The core thread: owns the protocol's host, and gives it verified inputs. The host answers each
-//! input with a turn, which is a set of records and of effects. The log thread gets the turns.
+//! The core thread owns the host that runs the protocol, and feeds it verified inputs. The host
+//! answers each input with a turn, which is a set of records and effects. The core thread passes
+//! the turns to the log thread.
 
 use crate::diagnostics::stall::{StallWatch, sentence};
 use crate::pipeline::channel::{Receiver, Sender, post};
@@ -77,7 +78,7 @@ impl<S: Signer> CoreThread<S> {
         }
     }
 
-    /// Logs why no block is executed although requests wait.
+    /// If requests are waiting but no block is being executed, logs the reason.
     fn log_stall(&self, watch: &mut StallWatch) {
         let status = self.host.status();
         let Some(stalled) = watch.look(status.executed, status.waiting, Instant::now()) else { return };
@@ -99,7 +100,7 @@ impl<S: Signer> CoreThread<S> {
         );
     }
 
-    /// Handles one round of inputs: `first`, and those that wait behind it. The host gets all
+    /// Handles one round of inputs: `first` and the inputs queued behind it. The host gets all
     /// transactions of the round in one event. Returns whether the thread must end.
     fn round(&mut self, first: CoreInput) -> bool {
         let mut submits = Vec::new();

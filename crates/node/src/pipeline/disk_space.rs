@@ -1,5 +1,5 @@
-//! Measures the data directory and the free space of its disk. A full disk ends the node (D3), so
-//! the node warns operators in time.
+//! Measures the data directory and the free space of its disk. A full disk terminates the node
+//! (D3), so the node warns operators before space runs out.
 
 use crate::pipeline::shared::Shared;
 use std::io;
@@ -8,24 +8,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const MEASURE_INTERVAL: Duration = Duration::from_secs(20);
-/// If less space than this is free, the node warns the operator. On a disk below 20 GiB the limit
-/// is a twentieth of the disk.
+/// The node warns the operator when free space falls below this threshold. On a disk smaller than
+/// 20 GiB, the threshold is a twentieth of the disk's size.
 const MIN_FREE_BYTES: u64 = 1 << 30;
 
 /// The result of one measurement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DiskSpace {
-    /// Bytes of the log, the blocks, the state, and all other files of the data directory.
+    /// The sizes in bytes of the log, the blocks, the state, and all other files in the data
+    /// directory.
     pub(crate) used: [(&'static str, u64); 4],
-    /// Free bytes of the disk that this process may use.
+    /// The free disk space available to this process, in bytes.
     pub(crate) free: u64,
-    /// Bytes of the whole disk.
+    /// The total size of the disk, in bytes.
     pub(crate) disk: u64,
 }
 
 impl DiskSpace {
-    /// Measures the data directory and its disk. If the node adds or removes a file meanwhile, the
-    /// result can include this file or leave it out.
+    /// Measures the data directory and its disk. A file that the node adds or removes during the
+    /// measurement may or may not be counted.
     #[allow(clippy::useless_conversion, reason = "the types differ between systems")]
     fn measure(directory: &Path) -> io::Result<Self> {
         let mut used = [("wal", 0), ("blocks", 0), ("state", 0), ("other", 0)];
@@ -74,7 +75,8 @@ fn in_mib(bytes: u64) -> String {
     format!("{}.{} MiB", tenths / 10, tenths % 10)
 }
 
-/// The length of a file, or of all files in a directory.
+/// Returns the size of the file at `path`, or the total size of all files under `path` if it is a
+/// directory.
 fn bytes_below(path: &Path) -> io::Result<u64> {
     let is_missing = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
     let found = match path.symlink_metadata() {
@@ -91,7 +93,7 @@ fn bytes_below(path: &Path) -> io::Result<u64> {
     Ok(bytes)
 }
 
-/// Measures at each interval, until the epoch ends or the node stops.
+/// Measures disk usage periodically until the epoch ends or the node stops.
 pub(crate) async fn run(directory: PathBuf, max_bytes: Option<u64>, shared: Arc<Shared>) {
     let mut ended = std::pin::pin!(shared.ended());
     let mut ticks = tokio::time::interval(MEASURE_INTERVAL);

@@ -19,8 +19,8 @@ use std::time::Duration;
 /// How long the node stops reading from a peer for each invalid message.
 const INVALID_MESSAGE_PAUSE: Duration = Duration::from_millis(100);
 
-/// Sends messages to peers in place of the node, so that tests can run a member that lies. The
-/// `quorate` binary does not use this.
+/// A hook that takes over sending messages to peers, so that tests can run a Byzantine member. The
+/// `quorate` binary does not use the hook.
 pub trait Outgoing: Send + Sync {
     /// The node calls this instead of sending `message` to the member `to`.
     fn send(&self, network: &Network, to: ReplicaId, stream: Stream, message: &Message);
@@ -49,7 +49,7 @@ impl PeerLinks {
     }
 }
 
-/// Has the queues of all threads, and knows which thread performs which action.
+/// Holds the queues of all threads, and routes each action to the thread that performs it.
 #[derive(Clone)]
 pub(crate) struct Dispatcher {
     pub(crate) shared: Arc<Shared>,
@@ -72,8 +72,8 @@ impl Dispatcher {
         match action {
             Action::Core(effect) => self.apply(effect),
             Action::KeepTransfer(record) => {
-                // If the queue is full, this part is not stored, and the node must fetch it again
-                // after a restart.
+                // If the queue is full, the fetched part of the state is not stored, and the node
+                // must fetch it again after a restart.
                 let _ = self.state_server.try_send(StateInput::KeepTransfer(record));
             }
             Action::Install(fetched) => post(&self.execution, ExecutionInput::Install(fetched)),
@@ -105,8 +105,8 @@ impl Dispatcher {
                 post(&self.core, CoreInput::Event(Event::Certified(certificate)));
             }
             Effect::SupplyState { to, fetch } => {
-                // If the queue is full, the request is dropped. The peer then asks this replica or
-                // another one again.
+                // If the queue is full, the request is dropped. The peer then retries with this
+                // replica or another one.
                 let _ = self.state_server.try_send(StateInput::ReadForPeer { to, fetch });
             }
             Effect::CloseEpoch { last } => {
@@ -114,11 +114,12 @@ impl Dispatcher {
                 self.shared.end_run();
             }
             Effect::SupplyHandover { to, epoch } => {
-                // If the queue is full, the request is dropped. The peer's next STATUS repeats it.
+                // If the queue is full, the request is dropped. The peer's next STATUS triggers the
+                // request again.
                 let _ = self.state_server.try_send(StateInput::ReadHandover { to, epoch });
             }
-            // Effects are performed in order. So by now the execution thread has all earlier slots,
-            // and the core may install the state.
+            // Effects are performed in order, so all earlier slots have already been sent to the
+            // execution thread. The core may install the state.
             Effect::InstallState { seq } => post(&self.core, CoreInput::Event(Event::InstallState { seq })),
             Effect::SupplyBlocks { to, from } => {
                 post(&self.execution, ExecutionInput::ReadBlocks { to, from });

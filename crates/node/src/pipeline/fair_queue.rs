@@ -4,11 +4,11 @@
 //!
 //! Peers and clients are two classes, and peers get more turns than clients. Within a class the
 //! sources take turns by deficit round robin (Shreedhar and Varghese, SIGCOMM'95), where the cost
-//! of an item is about the number of its signatures.
+//! of an item is roughly the number of signatures in it.
 //!
 //! A source that sent an invalid signature is on probation: its items share no batch with the items
-//! of other sources. This spares the others a delay: after one invalid signature, the verifier
-//! checks every signature of the batch again, one by one.
+//! of other sources. The other sources are thus spared a delay, because if a batch contains an
+//! invalid signature, the verifier checks every signature of the batch again, one by one.
 
 use crate::pipeline::channel::lock;
 use std::collections::{BTreeMap, VecDeque};
@@ -20,34 +20,33 @@ use std::time::{Duration, Instant};
 pub(crate) enum Source {
     /// A member, by its index.
     Peer(u16),
-    /// A client's stream, by a number that is never used again. All unary calls together have the
-    /// number 0.
+    /// A client's stream, identified by an id that is never reused. All unary calls share the id 0.
     Client(u64),
 }
 
-/// How many signatures of a source are verified in one of its turns. An item with more signatures
-/// waits for several turns.
+/// Each source's budget of signature checks per turn. An item with more signatures waits for
+/// several turns.
 pub(crate) const QUANTUM: usize = 64;
-/// While both classes wait, peers get this many turns for each turn of clients. Peers get more,
-/// since no client gets an answer without the peers' votes.
+/// While peers and clients both have queued items, peers get this many turns for each client turn.
+/// Peers take priority because no client gets an answer without the peers' votes.
 const PEER_TURNS_PER_CLIENT_TURN: usize = 3;
-/// How many items of one source may wait.
+/// The maximum number of queued items per source.
 pub(crate) const MAX_ITEMS_PER_SOURCE: usize = 1_024;
-/// How many bytes of one source may wait: twice the total size of the proposals that a primary may
-/// have in flight.
+/// The maximum number of queued bytes per source. The limit is twice the total size of the
+/// proposals that a primary may have in flight.
 pub(crate) const MAX_BYTES_PER_SOURCE: usize = 16 * 1024 * 1024;
-/// How many items of all clients together may wait.
+/// The maximum number of queued items across all clients.
 pub(crate) const MAX_CLIENT_ITEMS: usize = 4_096;
 /// After an invalid signature, a source is on probation for this many items.
 pub(crate) const PROBATION_ITEMS: usize = 256;
-/// How many items of a source on probation may wait.
+/// The maximum number of queued items for a source on probation.
 pub(crate) const MAX_ITEMS_ON_PROBATION: usize = 128;
-/// After a batch with an invalid signature, sources on probation wait this many times as long as
-/// the verification of that batch took. So they take at most a tenth of a CPU core's time.
+/// After a batch with an invalid signature, sources on probation must wait for that batch's
+/// verification time multiplied by this factor. They can therefore use at most a tenth of a CPU
+/// core.
 const REST_FACTOR: u32 = 9;
-/// This period begins whenever a client sends an invalid signature. During the period, each new
-/// stream is on probation for its first item. Without this rule, a client could escape probation by
-/// opening a new stream.
+/// For this long after any client sends an invalid signature, each new stream is on probation for
+/// its first item. Without this rule, a client could escape probation by opening a new stream.
 const WARY_PERIOD: Duration = Duration::from_secs(10);
 
 /// What an item costs.
@@ -65,7 +64,8 @@ struct Lane<T> {
     /// The deficit counter: how many signature checks the source left unused in earlier turns. The
     /// source may use them in its next turn. The credit is lost when the lane becomes empty.
     credit: usize,
-    /// For how many more items the source is on probation. Zero if it is trusted.
+    /// How many more items the source must send before its probation ends. Zero if the source is
+    /// trusted.
     probation: usize,
 }
 
@@ -81,7 +81,7 @@ struct Class<T> {
     trusted: VecDeque<Source>,
     /// Sources on probation with waiting items, in the order of their turns.
     on_probation: VecDeque<Source>,
-    /// Whether the last turn was that of a source on probation.
+    /// Whether the last turn went to a source on probation.
     served_probation: bool,
     waiting: usize,
     /// When a source of this class last sent an invalid signature.
@@ -104,11 +104,11 @@ impl<T> Default for Class<T> {
 struct State<T> {
     peers: Class<T>,
     clients: Class<T>,
-    /// How many turns peers have had since the last turn of clients.
+    /// How many turns peers have had since a client last had a turn.
     peer_turns: usize,
     /// Sources on probation wait until this time.
     rest_until: Option<Instant>,
-    /// Workers that wait for items.
+    /// How many workers are waiting for items.
     sleepers: usize,
     closed: bool,
 }
@@ -194,8 +194,8 @@ impl<T> Class<T> {
             batch.items.push((source, item));
             self.waiting -= 1;
         }
-        // The lane records how long its source stays on probation. So an empty lane is kept until
-        // the client's stream ends.
+        // Keep an empty lane until the client's stream ends, because the lane records how long its
+        // source stays on probation.
         if lane.items.is_empty() {
             lane.credit = 0;
         } else if lane.probation > 0 {
@@ -284,8 +284,8 @@ impl<T> FairQueue<T> {
     /// Adds an item, without waiting.
     ///
     /// # Errors
-    /// Returns the item if too many items of its source or of all clients wait already, or if the
-    /// queue is closed.
+    /// Returns the item if the limit for `source` or the combined limit for all clients has been
+    /// reached, or if the queue is closed.
     pub(crate) fn push(&self, source: Source, weight: Weight, item: T) -> Result<(), T> {
         let mut state = self.state();
         let is_full = matches!(source, Source::Client(_)) && state.clients.waiting >= MAX_CLIENT_ITEMS;
@@ -354,7 +354,8 @@ impl<T> FairQueue<T> {
         state.peers.waiting + state.clients.waiting
     }
 
-    /// Puts a source on probation. `took` is how long the verification of its batch took.
+    /// Puts `source` on probation. `took` is the time spent verifying the batch that contained the
+    /// invalid signature.
     pub(crate) fn report_invalid(&self, source: Source, took: Duration) {
         let mut state = self.state();
         state.rest_until = Some(Instant::now() + took * REST_FACTOR);
@@ -370,7 +371,7 @@ impl<T> FairQueue<T> {
         self.state().class(source).forget(source);
     }
 
-    /// Refuses new items. Workers still get the items that wait.
+    /// Closes the queue to new items. Workers still receive the items that are already queued.
     pub(crate) fn close(&self) {
         self.state().closed = true;
         self.filled.notify_all();

@@ -85,8 +85,8 @@ pub(crate) async fn run(
             }
             NetworkEvent::Frame { peer, bytes, permit: _permit, .. } => match decode_message(&bytes, &caps) {
                 // This task answers a PING itself, since the queue of the core would delay the
-                // PONG. The round-trip time determines how soon a peer's silence is suspicious
-                // (V1).
+                // PONG. The round-trip time determines how long a peer may stay silent before it is
+                // suspected (V1).
                 Ok(Message::Notice(Notice::Ping { number })) => {
                     links.send(peer, &Message::Notice(Notice::Pong { number }));
                 }
@@ -106,8 +106,8 @@ pub(crate) async fn run(
     }
 }
 
-/// Queues a message for verification. If the peer sends more than its share, drops the message
-/// instead; the replicas repair the loss by STATUS messages (R1).
+/// Queues `message` for verification, or drops it if the peer `from` has reached its limit in the
+/// queue. The replicas recover dropped messages by exchanging STATUS messages (R1).
 fn queue(
     shared: &Shared,
     links: &PeerLinks,

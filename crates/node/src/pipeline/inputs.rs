@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 pub(crate) enum Unverified {
     /// A peer's message, and its size on the wire.
     Message { from: ReplicaId, message: Message, bytes: usize },
-    /// A client's transaction, with the number of its stream and the token of the waiting call.
+    /// A client's transaction, with the id of its stream and the token of the waiting call.
     Transaction { client: u64, token: u64, transaction: HashedTransaction },
 }
 
@@ -35,7 +35,7 @@ pub(crate) enum CoreInput {
     Event(Event),
     /// An operator asks what the replica waits for.
     Explain(oneshot::Sender<Explanation>),
-    /// End the thread. The log thread then finishes the turns that it has, and ends as well.
+    /// End the thread. The log thread then finishes its queued turns, and ends as well.
     Stop,
 }
 
@@ -77,7 +77,7 @@ pub(crate) enum StateInput {
     ReadForPeer { to: ReplicaId, fetch: Fetch },
     /// Read a part of the state for a client.
     ReadForClient { fetch: Fetch, to: oneshot::Sender<Option<Message>> },
-    /// Read the certificate that ended `epoch`, for a peer that is still in this epoch.
+    /// Read the certificate that ended `epoch`, for a peer that is still in that epoch.
     ReadHandover { to: ReplicaId, epoch: Epoch },
     /// Store a fetched part of a state, so that the node need not fetch it again after a restart.
     KeepTransfer(TransferRecord),

@@ -57,7 +57,8 @@ pub(crate) fn run(mut log: SegmentedLog<LogDisk>, turns: &Receiver<Outbox>, disp
 }
 
 /// Syncs records that no effect waited for (D7), and marks how far the log is durable. If the node
-/// later finds damage before this mark, it treats the disk as lost (D4).
+/// later finds damage in the part of the log that is marked durable, it treats the disk as lost
+/// (D4).
 fn settle(log: &mut SegmentedLog<LogDisk>) {
     if let Err(error) = log.sync().and_then(|()| log.mark_synced()) {
         disk_failed("log", &error);

@@ -1,5 +1,5 @@
-//! Remembers what is wrong with the links to other members, for the log, `quorate status` and
-//! `quorate why`.
+//! Tracks problems with the links to other members, so that the log, `quorate status` and
+//! `quorate why` can report them.
 
 use crate::pipeline::channel::lock;
 use quorate_types::ReplicaId;
@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-/// Two nodes with the keys of one member compete: each takes the member's connections from the
-/// other, again and again. If this has not happened for the time `RIVALS_LIMIT`, one of the two
-/// nodes has stopped.
+/// Two nodes that use the same member's keys keep taking over each other's connections. If no
+/// takeover has happened for this long, one of the two nodes has stopped.
 const RIVALS_LIMIT: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
@@ -28,7 +27,7 @@ impl PeerFaults {
         lock(&self.unreachable).insert(peer, reason).is_none()
     }
 
-    /// Call this when a member is connected.
+    /// Records that `peer` has connected.
     pub(crate) fn connected(&self, peer: ReplicaId) {
         lock(&self.unreachable).remove(&peer);
     }
@@ -47,12 +46,12 @@ impl PeerFaults {
         previous.is_none_or(|(_, at)| now.duration_since(at) > RIVALS_LIMIT)
     }
 
-    /// Whether two nodes use the keys of this member.
+    /// Whether two nodes use the keys of `member`.
     pub(crate) fn has_rivals(&self, member: ReplicaId, now: Instant) -> bool {
         lock(&self.rivals).get(&member).is_some_and(|(_, at)| now.duration_since(*at) <= RIVALS_LIMIT)
     }
 
-    /// The addresses of the two nodes that use the keys of this member. Empty if only one node uses
+    /// The addresses of the two nodes that use the keys of `member`. Empty if only one node uses
     /// them. Also empty for this node's own keys, since this node does not know the other node's
     /// address.
     pub(crate) fn rivals(&self, member: ReplicaId, now: Instant) -> Vec<String> {

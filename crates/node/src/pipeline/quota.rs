@@ -18,8 +18,8 @@ const MAX_INACTIVE: usize = 10_000;
 pub(crate) struct ClientQuota {
     limiter: RateLimiter<PublicKey, HashMapStateStore<PublicKey>, MonotonicClock>,
     /// Once the limiter has more keys than this, it forgets the inactive ones. That cleanup visits
-    /// every key. So the threshold grows with the number of active clients, or every transaction
-    /// would trigger a cleanup.
+    /// every key. The threshold therefore grows with the number of active clients. With a fixed
+    /// threshold, every transaction could trigger a cleanup.
     most: Cell<usize>,
 }
 
@@ -34,8 +34,8 @@ impl ClientQuota {
         Self { limiter, most: Cell::new(MAX_INACTIVE) }
     }
 
-    /// Counts one transaction of a key. If that exceeds the quota, returns the milliseconds to
-    /// wait.
+    /// Counts one transaction from `sender`. If the transaction exceeds the quota, returns how many
+    /// milliseconds `sender` must wait.
     pub(crate) fn exceeded(&self, sender: &PublicKey) -> Option<u32> {
         if self.limiter.len() > self.most.get() {
             self.limiter.retain_recent();

@@ -13,9 +13,9 @@ pub(crate) fn known(application: &str) -> Versions {
     Versions { ledger: newest_known(raise::LEDGER), application: newest_known(application) }
 }
 
-/// The version text that this program sends to its peers, such as `0.2.0 rules/2`. It names the
-/// newest rules that the program knows. If the text of a program names no rules, the program knows
-/// only version 1 of the rules.
+/// The version text that this program sends to its peers, such as `0.2.0 rules/2`. The text names
+/// the newest rules that the program knows. A program whose version text names no rules knows only
+/// version 1 of the rules.
 pub(crate) fn version_text(application: &str) -> String {
     let Versions { ledger, application: own } = known(application);
     let version = env!("CARGO_PKG_VERSION");
@@ -36,7 +36,7 @@ fn versions_in(text: &str) -> Versions {
 }
 
 /// Refuses peers whose program does not know the rules that the ledger follows. Such a peer would
-/// compute other results, or stop.
+/// compute different results, or stop.
 pub(crate) fn refuses_outdated(state: SharedState) -> Refuses {
     Arc::new(move |version| {
         let (theirs, needed) = (versions_in(version), state.read().versions());
@@ -70,7 +70,8 @@ mod tests {
     fn the_version_text_names_the_rules_that_a_program_knows() {
         let text = version_text(operation::APP);
         assert_eq!(versions_in(&text), Versions { ledger: rules::NEWEST, application: rules::FIRST });
-        // A program that knows only the first rules sends its version and nothing else.
+        // A program that knows only version 1 of the rules sends its program version and nothing
+        // else.
         assert_eq!(versions_in("0.1.0"), Versions { ledger: 1, application: 1 });
         assert_eq!(versions_in("0.2.0 rules/2 my tokens/3"), Versions { ledger: 2, application: 3 });
     }

@@ -67,7 +67,8 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) blocks: Closable<BlockStore<RealDisk>>,
     pub(crate) state_store: Closable<RedbStateStore>,
-    /// Closed after the other stores, since the directory holds the lock that protects them.
+    /// The node closes the directory after the stores, since the directory holds the lock that
+    /// protects them.
     pub(crate) directory: Closable<DataDirectory>,
     /// The handovers that ended earlier epochs.
     pub(crate) handovers: Handovers<RealDisk>,
@@ -90,7 +91,8 @@ pub(crate) struct Shared {
     proven: watch::Sender<Seq>,
     /// The latest reservation that became durable in this run (D7).
     reserved: Mutex<Option<Reservation>>,
-    /// How many turns the log thread has finished, with all their effects.
+    /// How many turns the log thread has finished. A turn is finished once all its effects are
+    /// performed.
     released: AtomicU64,
 }
 
@@ -154,7 +156,8 @@ impl Shared {
     }
 
     /// How many milliseconds ago this member last heard from a quorum (X4). The result includes the
-    /// time since the status was published. So it may be too large, but not too small.
+    /// time since the status was published, so it may be an overestimate but is never an
+    /// underestimate.
     pub(crate) fn silence_ms(&self) -> u64 {
         let published = lock(&self.published);
         let silence = published.silence.saturating_add(published.at.elapsed());
@@ -174,14 +177,14 @@ impl Shared {
         }
     }
 
-    /// A number for a client's stream, from 1 on. No two streams of a run get the same number.
+    /// Allocates an id for a client's stream. Ids start at 1 and are unique within a run.
     pub(crate) fn next_client(&self) -> u64 {
         self.next_client.fetch_add(1, Ordering::Relaxed)
     }
 
     /// X1: sets the height for READ-MARKs. Call this before sending any message that depends on
-    /// `status`. Otherwise a client could learn of a write, and then get a READ-MARK with a height
-    /// below that write.
+    /// `status`. If the message were sent first, a client could learn of a write, and then get a
+    /// READ-MARK with a height below that write.
     pub(crate) fn set_read_index(&self, status: &ReplicaStatus) {
         let index = if status.may_serve_read_index { status.executed.get() + 1 } else { 0 };
         self.read_index.store(index, Ordering::SeqCst);
@@ -193,8 +196,8 @@ impl Shared {
         self.read_index.load(Ordering::SeqCst).checked_sub(1).map(Seq::new)
     }
 
-    /// The highest executed block that a certificate proves. This may be the certificate of the
-    /// block itself, or that of a later block.
+    /// The highest executed block that a certificate proves. The certificate may belong to the
+    /// block itself or to a later block.
     pub(crate) fn certified(&self, status: &ReplicaStatus) -> Seq {
         let proven = *self.proven.borrow();
         proven.max(status.certified).min(status.executed)
@@ -205,29 +208,30 @@ impl Shared {
         self.proven.subscribe()
     }
 
-    /// Call this when the certificate of the block at `height` is stored.
+    /// Records that the certificate of the block at `height` has been stored.
     pub(crate) fn set_proven(&self, height: Seq) {
         self.proven.send_if_modified(|proven| std::mem::replace(proven, height.max(*proven)) < height);
     }
 
-    /// The last durable reservation, if any. The node may send a vote that the reservation covers
-    /// before the vote itself is durable (D7).
+    /// The last durable reservation, if any. If the reservation covers a vote, the node may send
+    /// that vote before the vote is durable (D7).
     pub(crate) fn reserved(&self) -> Option<Reservation> {
         *lock(&self.reserved)
     }
 
-    /// Call this when a reservation has become durable.
+    /// Records that `reservation` has become durable.
     pub(crate) fn reserve(&self, reservation: Option<Reservation>) {
         let mut reserved = lock(&self.reserved);
         *reserved = reservation.max(*reserved);
     }
 
-    /// Call this when the log thread has performed the effects of `turns` more turns.
+    /// Records that the log thread has performed the effects of `turns` more turns.
     pub(crate) fn release(&self, turns: usize) {
         self.released.fetch_add(turns as u64, Ordering::Release);
     }
 
-    /// How many turns the log thread has finished, with all their effects.
+    /// How many turns the log thread has finished. A turn is finished once all its effects are
+    /// performed.
     pub(crate) fn released(&self) -> u64 {
         self.released.load(Ordering::Acquire)
     }
@@ -258,7 +262,7 @@ impl Shared {
 /// store at once, which releases its file locks.
 pub(crate) struct Closable<T>(Mutex<Option<T>>);
 
-/// The store is closed, since the node stops.
+/// The store is closed because the node is stopping.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Closed;
 
@@ -302,8 +306,8 @@ impl Waiters {
         lock(&self.waiting).remove(&token);
     }
 
-    /// Sends an answer to the call that waits for it. The answer always fits, since the channel of
-    /// a call has room for one answer to each of its tokens.
+    /// Sends an answer to the call that waits for it. The answer always fits, since each call's
+    /// channel has room for one answer per token.
     pub(crate) fn answer(&self, token: u64, answer: Answer) {
         let waiter = lock(&self.waiting).remove(&token);
         if let Some(waiter) = waiter {

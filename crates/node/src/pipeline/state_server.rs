@@ -57,12 +57,12 @@ pub(crate) fn run(
 enum ReadError {
     /// The stores are closed.
     Closed,
-    /// The state could not be read. The error is already in the log.
+    /// The state could not be read. The error has already been logged.
     Failed,
 }
 
 /// Reads headers from the block store. Locks the store only during each read, so that execution can
-/// go on in between.
+/// continue between reads.
 struct Headers<'a>(&'a Shared);
 
 impl CertifiedHeaders for Headers<'_> {

@@ -1,8 +1,8 @@
-//! Verifies signatures in batches. Only verified items reach the core, and each source gets its
-//! share of the work (C5).
+//! Verifies signatures in batches. Only verified items reach the core, and each source gets a fair
+//! share of the verification time (C5).
 //!
-//! A batch has all items that wait, up to a limit: one item when the node is idle, many when it is
-//! busy. Verifying 64 signatures in a batch costs about a third of verifying them one by one. No
+//! A batch contains all queued items, up to a limit: one item when the node is idle, many when it
+//! is busy. Verifying 64 signatures in a batch costs about a third of verifying them one by one. No
 //! timer delays a batch.
 
 use crate::diagnostics::metrics::Metrics;
@@ -22,8 +22,8 @@ use std::time::{Duration, Instant};
 const BATCH_SIGNATURES: usize = 256;
 /// Hashing this many bytes takes about as long as verifying one signature.
 const BYTES_PER_SIGNATURE: usize = 8 * 1024;
-/// If at least this many items are left, another worker takes a batch while the first one still
-/// verifies.
+/// If at least this many items remain in the queue after a worker takes a batch, another worker may
+/// take the next batch in parallel.
 const ITEMS_PER_WORKER: usize = 64;
 /// While at least this many inputs wait for the core thread, a worker holds back its results.
 const CORE_QUEUE_LIMIT: usize = 64;
@@ -48,7 +48,7 @@ impl Unverified {
             Self::Message { message, bytes, .. } => {
                 let mut signatures = 0;
                 message.for_each_signature(|_| signatures += 1);
-                // A message without a signature still costs the time to read it.
+                // Even a message without signatures takes time to read, so its cost is at least 1.
                 Weight { cost: signatures.max(1), bytes: *bytes }
             }
         }
@@ -78,7 +78,8 @@ impl VerifyQueue {
     /// Adds an item, without waiting.
     ///
     /// # Errors
-    /// Returns the item if too many items of its source wait already, or if the node stops.
+    /// Returns the item if its source already has too many queued items, or if the node is
+    /// stopping.
     pub(crate) fn push(&self, item: Unverified) -> Result<(), Unverified> {
         let (source, weight) = (item.source(), item.weight());
         self.handle.queue.push(source, weight, item)?;
@@ -88,7 +89,7 @@ impl VerifyQueue {
         Ok(())
     }
 
-    /// Whether this peer recently sent an invalid signature.
+    /// Whether `peer` recently sent an invalid signature.
     pub(crate) fn is_on_probation(&self, peer: ReplicaId) -> bool {
         self.handle.queue.is_on_probation(Source::Peer(peer.get()))
     }
@@ -99,8 +100,8 @@ impl VerifyQueue {
     }
 }
 
-/// Tells the core thread with [`CoreInput::Verify`] that items wait. Sends no further wake-up until
-/// the core thread has handled the previous one.
+/// Sends [`CoreInput::Verify`] to tell the core thread that items are queued. Sends no further
+/// wake-up until the core thread has handled the previous one.
 struct CoreWaker {
     sent: AtomicBool,
     core: Sender<CoreInput>,
@@ -183,13 +184,13 @@ impl Worker {
     }
 }
 
-/// Verification by the core thread itself. Where several replicas share CPU cores, handing each
-/// vote to another thread and back costs more time than it saves.
+/// Lets the core thread verify signatures itself. Where several replicas share CPU cores, handing
+/// each vote to another thread and back costs more time than it saves.
 pub(crate) struct CoreVerification {
     worker: Worker,
     waker: Arc<CoreWaker>,
     /// Set while all waiting items are from sources on probation. The core thread verifies none of
-    /// them before this time.
+    /// these items before this time.
     rests_until: Option<Instant>,
 }
 
@@ -214,8 +215,8 @@ impl CoreVerification {
         }
     }
 
-    /// How long the waiting items must still wait, if all are from sources on probation. The core
-    /// thread may sleep for that long.
+    /// If all queued items come from sources on probation, returns the time until the items may be
+    /// verified. The core thread may sleep for that long.
     pub(crate) fn rest(&self) -> Option<Duration> {
         self.rests_until.map(|until| until.saturating_duration_since(Instant::now()))
     }
@@ -225,7 +226,7 @@ impl CoreVerification {
 /// starts no worker: the core thread then verifies with the returned [`CoreVerification`].
 ///
 /// # Panics
-/// If the system refuses a thread.
+/// If the operating system fails to spawn a thread.
 pub(crate) fn start(
     threads: usize,
     shared: &Arc<Shared>,

@@ -1,9 +1,9 @@
 //! Learns from the client APIs of other nodes that an epoch has ended (G2, G4).
 //!
-//! Peers accept only the transport keys of the members of their epoch. So a node cannot connect to
-//! them if it missed a change of keys, lost its disk after such a change, or knows only former
-//! members. It then needs the handovers of the epochs that it missed. The node can verify each
-//! handover, so it may ask any gateway, which is a node with a client API.
+//! Peers accept only the transport keys of the members of their epoch. A node therefore cannot
+//! connect to its peers if it missed a change of keys, lost its disk after such a change, or knows
+//! only former members. Such a node needs the handovers of the epochs that it missed. The node can
+//! verify each handover, so it may ask any gateway, which is a node with a client API.
 
 use crate::config::FileConfig;
 use crate::error::NodeError;
@@ -24,21 +24,22 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How often this node asks a gateway while it is connected to less than a quorum.
+/// How often this node polls a gateway while the node is connected to fewer members than a quorum.
 const ASK_INTERVAL: Duration = Duration::from_secs(2);
-/// How often this node asks a gateway while it is connected to a quorum. The connected peers may be
-/// in a later epoch already, and this node cannot verify their messages without the handover.
+/// How often this node polls a gateway while the node is connected to a quorum. The connected peers
+/// may be in a later epoch already, and this node cannot verify their messages without the
+/// handover.
 const CONNECTED_ASK_INTERVAL: Duration = Duration::from_secs(20);
 /// How long one gateway may take to answer.
 const GATEWAY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The gateways in the configuration. If the configuration names none, the gateways in the member
-/// set and the genesis.
+/// Returns the configured gateways. If none are configured, falls back to the gateways in the
+/// member set and the genesis.
 pub fn gateways(config: &FileConfig, trust: &TrustRoot) -> Vec<String> {
     gateways_of(config, trust, trust.seats())
 }
 
-/// Like [`gateways`], with the addresses in `seats`.
+/// Like [`gateways`], but takes the members' addresses from `seats`.
 fn gateways_of(config: &FileConfig, trust: &TrustRoot, seats: &MemberSet) -> Vec<String> {
     if !config.peer.gateways.is_empty() {
         return config.peer.gateways.clone();
@@ -54,8 +55,8 @@ fn gateways_of(config: &FileConfig, trust: &TrustRoot, seats: &MemberSet) -> Vec
     found
 }
 
-/// The certificates for gateways with TLS. An unreadable file counts as missing. Connections to
-/// gateways with TLS then fail, and the log says why.
+/// Loads the certificates for connecting to gateways over TLS. An unreadable file counts as
+/// missing. TLS connections to gateways then fail, and the log says why.
 fn tls(config: &FileConfig) -> Tls {
     let read = |path: &PathBuf| std::fs::read(path).ok();
     Tls {
@@ -83,8 +84,8 @@ fn refusal(config: &FileConfig) -> Option<String> {
     verifier.verify_client_cert(own, intermediates, UnixTime::now()).err().map(|error| error.to_string())
 }
 
-/// Asks one gateway for the handovers that ended the last known epoch and later ones. Stores new
-/// handovers durably, and returns whether there were any.
+/// Asks `gateway` for the handovers that ended the last known epoch and any later epochs. Stores
+/// new handovers durably, and returns whether there were any.
 async fn ask(gateway: &str, tls: &Tls, trust: &TrustRoot, directory: &Path) -> Result<bool, String> {
     let (_, endpoint) = endpoint(gateway, tls).map_err(|error| error.to_string())?;
     let request = v1::GetHandoversRequest { from_epoch: trust.members().epoch().get() };
@@ -102,8 +103,8 @@ async fn ask(gateway: &str, tls: &Tls, trust: &TrustRoot, directory: &Path) -> R
     keep_valid(trust, &handovers.map_err(|error| error.to_string())?, directory)
 }
 
-/// Checks the handovers from the last known epoch on, and stores the valid ones. An invalid
-/// handover must not replace a valid one. Returns whether any was stored.
+/// Verifies `handovers`, starting at the last known epoch, and stores the valid ones. An invalid
+/// handover must not replace a valid one. Returns whether any handover was stored.
 fn keep_valid(trust: &TrustRoot, handovers: &[Handover], directory: &Path) -> Result<bool, String> {
     let disk = RealDisk::open(directory).map_err(|error| error.to_string())?;
     let mut stored = Handovers::new(disk, trust.ledger());
@@ -123,16 +124,16 @@ fn other_gateways(config: &FileConfig, shared: &Shared) -> Vec<String> {
     let mut gateways = gateways_of(config, &shared.trust, &seats);
     // The node's own client API cannot tell it anything new.
     let own = seats.seats.get(shared.me.index()).map(|seat| seat.api.as_str());
-    // But if all members share one address, such as that of a load balancer, this node must ask
-    // there.
+    // But if all members share one address, such as that of a load balancer, this node must still
+    // use that address.
     if gateways.iter().any(|gateway| Some(gateway.as_str()) != own) {
         gateways.retain(|gateway| Some(gateway.as_str()) != own);
     }
     gateways
 }
 
-/// Asks one gateway after the other. When a handover proves that a later epoch has begun, ends the
-/// present epoch on this node, so that the node starts again in the later one.
+/// Polls the gateways in turn. When a handover proves that a later epoch has begun, this task ends
+/// the node's current epoch, so that the node restarts in the later epoch.
 pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
     if let Some(why) = refusal(&config) {
         tracing::warn!(
@@ -200,7 +201,8 @@ fn handovers_at(config: &FileConfig) -> Result<PathBuf, NodeError> {
     Ok(directory)
 }
 
-/// Follows the stored handovers from the genesis on. `None` if one of them does not verify.
+/// Verifies the chain of stored handovers, starting at the genesis. Returns `None` if a handover is
+/// invalid.
 fn follow_stored(keys: &Keys, directory: &Path) -> Result<Option<TrustRoot>, NodeError> {
     let disk = RealDisk::open(directory).map_err(NodeError::Disk)?;
     let stored = Handovers::new(disk, keys.trust().ledger());
@@ -236,9 +238,9 @@ async fn ask_all(
 }
 
 /// Looks for a later epoch when the keys of this node belong to no member of the last known epoch.
-/// Asks every gateway once. If the members have yet to admit the node's store, goes on asking until
-/// there is a later epoch. Returns whether there is a later epoch. `was_member` means that this
-/// process ran as a member and was then removed; such a node does not wait for admission.
+/// Asks every gateway once. If the members have yet to admit the node's store, keeps asking until
+/// there is a later epoch. Returns whether one was found. `was_member` means that this process ran
+/// as a member and was then removed; such a node does not wait for admission.
 pub(crate) async fn catch_up(config: &FileConfig, keys: &Keys, was_member: bool) -> Result<bool, NodeError> {
     let directory = handovers_at(config)?;
     let Some(trust) = follow_stored(keys, &directory)? else { return Ok(false) };

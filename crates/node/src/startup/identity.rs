@@ -62,7 +62,7 @@ impl Keys {
     /// text, it is not validated again, since validation is slow for a genesis with many clients.
     ///
     /// # Errors
-    /// Those of [`Keys::load`].
+    /// Fails in the same cases as [`Keys::load`].
     pub(crate) fn load_again(config: &FileConfig, previous: Option<&Self>) -> Result<Self, NodeError> {
         let path = &config.node.genesis;
         let text = text_file::read(path, text_file::MAX_BYTES).map_err(|error| {
@@ -101,8 +101,8 @@ impl Keys {
         (&self.vote[0], &self.transport[0])
     }
 
-    /// The name of the directory with the keys. A node that is not a member yet uses this as its
-    /// own name.
+    /// The name of the directory with the keys. A node that is not a member yet takes its name from
+    /// that directory.
     pub(crate) fn directory_name(&self) -> String {
         let path = std::path::absolute(&self.directory).unwrap_or_else(|_| self.directory.clone());
         path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()
@@ -130,8 +130,8 @@ impl Keys {
         Ok(Member { trust, genesis_text, me, vote, transport })
     }
 
-    /// G4: replaces the current key files with the next ones, if the member set names the next
-    /// keys.
+    /// G4: if the member set names the next keys, replaces the current key files with the files of
+    /// the next keys.
     ///
     /// # Errors
     /// If a file cannot be replaced.
@@ -192,8 +192,8 @@ pub fn make_next_keys(config: &FileConfig) -> Result<(Ed25519Signer, Ed25519Sign
     let make = |name: &str| -> Result<Ed25519Signer, NodeError> {
         let path = config.node.keys.join(name);
         if path.exists() {
-            // The change that names this key has not taken effect yet. The operator might propose
-            // the change again, and then needs the same key.
+            // The membership change that names this key has not taken effect yet. The operator
+            // might propose the change again, and then needs the same key.
             return Ok(Ed25519Signer::read_file(&path, words)?);
         }
         let key = Ed25519Signer::generate();

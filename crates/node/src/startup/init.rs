@@ -1,6 +1,5 @@
 //! Creates data directories for new members, and replacements for lost data directories. A node
-//! that starts never creates its own data directory, so that a lost disk does not go unnoticed
-//! (D5).
+//! never creates its data directory at startup, so that a lost disk does not go unnoticed (D5).
 
 use crate::config::FileConfig;
 use crate::error::NodeError;
@@ -25,7 +24,7 @@ pub fn init(config: &FileConfig) -> Result<StoreId, NodeError> {
 /// follows the ledger, and may vote as soon as the member set names the new store.
 ///
 /// # Errors
-/// As [`init`].
+/// Fails in the same cases as [`init`].
 pub fn init_recovered(config: &FileConfig) -> Result<StoreId, NodeError> {
     // If the genesis does not name these keys, they may still belong to a member of a later epoch.
     // The name of their directory then serves as the name of the node.

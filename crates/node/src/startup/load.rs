@@ -1,4 +1,4 @@
-//! Opens the data directory and recovers what the replica had before it stopped.
+//! Opens the data directory and recovers the replica's state from before it stopped.
 
 use crate::config::FileConfig;
 use crate::diagnostics::faults::LogDisk;
@@ -44,11 +44,11 @@ pub(crate) struct Resume {
 #[derive(Default)]
 pub(crate) struct Previous {
     pub(crate) metrics: Option<Arc<Metrics>>,
-    /// The open stores. With these stores, the next epoch need not load the state from disk, which
-    /// takes long if the state is large.
+    /// The stores, still open. Reusing them saves the next epoch from loading the state from disk,
+    /// which is slow for a large state.
     pub(crate) stores: Option<Stores>,
-    /// Whether the last call of [`load`] continued with `stores`. If that call reported damage, a
-    /// second call may succeed, since the second call reads everything from disk.
+    /// Whether the last call of [`load`] reused `stores`. If that call reported damage, a second
+    /// call may succeed, since the second call reads everything from disk.
     pub(crate) was_taken_over: bool,
 }
 
@@ -106,8 +106,8 @@ pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) ->
     Ok(Loaded { member, metrics, directory, log, stores, handovers, transfer, resume })
 }
 
-/// Finds out which of `members`, the members of the log's epoch, has the keys of this node. Follows
-/// the stored handovers from the genesis to that epoch.
+/// Finds the member that has this node's keys. `members` lists the members of the epoch that the
+/// log is in. The function follows the stored handovers from the genesis to that epoch.
 fn find_seat(keys: &Keys, handovers: &Handovers<RealDisk>, members: &Members) -> Result<Member, NodeError> {
     let mut trust = keys.trust().clone();
     let damaged = |why: String| NodeError::Recovery(RecoveryError::Corrupt(why));

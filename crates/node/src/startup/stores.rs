@@ -1,4 +1,4 @@
-//! Opens the stores of the ledger, and repairs damage that needs no help from peers.
+//! Opens the stores of the ledger, and repairs any damage that the node can fix without its peers.
 
 use crate::config::StorageSection;
 use crate::error::NodeError;
@@ -98,7 +98,8 @@ fn open_once(
     Ok(Stores { blocks, state, machine })
 }
 
-/// Opens the state file. Waits while another process, such as a verification or a backup, holds it.
+/// Opens the state file. Waits while another process, such as a verification or a backup, holds the
+/// file's lock.
 fn open_state(path: &Path) -> Result<RedbStateStore, NodeError> {
     const LOCK_WAIT: Duration = Duration::from_secs(60);
     const RETRY_INTERVAL: Duration = Duration::from_millis(100);

@@ -27,9 +27,9 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use tokio::sync::mpsc;
 
-/// How many requests may wait for the state server. Further requests are dropped. This is harmless:
-/// peers ask again, and if a fetched part of a state was not stored, the node fetches this part
-/// again after a restart.
+/// How many requests may wait for the state server. Further requests are dropped. Dropping them is
+/// harmless. Peers retry their reads, and after a restart the node refetches any part of a state
+/// that it did not store.
 const STATE_QUEUE_LEN: usize = 64;
 /// How many turns (answers of the protocol to inputs) may wait for the log thread. While the queue
 /// is full, the core thread waits.
@@ -65,7 +65,7 @@ pub(crate) struct Threads {
 /// Starts all threads.
 ///
 /// # Errors
-/// If a recording cannot be written, or the system has no random numbers.
+/// If a recording cannot be written, or the system cannot supply random numbers.
 pub(crate) fn start(
     config: &FileConfig,
     loaded: Loaded,
@@ -89,8 +89,8 @@ pub(crate) fn start(
         handovers,
         published: Published::first(host.status()),
     }));
-    // The queue of the core thread needs no limit of its own. The verify queue, the window of slots
-    // and the number of waiting clients limit how many inputs there can be.
+    // The queue of the core thread needs no limit of its own. The number of inputs is already
+    // bounded by the verify queue, the window of slots and the number of waiting clients.
     let (core, core_inputs) = unbounded();
     let (execution, execution_inputs) = unbounded();
     let (log_queue, outboxes) = bounded(LOG_QUEUE_LEN);
@@ -144,7 +144,8 @@ fn may_vote(member: &Member, directory: &DataDirectory) -> bool {
 }
 
 /// Starts the replica from its log. Also starts a recording if the configuration asks for one.
-/// Returns the host of the replica, and the records and effects of the replica's start.
+/// Returns the replica's host, along with the records and effects that the replica produced at
+/// startup.
 fn start_host(
     config: &FileConfig,
     member: &Member,

@@ -26,8 +26,8 @@ async fn a_silent_connection_is_closed_and_makes_room() {
     }
 }
 
-/// An orchestrator kills a node that does not answer health probes. So the node must answer them
-/// even if clients hold all connections.
+/// An orchestrator kills a node that does not answer health probes. The node must therefore answer
+/// probes even when clients have reached the connection limit.
 #[tokio::test]
 async fn probes_get_places_when_all_others_are_taken() {
     let (listener, address) = listener().await;

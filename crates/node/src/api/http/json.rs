@@ -48,8 +48,9 @@ async fn by_address(request: Request, next: Next) -> Response {
     Problem::forbidden("use the IP address of this replica, or localhost").into_response()
 }
 
-/// The routes below `/v1`. One of them serves the OpenAPI description, to which `others` adds the
-/// routes outside `/v1`. `local` says that the listener accepts only connections from this machine.
+/// Returns the routes under `/v1`, including one that serves the OpenAPI document. `others`
+/// describes the routes outside `/v1` and is merged into that document. `local` is true if the
+/// listener accepts connections only from this machine.
 pub(crate) fn routes(service: Service, local: bool, others: utoipa::openapi::OpenApi) -> Router {
     let (router, mut description) = OpenApiRouter::with_openapi(Description::openapi())
         .routes(routes!(status))
@@ -114,10 +115,10 @@ async fn error(Path(code): Path<String>, _: Query<NoParameters>) -> Result<Json<
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 struct Proven {
-    /// The lowest height that the answer may have.
+    /// The answer must reflect at least this block height.
     #[serde(default)]
     at_least: u64,
-    /// How long to wait for that height, in milliseconds.
+    /// How long to wait for the height `at_least`, in milliseconds.
     #[serde(default)]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     wait_ms: u32,
@@ -162,7 +163,8 @@ async fn proof(
     Ok((headers, StateProof { key, state, handovers }.to_json()).into_response())
 }
 
-/// The proven state that a request asks for, and the handovers to the epoch of its certificate.
+/// Returns the proven state that `request` asks for, and the handovers that lead up to the epoch in
+/// which that state was certified.
 async fn proven(
     service: &Service,
     request: v1::ProveStateRequest,
@@ -176,8 +178,8 @@ async fn proven(
     Ok((state, handovers))
 }
 
-/// Submits a signed transaction, as `quorate -o json tx submit --dry-run` prints it. Submitting the
-/// same transaction again is always safe.
+/// Submits a signed transaction in the format that `quorate -o json tx submit --dry-run` prints.
+/// Submitting the same transaction again is always safe.
 #[utoipa::path(
     post,
     path = "/v1/tx",

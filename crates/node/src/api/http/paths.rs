@@ -1,5 +1,5 @@
-//! Reads paths as people write them: with slashes in keys, or with a slash at the end. Refuses URLs
-//! that are probably mistakes, such as one that ends where a key should follow.
+//! Accepts paths the way people write them, with unescaped slashes in keys or with a trailing
+//! slash. Refuses URLs that are probably mistakes, such as one that ends where a key should follow.
 
 use super::is_grpc;
 use super::json::problem::Problem;
@@ -13,7 +13,7 @@ use std::borrow::Cow;
 /// The path prefixes that are followed by a key or the name of a topic.
 const BEFORE_NAMES: [&str; 3] = ["/v1/kv/", "/v1/proof/", "/v1/topics/"];
 
-/// Serves `router`. First rewrites each path to the form that the routes of `router` expect.
+/// Wraps `router` so that each request path is first rewritten to the form that the routes expect.
 pub(super) fn tidied(router: Router) -> Router {
     Router::new().fallback_service(router).layer(middleware::from_fn(tidy))
 }
@@ -33,7 +33,7 @@ async fn tidy(mut request: Request, next: Next) -> Response {
 /// Rewrites `uri` to the form that the router expects. `None` if `uri` has that form already.
 ///
 /// # Errors
-/// Says why `uri` is invalid.
+/// Returns a message that explains why `uri` is invalid.
 fn tidy_uri(uri: &Uri) -> Result<Option<Uri>, String> {
     check_encoding(uri.path())?;
     check_encoding(uri.query().unwrap_or_default())?;

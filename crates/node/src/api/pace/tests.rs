@@ -34,7 +34,7 @@ fn refusals_that_are_not_the_clients_fault_make_no_pause() {
         pace.answered(&refused(ErrorCode::NotReady));
     }
     assert!(pace.allows(0));
-    // Many refusals at the same moment make one pause.
+    // Simultaneous refusals cause only a single pause.
     let start = Instant::now();
     for _ in 0..100 {
         pace.answered(&refused(ErrorCode::Busy));

@@ -22,8 +22,8 @@ fn batch(entries: u32) -> Arc<Batch> {
     Arc::new(Batch { time: LedgerTime(0), transactions: vec![signed] })
 }
 
-/// Decoding and hashing the whole transaction again for each entry would cost as much as reading
-/// the first entry a thousand times.
+/// The transaction must be decoded and hashed only once. Repeating that work for each entry would
+/// cost a thousand times as much as reading the first entry.
 #[test]
 fn the_entries_of_one_transaction_are_read_together() {
     let (stored, reads, mut last) = (batch(1_000), Cell::new(0), LastRead::default());

@@ -1,4 +1,4 @@
-//! The metrics of the other members.
+//! Metrics about this node's peers.
 
 use super::{Metrics, PeerLabel, TrafficLabel, raise};
 use quorate_network::PeerStats;
@@ -7,8 +7,9 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 impl Metrics {
-    /// Begins an epoch with these peers. Removes the metrics of members that have left, so that no
-    /// alert fires for them. Creates counters at zero, so that Prometheus sees the first increase.
+    /// Prepares the metrics for a new epoch in which the other members are `peers`. Removes the
+    /// metrics of members that have left, so that no alert fires for them. Creates counters at
+    /// zero, so that Prometheus sees the first increase.
     pub fn expect_peers<'n>(&self, peers: impl Iterator<Item = &'n str>) {
         let peers: BTreeSet<String> = peers.map(str::to_owned).collect();
         let mut known = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
@@ -41,8 +42,8 @@ impl Metrics {
         self.evidence.get_or_create(&PeerLabel { peer: peer.to_owned() }).inc();
     }
 
-    /// Sets how many nodes compete for the connection with the keys of `peer`: two, or zero if
-    /// there is no conflict.
+    /// Sets how many nodes are using the keys of `peer` and competing for its connection. `nodes`
+    /// is two during a conflict and zero otherwise.
     pub(crate) fn rivals(&self, peer: &str, nodes: usize) {
         let label = PeerLabel { peer: peer.to_owned() };
         self.peer_rivals.get_or_create(&label).set(i64::try_from(nodes).unwrap_or(i64::MAX));

@@ -12,7 +12,7 @@ use quorate_types::{
 };
 use std::path::Path;
 
-/// A recording in words.
+/// A human-readable description of a recording.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shown {
     /// The member that made the recording.
@@ -26,9 +26,9 @@ pub struct Shown {
 pub struct ShownInput {
     pub at: Now,
     pub what: String,
-    /// If the input is a message: the peer that sent it.
+    /// The peer that sent the input, if the input is a message.
     pub from: Option<ReplicaId>,
-    /// If the input is a message with a signed statement: that statement.
+    /// The signed statement in the input, if the input is a message that carries one.
     pub statement: Option<ShownStatement>,
     /// The number of signatures that the replica made in response.
     pub signed: u64,
@@ -54,7 +54,7 @@ impl From<&SignedStatement> for ShownStatement {
 /// inputs.
 ///
 /// # Errors
-/// If the file cannot be read, or is not a recording of this version.
+/// If the file cannot be read, or is not a recording in this program's format version.
 pub fn show(path: &Path) -> Result<Shown, ReplayError> {
     let mut frames = Frames::open(path)?;
     let malformed = |at: usize, why: String| ReplayError::Malformed(at, why);
@@ -154,7 +154,7 @@ fn of_statement(signed: &SignedStatement) -> String {
     format!("{name} of member {signer}{view}{seq}")
 }
 
-/// The name of a kind of statement in `docs/protocol.md`.
+/// The name that `docs/protocol.md` uses for `kind`.
 pub const fn name_of(kind: StatementKind) -> &'static str {
     match kind {
         StatementKind::PrePrepare => "PRE-PREPARE",

@@ -14,7 +14,7 @@ fn a_client_over_its_quota_waits_and_others_do_not() {
     assert_eq!(quota.exceeded(&other), None);
 }
 
-/// Submits a transaction of each of `count` clients.
+/// Submits one transaction from each of `count` clients.
 fn submit(quota: &ClientQuota, count: usize) {
     for number in 0..u64::try_from(count).unwrap() {
         let mut key = [0; 32];

@@ -32,8 +32,8 @@ fn g2_an_invalid_handover_replaces_no_valid_one() {
     assert_eq!(first().as_ref(), handovers.first());
 }
 
-/// Public authorities issue certificates for servers only. Gateways that ask clients for a
-/// certificate refuse such a certificate.
+/// Public CAs issue certificates that are valid only for server authentication. A gateway that
+/// requires client certificates refuses a server-only certificate.
 #[test]
 fn a_certificate_for_servers_only_cannot_be_shown_to_gateways() {
     use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};

@@ -18,7 +18,7 @@ use utoipa::{IntoParams, ToSchema};
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Page {
-    /// List only what comes after this key, in hex.
+    /// List only the entries after this public key, which is given in hex.
     #[serde(default)]
     #[param(pattern = "^([0-9a-fA-F]{2})*$")]
     after: String,
@@ -107,7 +107,7 @@ pub(super) async fn clients(
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Rights {
-    /// The lowest height that the answer may have.
+    /// The answer must reflect at least this block height.
     #[serde(default)]
     at_least: u64,
 }
@@ -150,8 +150,8 @@ pub(super) struct Operators {
     operators: Vec<Operator>,
     /// The path of the next page; null if there are no more operators.
     next: Option<String>,
-    /// Changes of clients, operators and settings that wait for approvals. Only the first page has
-    /// them.
+    /// Proposed changes to clients, operators and settings that still need approvals. Only the
+    /// first page lists proposals.
     proposals: Vec<Proposal>,
 }
 
@@ -159,7 +159,8 @@ pub(super) struct Operators {
 struct Operator {
     key: String,
     name: String,
-    /// The first key of the person who has this key. The approvals of one person count once.
+    /// Identifies the owner of this key by the owner's first key. Approvals from several keys of
+    /// one person count as one approval.
     person: String,
 }
 

@@ -1,4 +1,4 @@
-//! Serves a single block, or each new block as an event.
+//! Serves single blocks, and streams new blocks as server-sent events.
 
 use super::changes::Expiries;
 use super::input::NoParameters;
@@ -121,7 +121,7 @@ fn is_event_source(headers: &HeaderMap) -> bool {
         || accepts.is_some_and(|accepted| accepted.contains("text/event-stream"))
 }
 
-/// The keys that will expire, according to the state.
+/// Reads from the state which keys will expire, and when.
 async fn expiries(service: &Service) -> Result<Expiries, Problem> {
     let (mut expiries, mut after) = (Expiries::default(), Vec::new());
     loop {

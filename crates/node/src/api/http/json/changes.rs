@@ -23,9 +23,9 @@ pub(super) struct Appended {
     entry: Bytes,
 }
 
-/// The operations of `transaction` with their outputs, if it committed and belongs to the
-/// application `kv`. A transaction of another application yields no operations, even if its payload
-/// would decode as operations.
+/// Returns the operations of `transaction` with their outputs, provided that the transaction
+/// committed and belongs to the application `kv`. A transaction of another application yields no
+/// operations, even if its payload would decode as operations.
 pub(super) fn committed(
     transaction: &v1::Transaction,
     result: &TransactionResult,
@@ -41,8 +41,8 @@ pub(super) fn committed(
     }
 }
 
-/// The keys and topics that `operations` changed in a block with the given ledger time. If the
-/// operations change a key several times, only the last change counts.
+/// Returns the keys and topics that `operations` changed. `time` is the ledger time of their block.
+/// If the operations change a key several times, only the last change counts.
 pub(super) fn changes(
     operations: Vec<(Operation, OperationOutput)>,
     time: LedgerTime,
@@ -80,7 +80,7 @@ pub(super) fn changes(
     (changes.into_iter().map(change).collect(), appended)
 }
 
-/// The keys that will expire, according to the state and to the blocks of a stream.
+/// Tracks which keys will expire, starting from the state and updating with each streamed block.
 #[derive(Debug, Default)]
 pub(super) struct Expiries {
     times: BTreeMap<Vec<u8>, LedgerTime>,
@@ -108,8 +108,8 @@ impl Expiries {
         keys.inspect(|key| _ = self.times.remove(key)).collect()
     }
 
-    /// Takes the next block of the stream. Returns the keys that have expired since the previous
-    /// block.
+    /// Applies `block`, the next block in the stream. Returns the keys that have expired since the
+    /// previous block.
     pub(super) fn take(&mut self, block: &v1::Block) -> Vec<Vec<u8>> {
         let time = LedgerTime(block.header.as_ref().map_or(0, |header| header.time_ms));
         let expired = self.expired(time);

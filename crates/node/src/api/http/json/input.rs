@@ -32,7 +32,7 @@ pub(super) enum Expected {
     Committed,
 }
 
-/// How a URL writes keys and topics, which may consist of any bytes.
+/// How keys and topics, which may contain arbitrary bytes, are encoded in a URL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Encoding {
@@ -76,8 +76,8 @@ impl Encoding {
     }
 }
 
-/// The path and query of the next page of a list. `names` has the parameters whose values are keys
-/// or topics.
+/// The path and query of the next page of a list. `names` holds the query parameters whose values
+/// are keys or topics.
 pub(super) fn next_page(path: &str, names: &[(&str, &[u8])], limit: u32) -> String {
     let encoding = Encoding::of(names.iter().map(|(_, bytes)| *bytes));
     let names = names.iter().filter(|(_, bytes)| !bytes.is_empty());

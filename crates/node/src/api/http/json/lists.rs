@@ -1,4 +1,4 @@
-//! Keys with their values, and topics with their entries, as this replica's state has them.
+//! Serves keys and their values, and topics and their entries, from this replica's state.
 
 use super::input::{Encoding, Written, next_entries, next_page};
 use super::problem::{self, Path, Problem, Query};
@@ -14,7 +14,7 @@ use quorate_types::ErrorCode;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-/// An answer ends once its keys and values have this many bytes.
+/// The node stops adding entries to an answer once the keys and values total this many bytes.
 const MAX_ANSWER_BYTES: usize = 8 * 1024 * 1024;
 
 fn read_local(service: &Service, query: Local) -> Result<v1::ReadLocalResponse, Problem> {
@@ -122,7 +122,7 @@ fn entries_of_one_answer(
     }
 }
 
-/// Topics with the number of their entries, in order, from this replica's state.
+/// Lists the topics in this replica's state, in order, with the number of entries in each.
 #[utoipa::path(
     get,
     path = "/v1/topics",

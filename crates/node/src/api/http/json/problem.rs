@@ -17,7 +17,8 @@ pub(crate) struct Problem {
     /// The path at which this node explains `code`. `about:blank` if there is no code.
     r#type: String,
     status: u16,
-    /// What is wrong. Without a code, this is the standard HTTP phrase for the status.
+    /// What is wrong. If `code` is absent, the title is the standard HTTP reason phrase for
+    /// `status`.
     title: String,
     detail: String,
     /// `quorate explain CODE` describes the error.
@@ -47,7 +48,7 @@ impl Problem {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, detail)
     }
 
-    /// The request has no valid access token, or the key of its token has no right to read.
+    /// The request has no valid access token, or the token's key is not allowed to read.
     pub(crate) fn unauthenticated(why: impl Into<String>) -> Self {
         let problem = Self::from(ErrorCode::MayNotRead);
         Self { status: StatusCode::UNAUTHORIZED.as_u16(), detail: why.into(), ..problem }
@@ -134,8 +135,8 @@ impl From<PathRejection> for Problem {
 
 impl From<JsonRejection> for Problem {
     fn from(rejection: JsonRejection) -> Self {
-        // axum answers 422 to JSON with missing fields. In this API 422 means that the ledger
-        // refuses the request, so missing fields give 400.
+        // axum responds with 422 if the JSON lacks a field. This API reserves 422 for requests that
+        // the ledger refuses, so it responds with 400 instead.
         let status = match rejection.status() {
             StatusCode::UNPROCESSABLE_ENTITY => StatusCode::BAD_REQUEST,
             status => status,

@@ -1,5 +1,5 @@
-//! The JSON of requests and answers. Hashes and keys are lower-case hex, times are milliseconds
-//! since 1970.
+//! The JSON types of requests and answers. Hashes and keys are in lower-case hex. Times are in
+//! milliseconds since 1970.
 
 use super::changes::{Appended, Change, changes, committed};
 use super::problem::Problem;
@@ -10,7 +10,7 @@ use quorate_types::{ErrorCode, FailReason, LedgerTime, TransactionResult, operat
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Bytes as text if they are UTF-8, else as hex.
+/// A byte string, shown as text if it is valid UTF-8 and as hex if it is not.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(untagged)]
 pub(super) enum Bytes {
@@ -139,7 +139,7 @@ pub(super) struct Standing {
     version: String,
     /// One of: normal, view-change, catching-up, starting, learner, halted.
     state: String,
-    /// What the replica waits for before it can vote. Empty if it votes.
+    /// What the replica waits for before it can vote. Empty if it is already voting.
     why: String,
     epoch: u64,
     view: u64,
@@ -299,7 +299,7 @@ pub(super) struct Submitted {
 #[derive(Serialize, ToSchema)]
 pub(super) struct Outcome {
     pub(super) txid: String,
-    /// One of: committed, failed, superseded, unknown. Superseded means that another transaction
+    /// One of: committed, failed, superseded, unknown. `superseded` means that another transaction
     /// used the same number.
     outcome: &'static str,
     /// Why the transaction did not commit, or why its outcome is unknown. `quorate explain CODE`
@@ -307,7 +307,7 @@ pub(super) struct Outcome {
     code: Option<&'static str>,
     why: Option<String>,
     height: Option<u64>,
-    /// The receipt as a file for `quorate receipt verify FILE`.
+    /// The contents of a receipt file, which `quorate receipt verify FILE` checks.
     pub(super) receipt: Option<String>,
 }
 
