@@ -16,8 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 impl<S: Signer> Replica<S> {
-    /// N2: takes a PRE-PREPARE with its batch. The primary signed the PRE-PREPARE, but any peer can
-    /// relay it.
+    /// N2: handles a PRE-PREPARE with its batch. The primary signed the PRE-PREPARE, but any peer
+    /// can relay it.
     pub(crate) fn on_proposal(
         &mut self,
         now: Now,
@@ -127,9 +127,10 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// N2: how many milliseconds the time of a new proposal may be behind this replica's clock. The
-    /// clocks of the primary and of this replica may both be wrong. Under load, a correct primary's
-    /// proposal may also wait up to the view timeout (V6) before this replica checks the proposal.
+    /// N2: how many milliseconds the timestamp of a new proposal may lag behind this replica's
+    /// clock. The clocks of the primary and of this replica may both be wrong. Under load, a
+    /// correct primary's proposal may also wait up to the view timeout (V6) before this replica
+    /// checks the proposal.
     fn allowed_lag_ms(&self) -> u64 {
         let timeout = u64::try_from(self.view.timeout().as_millis()).unwrap_or(u64::MAX);
         (2 * self.config.parameters.max_clock_skew_ms).saturating_add(timeout)
@@ -174,8 +175,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// K6: suspects a primary whose empty batches arrive less than half a tick (`tick_ms`) apart. A
-    /// correct primary proposes at most one in each tick, but network delays can bring two of them
-    /// closer together.
+    /// correct primary proposes at most one empty batch per tick, but network delays can bring two
+    /// such batches closer together.
     fn note_empty_batch(&mut self, now: Now, batch: &HashedBatch, out: &mut Outbox) {
         if !batch.batch().transactions.is_empty() {
             return;
@@ -187,7 +188,8 @@ impl<S: Signer> Replica<S> {
         self.last_empty = Some(now.monotonic);
     }
 
-    /// Table D, rows PRE-PREPARE and PREPARE: records the accepted proposal with its batch.
+    /// Records the accepted proposal and its batch in the log (table D, rows PRE-PREPARE and
+    /// PREPARE).
     pub(crate) fn record_proposal(
         &mut self,
         seq: Seq,
@@ -205,8 +207,8 @@ impl<S: Signer> Replica<S> {
         out.record_in_time(Record::Proposal(Proposal { pre_prepare, batch: batch.batch().clone() }));
     }
 
-    /// Signs a PREPARE or COMMIT and counts it. A COMMIT leaves once it is durable. A PREPARE
-    /// leaves as soon as a durable reservation covers it (D7).
+    /// Signs a PREPARE or COMMIT and counts it. A COMMIT is sent once it is durable. A PREPARE is
+    /// sent as soon as a durable reservation covers it (D7).
     pub(crate) fn send_vote(&mut self, statement: Statement, out: &mut Outbox) {
         let signed = self.safety.sign(statement, out);
         self.count_vote(&signed);
@@ -217,7 +219,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// N4: takes a PREPARE or COMMIT of a member. The vote may come before its proposal.
+    /// N4: handles a member's PREPARE or COMMIT. The vote may arrive before the proposal that it
+    /// refers to.
     pub(crate) fn on_vote(&mut self, signed: SignedStatement, out: &mut Outbox) -> Verdict {
         let (Some(view), Some(seq)) = (signed.statement.view(), signed.statement.seq()) else {
             return Verdict::Ignored(Ignored::Invalid);
@@ -244,7 +247,7 @@ impl<S: Signer> Replica<S> {
             && signed.signer == self.config.members.primary(view)
             && !mutant(Mutant::CountPrimaryPrepare)
         {
-            // N1, N5: the PRE-PREPARE is the primary's vote. A PREPARE of the primary does not
+            // N1, N5: the PRE-PREPARE is the primary's vote. A PREPARE from the primary does not
             // count.
             return Verdict::Ignored(Ignored::WrongSender);
         }
@@ -282,8 +285,8 @@ impl<S: Signer> Replica<S> {
         tally(votes, signed.signer, Vote { view, digest, signature: signed.signature })
     }
 
-    /// Does what the votes in a slot allow: sends COMMIT after q−1 PREPAREs (N5, N6), and commits
-    /// the slot after q COMMITs (N7, N8). Calling it again changes nothing.
+    /// Advances slot `seq` as far as its votes allow: sends COMMIT after q−1 PREPAREs (N5, N6), and
+    /// commits the slot after q COMMITs (N7, N8). This method is idempotent.
     pub(crate) fn advance(&mut self, seq: Seq, out: &mut Outbox) {
         self.advance_prepared(seq, out);
         self.advance_committed(seq, out);
@@ -336,16 +339,16 @@ impl<S: Signer> Replica<S> {
             return;
         }
         let (view, digest) = (certificate.view, certificate.digest);
-        // N9: if a later view has committed another batch in this slot, this replica must not vote
-        // for the batch of the certificate.
+        // N9: if a later view has committed a different batch in this slot, this replica must not
+        // vote for the batch that the certificate names.
         if self.committed_another(seq, &digest) {
             return;
         }
         self.send_vote(Statement::Commit { view, seq, digest }, out);
     }
 
-    /// Sends the votes that are due in all slots. This is necessary after the handshake, during
-    /// which the replica could not vote.
+    /// Sends the votes that are due in all slots. The replica cannot vote during the handshake, so
+    /// it must send these votes afterwards.
     pub(crate) fn advance_all(&mut self, now: Now, out: &mut Outbox) {
         let seqs: Vec<Seq> = self.slots.keys().copied().collect();
         for seq in seqs {
@@ -354,8 +357,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// N2: checks again the proposals that this replica refused because their time was ahead of its
-    /// clock.
+    /// N2: rechecks the proposals that this replica refused because their timestamps were ahead of
+    /// its clock.
     pub(crate) fn reconsider_proposals(&mut self, now: Now, out: &mut Outbox) {
         let first = self.progress.executed().next();
         let end = first.plus(quorate_types::limits::STATUS_SLOTS as u64);
@@ -366,7 +369,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Accepts a proposal of the current view that this replica holds and has not voted on.
+    /// Accepts the current view's proposal for slot `seq`, if this replica holds the proposal and
+    /// has not voted on it.
     fn accept_held_proposal(&mut self, now: Now, seq: Seq, out: &mut Outbox) {
         if !self.view.is_active() || seq <= self.progress.stable_checkpoint() || self.is_beyond_end(seq) {
             return;
@@ -388,8 +392,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// D7: whether a reservation of an earlier run keeps this replica from proposing or preparing
-    /// the next slot.
+    /// D7: whether a reservation made before a restart keeps this replica from proposing or
+    /// preparing the next slot.
     pub(crate) fn is_abstaining(&self) -> bool {
         self.safety.abstains(
             self.view.number(),
@@ -397,7 +401,7 @@ impl<S: Signer> Replica<S> {
         )
     }
 
-    /// D7: reserves the next slots, so that PRE-PREPAREs and PREPAREs for them may leave before
+    /// D7: reserves the next slots, so that PRE-PREPAREs and PREPAREs for them may be sent before
     /// they are durable. Makes each new reservation long before the last one is used up. After a
     /// restart, a replica abstains in the slots that it had reserved. To keep that abstention
     /// short, it reserves only a few slots at a time, and not the whole window. In a one-member
@@ -413,9 +417,9 @@ impl<S: Signer> Replica<S> {
             self.safety.reserve(end.min(next.plus(RESERVED_SLOTS)), out);
         }
         match self.view.suspicion() {
-            // This replica abstains. If another member abstains too, too few members may be left to
-            // send PREPARE in this view. So this replica suspects the view at once, and does not
-            // wait for a timer.
+            // This replica is abstaining. If another member abstains too, this view may not get
+            // enough PREPAREs. The replica therefore suspects the view immediately instead of
+            // waiting for a timer.
             None if self.is_abstaining() => self.suspect(Suspicion::Abstention, out),
             Some(Suspicion::Abstention) if !self.is_abstaining() => self.withdraw_suspicion(out),
             _ => {}

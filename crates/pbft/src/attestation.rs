@@ -1,5 +1,4 @@
-//! ATTESTs of executed blocks. The ATTESTs of q members for one block make its certificate (M8,
-//! K4).
+//! ATTESTs of executed blocks. Matching ATTESTs from q members form a block's certificate (M8, K4).
 
 use crate::checkpoint::agreeing;
 use crate::outbox::{Effect, Outbox, Report};
@@ -17,18 +16,19 @@ use std::collections::BTreeMap;
 /// has signed.
 pub(crate) type Tally = BTreeMap<ReplicaId, (Digest, Signature)>;
 
-/// The ATTESTs of blocks without a certificate, and recent certificates.
+/// Holds recent certificates, and the ATTESTs for blocks that are not certified yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Attestations {
     /// The first ATTEST of each member for each block.
     pub(crate) tallies: BTreeMap<Seq, Tally>,
     /// Recent certificates, for peers that lack them.
     pub(crate) certificates: BTreeMap<Seq, BlockCertificate>,
-    /// Every block up to this one counts as certified. This replica has the block's own
-    /// certificate, or that of a later block, which also proves the earlier ones.
+    /// Every block up to this one counts as certified. For each such block, this replica has either
+    /// the block's own certificate or the certificate of a later block, which proves all earlier
+    /// blocks.
     certified: Seq,
-    /// The lowest block that this replica has reported because members computed different results
-    /// for it. The block may be certified by now: see [`Replica::two_results_at`].
+    /// The lowest block for which this replica has reported that members computed different
+    /// results. The block may be certified by now: see [`Replica::two_results_at`].
     pub(crate) two_results: Option<Seq>,
 }
 
@@ -44,7 +44,7 @@ impl Attestations {
         highest.max(self.certified)
     }
 
-    /// Sets the block up to which the block store has all certificates.
+    /// Records that the block store has the certificates of all blocks up to `certified`.
     pub(crate) fn start_at(&mut self, certified: Seq) {
         self.certified = certified;
     }
@@ -66,14 +66,14 @@ impl Attestations {
         true
     }
 
-    /// M8: treats a block as certified if it is [`limits::RECENT_BLOCKS`] or more below
+    /// M8: treats a block as certified if it is [`limits::RECENT_BLOCKS`] or more blocks below
     /// `checkpoint`. The certificate of the checkpoint proves such a block through the chain of
     /// headers in between. Without this rule, a replica that lacks one certificate would keep all
     /// later ones in memory.
     pub(crate) fn prove_by_links(&mut self, checkpoint: Seq) {
         let far_below = checkpoint.minus(limits::RECENT_BLOCKS as u64);
-        // Drops the certificates of these blocks even if `certified` is lower. Only a peer that is
-        // far behind can lack them, and such a peer fetches blocks with their certificates.
+        // Drops the certificates up to `far_below`, even if `certified` is lower. Only a peer that
+        // is far behind can lack them, and such a peer fetches blocks with their certificates.
         self.certificates.retain(|height, _| *height > far_below);
         if far_below <= self.certified {
             return;
@@ -138,7 +138,7 @@ impl<S: Signer> Replica<S> {
         false
     }
 
-    /// M8: attests again the blocks that were executed before a restart and have no certificate.
+    /// M8: re-attests the uncertified blocks that were executed before a restart.
     pub(crate) fn attest_recovered(&mut self, out: &mut Outbox) {
         if let BaseProof::Checkpoint(certificate) = self.progress.local_proof() {
             // An earlier run may have recorded this certificate in the log, and stopped before it
@@ -217,7 +217,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Takes the certificate of a block or a checkpoint, from any peer.
+    /// Handles a block or checkpoint certificate from any peer.
     pub(crate) fn on_block_certificate(
         &mut self,
         certificate: BlockCertificate,
@@ -233,7 +233,7 @@ impl<S: Signer> Replica<S> {
         if as_block == Verdict::Accepted { as_block } else { as_checkpoint }
     }
 
-    /// Takes a certificate as proof of the block that it names, if this replica has executed that
+    /// Accepts `certificate` as proof of the block that it names, if this replica has executed that
     /// block.
     fn certify_by(&mut self, certificate: &BlockCertificate, out: &mut Outbox) -> Verdict {
         let seq = certificate.height;

@@ -26,7 +26,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// V9: takes a batch that this replica has fetched by its digest.
+    /// V9: handles a batch that this replica has fetched by its digest.
     pub(crate) fn on_batch(&mut self, now: Now, batch: &Arc<HashedBatch>, out: &mut Outbox) -> Verdict {
         let digest = batch.digest();
         let (view, strong) = (self.view.number(), self.quorums().strong());
@@ -49,8 +49,8 @@ impl<S: Signer> Replica<S> {
         for seq in wanting {
             self.hold_batch(seq, batch.clone());
             // A slot outside the window cannot hold the batch. The batch then stays on the list of
-            // missing ones: if it left the list, `try_new_view` would ask for it again at once, and
-            // each answer would cause the next FETCH.
+            // missing batches. If it were removed from the list, `try_new_view` would ask for it
+            // again at once, and each answer would cause the next FETCH.
             if self.slots.get(&seq).is_some_and(|slot| slot.batches.contains_key(&digest)) {
                 self.view.found_batch(seq);
             }
@@ -62,7 +62,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V9: if this replica lacks the batch that slot `seq` needs, asks all members for the batch.
-    /// Does not ask again before this replica has sent its next STATUS.
+    /// Does not ask again until this replica has sent its next STATUS.
     pub(crate) fn fetch_missing_batch(&mut self, seq: Seq, out: &mut Outbox) {
         let (view, strong) = (self.view.number(), self.quorums().strong());
         let Some(digest) = self.slots.get(&seq).and_then(|slot| slot.missing_batch(view, strong)) else {

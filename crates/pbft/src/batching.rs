@@ -24,7 +24,8 @@ pub(crate) struct BatchTimer {
     since: Option<(Monotonic, usize)>,
     /// The number of requests in the primary's last proposal.
     last: usize,
-    /// The proposal whose time to commit is being measured, and when it was made.
+    /// The slot of the proposal whose commit latency is being measured, and the time of that
+    /// proposal.
     timed: Option<(Seq, Monotonic)>,
     /// The smoothed time from proposal to commit.
     commit_time: Duration,
@@ -38,8 +39,8 @@ impl BatchTimer {
         self.timed = self.timed.or(Some((seq, now)));
     }
 
-    /// Takes a sample of the commit time once the measured proposal is committed. `seq` is the slot
-    /// up to which all slots are committed.
+    /// Updates `commit_time` once the proposal in `timed` has committed. All slots up to `seq` are
+    /// committed.
     fn note_committed(&mut self, seq: Seq, now: Monotonic) {
         if let Some((_, at)) = self.timed.take_if(|(timed, _)| *timed <= seq) {
             self.commit_time = (self.commit_time * 3 + now.since(at)) / 4;
@@ -48,9 +49,10 @@ impl BatchTimer {
 }
 
 impl<S: Signer> Replica<S> {
-    /// N1: proposes while enough requests wait and the number of uncommitted proposals is below the
-    /// ledger's parameter `depth`. A large block costs as many votes and syncs as a small one. So a
-    /// primary under load collects requests, while an idle one proposes a single request at once.
+    /// N1: keeps proposing as long as enough requests are waiting and the number of uncommitted
+    /// proposals is below the ledger's parameter `depth`. A large block costs as many votes and
+    /// syncs as a small one. So a primary under load collects requests, while an idle one proposes
+    /// a single request at once.
     pub(crate) fn propose(&mut self, now: Now, out: &mut Outbox) {
         self.batch_timer.note_committed(self.progress.committed(), now.monotonic);
         // Certified blocks from a later view may arrive before the NEW-VIEW of that view. Their
@@ -81,15 +83,15 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Whether the primary may propose some of the waiting requests now. Requests beyond their
-    /// sender's share go into blocks of their own, one block at a time. This rule keeps them from
-    /// delaying the requests of other senders (C5).
+    /// Whether the primary may propose some of the waiting requests now. Requests that exceed their
+    /// sender's fair share of a batch go into separate blocks, one block at a time, so that they do
+    /// not delay the requests of other senders (C5).
     fn has_more_to_propose(&self) -> bool {
         self.pool.count_within_share() > 0 || (self.pool.has_ready() && self.uncommitted_proposals() == 0)
     }
 
-    /// Whether enough requests wait for a block. Each uncommitted block after the first multiplies
-    /// the required number of requests by four.
+    /// Whether enough requests are waiting to justify a new block. Each uncommitted block after the
+    /// first multiplies the required number of requests by four.
     fn has_enough_for_a_block(&self) -> bool {
         let enough = self.config.tuning.gather_requests;
         let under_way = self.uncommitted_proposals();
@@ -101,9 +103,9 @@ impl<S: Signer> Replica<S> {
         self.batch_timer.over || self.pool.count_within_share() >= enough.saturating_mul(times).min(most)
     }
 
-    /// Goes on collecting requests as long as more of them come, but for at most twice the time
-    /// from a proposal to its commit. [`Tuning`](crate::Tuning) sets a lower and an upper bound for
-    /// that limit.
+    /// Keeps collecting requests as long as more arrive, but for at most twice the time that a
+    /// proposal takes to commit. [`Tuning`](crate::Tuning) sets a lower and an upper bound for that
+    /// limit.
     pub(crate) fn on_gather_timer(&mut self, now: Now) {
         let longest = self.batch_timer.commit_time * 2;
         let longest = longest.clamp(self.config.tuning.gather_least, self.config.tuning.gather_most);
@@ -117,7 +119,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// The primary proposes when no request has come for this long.
+    /// The primary proposes when no request has arrived for this long.
     fn gather_quiet(&self) -> Duration {
         let tuning = &self.config.tuning;
         (self.batch_timer.commit_time / 4).clamp(tuning.gather_quiet, tuning.gather_most)
@@ -170,14 +172,14 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Whether the ledger time `time` has come, by this replica's clock or by the time of the last
-    /// block. The block's time can be ahead of the clock (N11).
+    /// Whether the ledger time `time` has been reached, according to either this replica's clock or
+    /// the time of the last block. The block's time can be ahead of the clock (N11).
     pub(crate) fn is_due(&self, time: LedgerTime, now: Now) -> bool {
         time <= self.progress.ledger_time().max(LedgerTime(now.wall.0))
     }
 
     /// V7: sets where new proposals begin after a NEW-VIEW. `last` is the last slot that the
-    /// NEW-VIEW proposes again.
+    /// NEW-VIEW re-proposes.
     pub(crate) fn continue_after(&mut self, last: Seq) {
         self.batch_timer = BatchTimer::default();
         self.next_proposal = last.max(self.progress.stable_checkpoint()).next();

@@ -19,8 +19,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Whether this replica cannot execute the slots on which the other members vote, because it
-    /// lacks earlier blocks.
+    /// Whether this replica lacks earlier blocks and therefore cannot execute the slots that the
+    /// other members are voting on.
     fn is_behind(&self) -> bool {
         let end = self.window_end();
         let beyond = self.checkpoints.beyond.values().filter(|seq| **seq > end).count();
@@ -65,12 +65,12 @@ impl<S: Signer> Replica<S> {
         } else {
             self.progress.committed().next()
         };
-        // Each STATUS of a peer that is ahead is a hint to ask this peer for blocks. But the peer
-        // may have removed these blocks. If this replica always followed the hint, it would never
+        // A STATUS from a peer that is ahead is a hint to fetch blocks from that peer. However, the
+        // peer may have pruned the blocks. If this replica always followed the hint, it would never
         // ask another peer.
         let hint = self.peers.fetch.hint.take().filter(|peer| !self.peers.lacks(*peer, from));
-        // For the same reason, this replica ignores a hint for the peer that it asked last, unless
-        // a block has arrived since then.
+        // To avoid getting stuck on one peer, this replica ignores a hint for the peer that it
+        // asked last, unless a block has arrived since then.
         let fruitless = self.peers.fetch.asked.filter(|_| !self.peers.fetch.brought);
         let hint = hint.filter(|peer| Some(*peer) != fruitless);
         if let Some(peer) = hint.or_else(|| self.next_source(from)) {
@@ -95,7 +95,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Whether this replica must fetch a state, because f + 1 members report that they have removed
-    /// the next block. At least one of them is honest.
+    /// the next block. At least one of those members is honest.
     pub(crate) fn needs_state(&self) -> bool {
         if self.is_before_epoch() {
             return self.catching_up;

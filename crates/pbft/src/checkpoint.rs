@@ -1,6 +1,6 @@
 //! Checkpoints: how members sign them, and what a replica forgets after them (K1 – K5). A
-//! checkpoint is stable once q members have signed it. It becomes this replica's local checkpoint
-//! once this replica can restore the state of the checkpoint from disk.
+//! checkpoint is stable once q members have signed it. It becomes the local checkpoint once this
+//! replica can restore the checkpoint's state from disk.
 
 use crate::attestation::Tally;
 use crate::outbox::{Effect, Outbox, Report};
@@ -24,8 +24,8 @@ pub(crate) struct Checkpoints {
     pub(crate) beyond: BTreeMap<ReplicaId, Seq>,
 }
 
-/// The header hash that at least `strong` members have signed, if there is one. Also returns
-/// `strong` of their signatures, sorted by member id.
+/// The header hash that at least `strong` members have signed, if there is one. Also returns the
+/// signatures of exactly `strong` of those members, sorted by member id.
 pub(crate) fn agreeing(tally: &Tally, strong: usize) -> Option<(Digest, Vec<(ReplicaId, Signature)>)> {
     let mut candidates: Vec<Digest> = tally.values().map(|(digest, _)| *digest).collect();
     candidates.sort_unstable();
@@ -49,7 +49,7 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// K1: signs CHECKPOINT, once, for each durable checkpoint above the stable one.
+    /// K1: signs one CHECKPOINT for each durable checkpoint above the stable checkpoint.
     pub(crate) fn send_due_checkpoints(&mut self, out: &mut Outbox) {
         let first = self.progress.stable_checkpoint().next();
         let due: Vec<Seq> = self.headers.range(first..).map(|(seq, _)| *seq).collect();
@@ -139,7 +139,7 @@ impl<S: Signer> Replica<S> {
         self.adopt_checkpoint(certificate, out);
     }
 
-    /// Takes the certificate of a checkpoint from a peer.
+    /// Handles a checkpoint certificate from a peer.
     pub(crate) fn on_checkpoint_certificate(
         &mut self,
         certificate: BlockCertificate,
@@ -185,8 +185,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Forgets the votes in [settled](Self::settled) slots after the stable checkpoint has moved.
-    /// Otherwise a replica that waits long for a state would keep all votes above its local
-    /// checkpoint, in memory and in the log.
+    /// Without this cleanup, a replica that waits a long time for a state transfer would keep all
+    /// votes above its local checkpoint, in memory and in the log.
     pub(crate) fn forget_settled(&mut self, out: &mut Outbox) {
         if self.settled() > self.progress.local_checkpoint() {
             hit("votes are forgotten before a state is there");
@@ -230,10 +230,11 @@ impl<S: Signer> Replica<S> {
         self.close_epoch(out);
     }
 
-    /// The proof of the next local checkpoint, if this replica has reached one. Normally that is
-    /// the stable checkpoint. During a catch-up it may be any certified block of this epoch, since
-    /// no member votes below the stable checkpoint. If the replica waited for the stable
-    /// checkpoint, a long catch-up would keep all fetched blocks in memory and in the log (T1).
+    /// The proof of the next local checkpoint, if this replica has reached one. Normally the next
+    /// local checkpoint is the stable checkpoint. During a catch-up it may be any certified block
+    /// of this epoch, since no member votes below the stable checkpoint. If the replica waited for
+    /// the stable checkpoint, a long catch-up would keep all fetched blocks in memory and in the
+    /// log (T1).
     fn next_local_checkpoint(&self) -> Option<BaseProof> {
         if self.halted {
             return None;
@@ -251,8 +252,8 @@ impl<S: Signer> Replica<S> {
                 return Some(base.clone());
             }
             _ => {
-                // The certificate must be of this epoch, because a restart verifies the log with
-                // this epoch's keys.
+                // The certificate must belong to this epoch, because a restart verifies the log
+                // with this epoch's keys.
                 let mut known = self.attestations.certificates.range(..=reached).rev();
                 let (_, certificate) = known.find(|(_, known)| known.epoch == self.epoch())?;
                 BaseProof::Checkpoint(certificate.clone())
@@ -268,7 +269,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// The header hash of the block that `proof` proves, if this replica knows the hash. The
-    /// genesis has none, since no block comes before it.
+    /// genesis has no header hash, since no block comes before it.
     pub(crate) fn header_of(&self, proof: &BaseProof) -> Option<Digest> {
         match proof {
             BaseProof::Checkpoint(certificate) => Some(certificate.header),
@@ -288,8 +289,8 @@ impl<S: Signer> Replica<S> {
         out.compact(self.essential_records());
     }
 
-    /// K3: all records that a restart needs. Replayed in this order, they restore the present state
-    /// of the protocol.
+    /// K3: all records that a restart needs. Replaying them in the returned order restores the
+    /// current state of the protocol.
     fn essential_records(&self) -> Vec<Record> {
         let mut records = vec![self.anchor()];
         if let Some(new_view) = self.view.new_view() {

@@ -1,4 +1,4 @@
-//! How q COMMITs, or a certificate of them, commit a slot (N7, N8), and how committed slots go to
+//! Commits a slot on q COMMITs or a commit certificate (N7, N8), and passes committed slots to
 //! execution in order (N9). `send_commit`, which sends this replica's own COMMIT, is in
 //! `agreement.rs`.
 
@@ -45,8 +45,8 @@ impl<S: Signer> Replica<S> {
         slot.committed = Some(digest);
     }
 
-    /// N9: whether this replica has committed or executed a batch in slot `seq` whose digest is not
-    /// `digest`.
+    /// N9: whether this replica has committed or executed a batch other than `digest` in slot
+    /// `seq`.
     pub(crate) fn committed_another(&self, seq: Seq, digest: &Digest) -> bool {
         let committed = self.slots.get(&seq).and_then(|slot| slot.committed);
         self.safety.executed_digest(seq).or(committed).is_some_and(|known| known != *digest)
@@ -60,11 +60,11 @@ impl<S: Signer> Replica<S> {
         certificate.map(|certificate| certificate.view)
     }
 
-    /// N9: whether a NEW-VIEW proposes another batch for a slot that this replica has executed. If
-    /// so, this replica does not enter the view. If the slot was committed in an earlier view, more
-    /// than f members are faulty, and this replica halts. If this replica knows of no commit in an
-    /// earlier view, it does not halt. The slot may have been committed in a later view, or in
-    /// `view` itself if a faulty primary sent two NEW-VIEWs.
+    /// N9: whether a NEW-VIEW proposes a different batch for a slot that this replica has executed.
+    /// If so, this replica does not enter the view. If the slot was committed in an earlier view,
+    /// more than f members are faulty, and this replica halts. If this replica knows of no commit
+    /// in an earlier view, it does not halt, because the slot may have been committed in a later
+    /// view, or in `view` itself if a faulty primary sent two NEW-VIEWs.
     pub(crate) fn reproposes_another(
         &mut self,
         view: View,
@@ -92,8 +92,8 @@ impl<S: Signer> Replica<S> {
         contradicts
     }
 
-    /// N8: takes a commit certificate of any view, from any peer. The certificate never makes this
-    /// replica send PREPARE or COMMIT.
+    /// N8: handles a commit certificate for any view, from any peer. The certificate never makes
+    /// this replica send PREPARE or COMMIT.
     pub(crate) fn on_commit_certificate(
         &mut self,
         certificate: CommitCertificate,
@@ -116,7 +116,7 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// N9: hands committed slots to execution, in order and each once.
+    /// N9: hands each committed slot to execution exactly once, in order.
     pub(crate) fn execute_committed(&mut self, out: &mut Outbox) {
         while !self.execution_is_full() && self.installing.is_none() && !self.halted {
             let seq = self.progress.committed().next();

@@ -1,4 +1,4 @@
-//! What a replica needs to know at its start: its members, the parameters of the ledger, and its
+//! What a replica needs to know at startup: the member set, the parameters of the ledger, and its
 //! own tuning.
 
 use quorate_types::{Members, Parameters, ReplicaId};
@@ -14,12 +14,12 @@ pub struct Config {
     pub may_vote: bool,
     pub parameters: Parameters,
     pub tuning: Tuning,
-    /// Random and fresh at every start (D6).
+    /// A random value, generated anew at every start (D6).
     pub nonce: [u8; 32],
 }
 
-/// Times and sizes that each replica may choose for itself. They change its speed, never its
-/// safety.
+/// Times and sizes that each replica may choose for itself. These settings affect performance but
+/// never safety.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Tuning {
     /// How often a replica sends STATUS while it lacks nothing (R1).
@@ -38,16 +38,17 @@ pub struct Tuning {
     /// (T1).
     pub fetch: Duration,
     /// How many waiting requests are enough for a block (N1). Each uncommitted block after the
-    /// first multiplies this number by four. With zero the primary never waits for more requests.
+    /// first multiplies this number by four. If set to zero, the primary never waits for more
+    /// requests.
     pub gather_requests: usize,
-    /// The primary proposes when no request has come for at least this long (N1).
+    /// The primary proposes when no request has arrived for at least this long (N1).
     pub gather_quiet: Duration,
-    /// While requests keep coming, the primary collects them for twice the time from a proposal to
-    /// its commit. But it collects for at least `gather_least` and at most `gather_most` (N1).
+    /// While requests keep arriving, the primary collects them for twice the time that a proposal
+    /// takes to commit. That duration is clamped between `gather_least` and `gather_most` (N1).
     pub gather_least: Duration,
     pub gather_most: Duration,
-    /// The shortest wait after which a backup suspects the primary of being slow (V12). This wait
-    /// must exceed the time for which a primary collects requests.
+    /// The minimum time that a backup waits before it suspects the primary of being slow (V12).
+    /// This wait must exceed the time for which a primary collects requests.
     pub order_least: Duration,
     /// How many bytes a replica may send in answer to one STATUS (R1).
     pub repair_bytes: usize,

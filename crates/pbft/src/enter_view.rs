@@ -1,5 +1,5 @@
-//! How a replica enters a view: the new primary sends NEW-VIEW, the backups check it, and all vote
-//! again in the slots that the NEW-VIEW proposes again. As in the PBFT paper, the set of these
+//! How a replica enters a view: the new primary sends NEW-VIEW, the backups check it, and all
+//! members vote on the slots that the NEW-VIEW re-proposes. As in the PBFT paper, the set of these
 //! proposals is called O (V7 – V9).
 
 use crate::outbox::{Outbox, Report};
@@ -18,8 +18,8 @@ use quorate_types::{
 use std::sync::Arc;
 
 impl<S: Signer> Replica<S> {
-    /// V7: the new primary sends NEW-VIEW once it has two things: q VIEW-CHANGEs for exactly its
-    /// view, and the batches that it must propose again (O).
+    /// V7: the new primary sends NEW-VIEW once it has q VIEW-CHANGEs for exactly its view, as well
+    /// as the batches that it must re-propose (O).
     pub(crate) fn try_new_view(&mut self, now: Now, out: &mut Outbox) {
         if self.view.is_active() || !self.is_primary() || !self.can_vote() {
             return;
@@ -29,7 +29,7 @@ impl<S: Signer> Replica<S> {
             latest.filter(|held| held.view() == self.view.number()).cloned().collect();
         let strong = self.quorums().strong();
         if mutant(Mutant::CountViewChangeMessages) && candidates.len() > 1 {
-            // The deliberate mistake m3: counts messages and not their senders.
+            // The deliberately injected bug m3 counts messages instead of distinct senders.
             while candidates.len() < strong {
                 candidates.push(candidates[0].clone());
             }
@@ -62,8 +62,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// V7: signs the NEW-VIEW that follows from these VIEW-CHANGEs. Then enters the view and
-    /// broadcasts the NEW-VIEW.
+    /// V7: signs the NEW-VIEW that follows from the VIEW-CHANGEs in `chosen`. Then enters the view
+    /// and broadcasts the NEW-VIEW.
     fn send_new_view(&mut self, now: Now, chosen: Vec<Arc<ViewChange>>, out: &mut Outbox) {
         let reproposals = reproposals::compute_reproposals(&chosen);
         let view = self.view.number();
@@ -84,15 +84,15 @@ impl<S: Signer> Replica<S> {
             .map(|(seq, digest)| self.safety.sign(Statement::PrePrepare { view, seq, digest }, out).signature)
             .collect();
         let new_view = NewView { statement, proposals: signatures, view_changes: chosen };
-        // The broadcast contains only the digests of the VIEW-CHANGEs, since their senders have
-        // broadcast them. A replica that lacks a VIEW-CHANGE sends FETCH (V8).
+        // The broadcast contains only the digests of the VIEW-CHANGEs, since the senders have
+        // already broadcast the full messages. A replica that lacks a VIEW-CHANGE sends FETCH (V8).
         let brief = NewView { view_changes: Vec::new(), ..new_view.clone() };
         self.enter_view(now, Arc::new(new_view), &reproposals, out);
         out.broadcast(Message::NewView(Arc::new(brief)));
     }
 
-    /// V8: accepts a NEW-VIEW if the primary of its view sent it and its proposals follow from the
-    /// VIEW-CHANGEs that it names.
+    /// V8: accepts `new_view` on two conditions. The sender must be the primary of the new view,
+    /// and the proposals must follow from the VIEW-CHANGEs that `new_view` names.
     pub(crate) fn on_new_view(&mut self, now: Now, new_view: Arc<NewView>, out: &mut Outbox) -> Verdict {
         let signed = &new_view.statement;
         let Statement::NewView { view, chosen, .. } = &signed.statement else {
@@ -129,7 +129,7 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// The VIEW-CHANGE of `sender` with this digest, from the NEW-VIEW itself or from the
+    /// Finds the VIEW-CHANGE from `sender` that matches `digest`, either in `new_view` or among the
     /// VIEW-CHANGEs that this replica holds.
     fn named_view_change(
         &self,
@@ -149,14 +149,14 @@ impl<S: Signer> Replica<S> {
             .cloned()
     }
 
-    /// V8: keeps `new_view` for later, because this replica lacks some of the VIEW-CHANGEs that it
-    /// names. Asks the primary for all the VIEW-CHANGEs.
+    /// V8: keeps `new_view` for later, because this replica lacks some of the VIEW-CHANGEs that
+    /// `new_view` names. Asks the primary for all the VIEW-CHANGEs.
     fn await_view_changes(&mut self, new_view: Arc<NewView>, out: &mut Outbox) -> Verdict {
         let Statement::NewView { chosen, .. } = &new_view.statement.statement else {
             return Verdict::Ignored(Ignored::Invalid);
         };
-        // Keeps only the NEW-VIEW of the lowest view. Otherwise a faulty primary of a distant view
-        // could displace the NEW-VIEW that is due.
+        // Keeps only the NEW-VIEW of the lowest view, so that a faulty primary of a much higher
+        // view cannot displace the NEW-VIEW that is due.
         let pending = self.view.pending_new_view();
         if pending.is_some_and(|pending| pending.view() < new_view.view()) {
             return Verdict::Ignored(Ignored::TooFarAhead);
@@ -177,8 +177,9 @@ impl<S: Signer> Replica<S> {
         self.note_adoption(reproposals);
         self.view.enter(new_view.clone());
         self.timers.cancel(Timer::NewView);
-        // V7: records the batches first. A crash may leave only the first of these records in the
-        // log, and a log with a NEW-VIEW must also have its batches.
+        // V7: records the batches first. A crash may leave only a prefix of the new records in the
+        // log, and a log that contains a NEW-VIEW must also contain the batches that the NEW-VIEW
+        // proposes.
         for (seq, digest) in reproposals.slots() {
             self.record_batch(seq, digest, out);
         }
@@ -207,7 +208,7 @@ impl<S: Signer> Replica<S> {
         self.replay_buffered(now, out);
     }
 
-    /// Tells the probes of the simulator which rare cases this NEW-VIEW brings about.
+    /// Tells the simulator's probes which rare cases the NEW-VIEW triggers.
     fn note_adoption(&self, reproposals: &Reproposals) {
         if reproposals.proposals.contains(&null_batch_digest()) {
             hit("a NEW-VIEW has a null slot");
@@ -236,8 +237,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Assigns requests to slots again: a request in O or in a committed batch gets the slot of
-    /// that batch. The other requests wait for a proposal.
+    /// Reassigns requests to slots. A request in O or in a committed batch gets the slot of that
+    /// batch. The other requests wait for a proposal.
     pub(crate) fn reassign_requests(&mut self) {
         self.pool.unassign_all();
         let mut marks = Vec::new();
@@ -255,8 +256,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// V8: whether the NEW-VIEW of this view has proposed the slot again. If so, this replica does
-    /// not compare the time of the batch with its own clock.
+    /// V8: whether the current view's NEW-VIEW re-proposed slot `seq`. If so, this replica does not
+    /// compare the time of the batch with its own clock.
     pub(crate) fn is_reproposed(&self, seq: Seq) -> bool {
         let Some(new_view) = self.view.new_view() else { return false };
         let Statement::NewView { view, min, proposals, .. } = &new_view.statement.statement else {

@@ -3,8 +3,8 @@
 //!
 //! A replica learns the last slot of its epoch when it executes the block that changes the members.
 //! The last slot is the first checkpoint at or above that block. Before they execute that block,
-//! members may have voted on slots above the last one and even committed them. These votes count
-//! for nothing (F1). A replica executes a slot only after it has executed all slots up to the
+//! members may have voted on slots beyond the epoch's last slot and even committed them. These
+//! votes are void (F1). A replica executes a slot only after it has executed all slots up to the
 //! preceding checkpoint. By then the replica knows whether the epoch ended at that checkpoint.
 
 use crate::outbox::{Effect, Outbox};
@@ -20,8 +20,8 @@ impl<S: Signer> Replica<S> {
     /// this epoch.
     pub(crate) fn apply_pending_work(&mut self, pending_work: PendingWork, out: &mut Outbox) {
         self.obligation = pending_work.obligation;
-        // The state may be the one with which this epoch began. That state still names the end of
-        // the previous epoch, so the filter ignores that end.
+        // In the state with which this epoch began, `pending_work.closes` still names the last slot
+        // of the previous epoch. The filter ignores that slot.
         let closes = pending_work.closes.filter(|last| *last > self.config.members.after());
         if self.closes.is_some() || closes.is_none() {
             return;
@@ -32,8 +32,8 @@ impl<S: Signer> Replica<S> {
         self.close_epoch(out);
     }
 
-    /// Commits above the last slot are void. Prepared certificates of these slots stay, and
-    /// VIEW-CHANGEs name the certificates until this replica ends the epoch. Without these
+    /// Voids the commits beyond the epoch's last slot. This replica keeps the prepared certificates
+    /// of those slots, and lists them in its VIEW-CHANGEs until it ends the epoch. Without these
     /// certificates, members that do not know yet which slot is the last could see two batches
     /// committed in one slot (V2, V7).
     pub(crate) fn void_slots_beyond_end(&mut self) {
@@ -51,8 +51,8 @@ impl<S: Signer> Replica<S> {
         self.closes.is_some_and(|last| seq > last)
     }
 
-    /// Whether a slot may go to execution. This replica knows to which epoch a slot belongs only
-    /// after it has executed the checkpoint below the slot.
+    /// Whether slot `seq` may be executed. This replica learns which epoch a slot belongs to only
+    /// after executing up to the preceding checkpoint.
     pub(crate) fn is_of_this_epoch(&self, seq: Seq) -> bool {
         let below = seq.previous();
         let checkpoint = below.minus(below.get() % self.config.parameters.checkpoint_every);

@@ -1,4 +1,4 @@
-//! Equivocation: two statements of one member that contradict each other (N4, V1).
+//! Detects equivocation, in which one member signs two contradictory statements (N4, V1).
 
 use crate::outbox::{Outbox, Report};
 use crate::replica::Replica;
@@ -7,7 +7,8 @@ use quorate_crypto::Signer;
 use quorate_types::probes::hit;
 use quorate_types::{Message, SignedStatement, Statement, Suspicion};
 
-/// Whether two statements prove that their signer equivocates. No correct replica signs both.
+/// Whether `first` and `second` prove that their signer equivocated, because no correct replica
+/// would sign both statements.
 pub(crate) fn is_equivocation(first: &SignedStatement, second: &SignedStatement) -> bool {
     use Statement::{Attest, Checkpoint, Commit, NewView, PrePrepare, Prepare, ViewChange};
     if first.signer != second.signer || first.epoch != second.epoch || first.statement == second.statement {
@@ -27,8 +28,8 @@ pub(crate) fn is_equivocation(first: &SignedStatement, second: &SignedStatement)
 }
 
 impl<S: Signer> Replica<S> {
-    /// Keeps the first proof against each member and broadcasts it once. Suspects the view if its
-    /// primary is the offender.
+    /// Keeps the first proof of equivocation against each member and broadcasts it once. Suspects
+    /// the view if its primary is the offender.
     pub(crate) fn report_equivocation(
         &mut self,
         pair: (SignedStatement, SignedStatement),

@@ -11,7 +11,7 @@ use quorate_types::probes::hit;
 use quorate_types::{Now, PublicKey, Seq, ViewTimeouts, limits};
 
 impl<S: Signer> Replica<S> {
-    /// The host has executed a block. Attests it, and removes its requests from the pool.
+    /// Attests the block that the host has just executed, and removes its requests from the pool.
     ///
     /// # Panics
     /// If the block is not the next one (N9).
@@ -54,8 +54,8 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// A9: adopts the ledger's new range of view timeouts. If this replica's timeout is at the
-    /// initial value of the old range, the timeout becomes the initial value of the new range.
+    /// A9: adopts the ledger's new range of view timeouts. If this replica was using the old
+    /// range's initial timeout, it switches to the new range's initial timeout.
     pub(crate) fn on_view_timeouts(&mut self, timeouts: ViewTimeouts) -> Verdict {
         let parameters = &mut self.config.parameters;
         let first = parameters.view_timeout();
@@ -73,8 +73,9 @@ impl<S: Signer> Replica<S> {
         if overtaken.is_empty() {
             return;
         }
-        // The requests in these slots are committed, so no primary needs to propose them. They
-        // leave the pool here, since this replica may execute them much later, or never (T4).
+        // The requests in the overtaken slots are committed, so no primary needs to propose them.
+        // Remove them from the pool right away, since this replica may execute them much later, or
+        // never (T4).
         for slot in self.slots.range(overtaken.clone()).map(|(_, slot)| slot) {
             hit("overtaken slots are dropped");
             for id in slot.batches.values().flat_map(|batch| batch.ids()) {
@@ -85,18 +86,18 @@ impl<S: Signer> Replica<S> {
         self.attestations.tallies.retain(|seq, _| !overtaken.contains(seq));
     }
 
-    /// The slots up to the stable checkpoint that this replica will not execute soon. It has not
-    /// handed them to execution, and they are too far ahead for the next two answers to FETCH to
-    /// contain their blocks.
+    /// The slots up to the stable checkpoint that this replica will not execute soon. These slots
+    /// have not been handed to execution, and they lie beyond the blocks that the next two FETCHes
+    /// can return.
     pub(crate) fn overtaken(&self) -> std::ops::RangeInclusive<Seq> {
         let near =
             self.progress.executed().plus(2 * limits::FETCH_BLOCKS as u64).max(self.progress.committed());
         near.next()..=self.progress.stable_checkpoint()
     }
 
-    /// V1, V6: the oldest request was executed. If this replica suspects the primary, it withdraws
-    /// the suspicion. After `checkpoint_every` such executions in a row without suspicion, the view
-    /// timeout is halved.
+    /// V1, V6: called when the oldest request has been executed. If this replica suspects the
+    /// primary, it withdraws the suspicion. After `checkpoint_every` such executions in a row
+    /// without suspicion, the view timeout is halved.
     fn oldest_was_executed(&mut self, out: &mut Outbox) {
         if self.doubts_primary() {
             self.view.break_streak();
@@ -109,8 +110,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// N8, T1: takes a certified block from a peer. A block above the last executed one commits its
-    /// slot. If the block is executed already, this replica may still need its certificate.
+    /// N8, T1: handles a certified block from a peer. A block above the last executed one commits
+    /// its slot. If the block is executed already, this replica may still need the block's
+    /// certificate.
     pub(crate) fn on_block(&mut self, block: &std::sync::Arc<CheckedBlock>, out: &mut Outbox) -> Verdict {
         let seq = block.header.height;
         if seq <= self.progress.executed() {

@@ -56,9 +56,9 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// R1: whether a peer may get another answer. A small FETCH may have a large answer, so the
-    /// bytes for each peer are limited in each `BUDGET_INTERVAL`. Every interval allows at least
-    /// one answer.
+    /// R1: whether the peer `to` may get another answer. A small FETCH can trigger a large answer,
+    /// so each peer gets a limited number of bytes per `BUDGET_INTERVAL`. At least one answer is
+    /// allowed in every interval.
     fn may_give(&mut self, now: Now, to: ReplicaId, bytes: usize) -> bool {
         const BUDGET_INTERVAL: Duration = Duration::from_millis(100);
         let given = self.peers.fetched.entry(to).or_insert((now.monotonic, 0));

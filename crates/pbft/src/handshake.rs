@@ -1,6 +1,6 @@
-//! The handshake after a start. Before this replica votes again, its peers send back statements
-//! that they have received from it. From these statements the replica can tell whether its own log
-//! has lost any (D6, L1).
+//! The startup handshake. Before a replica votes again, its peers send back statements that the
+//! replica signed earlier. The replica then checks whether its log has lost any of these statements
+//! (D6, L1).
 
 use crate::outbox::{Outbox, Report, ViewChangeReason};
 use crate::replica::Replica;
@@ -68,8 +68,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// D6: answers HELLO with statements that the peer `from` has signed: the statements of the
-    /// highest view and slot that this replica holds, and the latest COMMITs.
+    /// D6: answers HELLO with statements that the peer `from` has signed. Of the statements that
+    /// this replica holds, it returns those with the highest view and slot, and the latest COMMITs.
     pub(crate) fn on_hello(&mut self, from: ReplicaId, hello: &Hello, out: &mut Outbox) -> Verdict {
         let reply = HelloReply {
             nonce: hello.nonce,
@@ -81,7 +81,7 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// D6: the latest COMMITs of a peer. Their number is limited to the size of the window.
+    /// D6: returns the latest COMMITs from `peer`, at most as many as the window has slots.
     fn commits_of(&self, peer: ReplicaId) -> Vec<SignedStatement> {
         let window = usize::try_from(self.config.parameters.window).unwrap_or(usize::MAX);
         let epoch = self.epoch();
@@ -129,10 +129,11 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// D6: whether this replica has signed the statement `signed` and then lost it with a part of
-    /// its log. A statement of a later epoch or a higher view proves such a loss. So does a vote of
-    /// this view above [`Self::settled`], if the log lacks the vote and no reservation covers it.
-    /// Older votes prove nothing, since the replica itself drops them from the log (F11).
+    /// D6: whether this replica has signed the statement `signed` and then lost it along with part
+    /// of its log. A statement of a later epoch or a higher view proves such a loss. A vote in the
+    /// current view for a slot above [`Self::settled`] also proves a loss, if the log lacks the
+    /// vote and no reservation covers it. Older votes prove nothing, since the replica itself drops
+    /// them from the log (F11).
     fn has_forgotten(&self, signed: &SignedStatement) -> bool {
         match signed.epoch.cmp(&self.epoch()) {
             Ordering::Greater => return true,
@@ -154,8 +155,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// D6: ends the handshake, since enough peers have answered. From here on this replica may sign
-    /// statements.
+    /// D6: ends the handshake, since enough peers have answered. After the handshake, this replica
+    /// may sign statements.
     fn complete_handshake(&mut self, now: Now, out: &mut Outbox) {
         self.handshake.complete = true;
         self.timers.cancel(Timer::Hello);
@@ -201,7 +202,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Keeps the highest vote of each peer, to answer its next HELLO.
+    /// Keeps each peer's highest vote, so that this replica can answer the peer's next HELLO.
     pub(crate) fn note_vote(&mut self, signed: &SignedStatement) {
         let key = |signed: &SignedStatement| (signed.epoch, signed.statement.view(), signed.statement.seq());
         let known = self.peers.highest_vote.get(&signed.signer);
@@ -210,7 +211,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Keeps the highest VIEW-CHANGE or NEW-VIEW of each peer, to answer its next HELLO.
+    /// Keeps each peer's highest VIEW-CHANGE or NEW-VIEW, so that this replica can answer the
+    /// peer's next HELLO.
     pub(crate) fn note_view_statement(&mut self, signed: &SignedStatement) {
         let key = |signed: &SignedStatement| (signed.epoch, signed.statement.view());
         let known = self.peers.highest_view.get(&signed.signer);

@@ -11,10 +11,10 @@ use quorate_types::{
 pub enum Input {
     /// Requests that clients submitted to this replica (C2). The host has admitted them.
     Requests(Vec<Verified<HashedTransaction>>),
-    /// A message that came over the authenticated connection of peer `from`. Other members may have
-    /// signed the statements in it.
+    /// A message that came over the authenticated connection of peer `from`. The statements in the
+    /// message may be signed by members other than `from`.
     Message { from: ReplicaId, message: Verified<CheckedMessage> },
-    /// The deadline that [`crate::Replica::next_deadline`] returned has come.
+    /// The deadline that [`crate::Replica::next_deadline`] returned has been reached.
     Deadline,
     /// The host has heard nothing from the current primary for too long, while requests wait (V1).
     PrimarySilent,
@@ -24,17 +24,17 @@ pub enum Input {
     PeerConnected { peer: ReplicaId },
     /// The result of [`crate::Effect::Execute`].
     Executed(Execution),
-    /// The last executed block took away these senders' right to send transactions (A). Their
-    /// requests could only become void.
+    /// The last executed block revoked the listed senders' right to send transactions (A). Their
+    /// pending requests would be void if they were ordered.
     SendersRemoved(Vec<PublicKey>),
     /// Operators have changed the view timeouts of the ledger (A9). A replica starts with the
     /// timeouts of the genesis.
     ViewTimeouts(ViewTimeouts),
-    /// The blocks up to `seq` are durable, so that a restart can compute the state after block
-    /// `seq` again (K1).
+    /// The blocks up to `seq` are durable, so a restarted replica can recompute the state after
+    /// block `seq` (K1).
     CheckpointDurable { seq: Seq },
-    /// The host has fetched the state after block `seq` and checked it against its certified header
-    /// (T2).
+    /// The host has fetched the state after block `seq` and checked it against the block's
+    /// certified header (T2).
     StateFetched { seq: Seq },
     /// The result of [`crate::Effect::InstallState`].
     Installed(Box<Installed>),
@@ -58,7 +58,8 @@ pub struct Execution {
 #[derive(Clone, Debug)]
 pub struct Recovered {
     /// The records of the log in order. The first one is an anchor, which names the view and the
-    /// checkpoints when the log began. The list is empty only at the first start with a new store.
+    /// checkpoints as they were when the log began. The list is empty only at the first start with
+    /// a new store.
     pub records: Vec<Verified<CheckedRecord>>,
     /// The height, header hash and time of the last intact block. The host has executed all blocks
     /// up to this one. A new ledger begins with block 0.
@@ -68,15 +69,15 @@ pub struct Recovered {
     pub batches: Vec<(Seq, Digest)>,
     /// The block store has the certificate of every block up to this one.
     pub certified: Seq,
-    /// The header hashes of blocks up to `executed`, in order, from the lower of `certified` and
-    /// the log's local checkpoint. With these hashes the replica repeats its ATTESTs for
-    /// uncertified blocks (M8), and compares its blocks with checkpoints (K4).
+    /// The header hashes of blocks up to `executed`, in order. The list starts at the lower of
+    /// `certified` and the log's local checkpoint. With these hashes the replica repeats its
+    /// ATTESTs for uncertified blocks (M8), and compares its blocks with checkpoints (K4).
     pub headers: Vec<(Seq, Digest)>,
     /// The ledger time at which the executed state needs another block, if any (K6). Also the last
-    /// slot of the epoch, if it is known (G1). `closes` must not name the last slot of an epoch
-    /// before the replica's present one.
+    /// slot of the epoch, if it is known (G1). `closes` must not name the last slot of an earlier
+    /// epoch.
     pub pending_work: PendingWork,
     /// This replica may have signed wrong headers up to this height. It signs no ATTEST or
-    /// CHECKPOINT up to there (K4).
+    /// CHECKPOINT at or below this height (K4).
     pub disputed: Seq,
 }

@@ -1,4 +1,4 @@
-//! Invariants that a replica checks after every input (S). No message of a peer can violate them.
+//! Invariants that a replica checks after every input (S). No message from a peer can violate them.
 
 use crate::replica::Replica;
 use quorate_crypto::Signer;
@@ -10,7 +10,8 @@ impl<S: Signer> Replica<S> {
     /// also check the size of every collection.
     ///
     /// # Panics
-    /// If an invariant is violated. That is a bug of this replica, which must not go on voting.
+    /// If an invariant is violated. A violation indicates a bug in this replica, so the replica
+    /// must stop voting.
     pub(crate) fn check_invariants(&self) {
         let broken_on_purpose = [
             Mutant::RollBackInNewView,
@@ -19,8 +20,8 @@ impl<S: Signer> Replica<S> {
             Mutant::ExecuteBeyondEpoch,
         ];
         if broken_on_purpose.into_iter().any(mutant) {
-            // These deliberate mistakes break the invariants. The simulator's checkers must notice
-            // them without the help of this function.
+            // These deliberately injected bugs break the invariants. The simulator's checkers must
+            // detect the bugs without the help of this function.
             return;
         }
         self.progress.check(self.window_end(), self.catching_up);
@@ -37,12 +38,11 @@ impl<S: Signer> Replica<S> {
         let window = usize::try_from(self.config.parameters.window).unwrap_or(usize::MAX);
         let every = usize::try_from(self.config.parameters.checkpoint_every).unwrap_or(usize::MAX);
         let n = usize::from(self.n());
-        // The most slots that a replica keeps above its local checkpoint: six windows with votes
-        // and, while this replica catches up, the blocks of four answers to FETCH. The blocks of
-        // two answers may not be executed yet. The blocks of the other two may be executed, but
-        // still be above the local checkpoint. One of these two answers may have a certificate only
-        // for its last block. The blocks of the second may not have become durable before a
-        // restart.
+        // The maximum number of slots that a replica keeps above its local checkpoint. The bound
+        // covers six windows of votes and, during a catch-up, the blocks from four FETCH responses.
+        // Two responses may still await execution. The other two may be executed but still lie
+        // above the local checkpoint: one because only its last block has a certificate, and the
+        // other because its blocks did not become durable before a restart.
         let held = 6 * window + 4 * limits::FETCH_BLOCKS;
         let attests =
             self.attestations.tallies.values().map(std::collections::BTreeMap::len).max().unwrap_or(0);

@@ -1,4 +1,5 @@
-//! V13: members that wait alone in the next view, because they have left the present one too soon.
+//! V13: handles members that left the current view too early and are waiting alone in the next
+//! view.
 //!
 //! A replica can leave view v just before the other members accept the NEW-VIEW for v. It then
 //! waits in v+1, and its vote is missing in v. After the longest view timeout the others suspect v,
@@ -14,8 +15,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How many views a replica may suspect on behalf of one waiting member. After that, it may suspect
-/// only one more view in each interval of [`INTERVAL_TIMEOUTS`]. This limits the harm that a faulty
-/// member can do by pretending to wait.
+/// only one more view in each interval of [`INTERVAL_TIMEOUTS`]. The cap limits the harm that a
+/// faulty member can do by pretending to wait.
 const MAX_VIEW_CHANGES: u32 = 4;
 /// The length of the interval in which a replica may suspect one more view, as a multiple of the
 /// longest view timeout.
@@ -26,8 +27,8 @@ const INTERVAL_TIMEOUTS: u32 = 16;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LeftBehind {
     waiting: BTreeMap<ReplicaId, (View, Monotonic)>,
-    /// For each member: a count of the views that this replica has suspected because of the member,
-    /// and the beginning of the present interval. The count falls by one in each interval.
+    /// For each member, how many views this replica has suspected on that member's behalf, and when
+    /// the current interval began. The count drops by one per interval.
     suspected: BTreeMap<ReplicaId, (u32, Monotonic)>,
 }
 
@@ -70,7 +71,7 @@ impl<S: Signer> Replica<S> {
         if long_enough && self.left_behind.may_suspect_for(from, now, longest * INTERVAL_TIMEOUTS) {
             hit("a view is suspected for a member that was left behind");
             // The member's timeout expired just before the NEW-VIEW reached it. A doubled timeout
-            // makes that less likely in the next view (V6).
+            // makes such an early expiry less likely in the next view (V6).
             self.double_timeout();
             self.suspect(Suspicion::LeftBehind, out);
         }

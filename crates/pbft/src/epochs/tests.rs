@@ -75,9 +75,9 @@ fn g2_slots_committed_before_the_change_was_known_are_void() {
         assert!(highest_decided(&cluster, member) <= LAST.get(), "void slots are not committed");
         assert_eq!(cluster.nodes[usize::from(member)].closed, [LAST]);
     }
-    // V2: VIEW-CHANGEs still name the prepared batches above the last slot of the epoch. Otherwise,
-    // members that do not know yet which slot is the last could see two batches committed in one
-    // slot.
+    // V2: VIEW-CHANGEs still name the prepared batches above the last slot of the epoch. If those
+    // batches were omitted, members that do not know yet which slot is the last could see two
+    // batches committed in one slot.
     let prepared = |cluster: &Cluster| {
         let replica = cluster.nodes[2].replica.as_ref().expect("the replica runs");
         replica.slots.range(LAST.next()..).filter(|(_, slot)| slot.prepared.is_some()).count()
@@ -124,7 +124,7 @@ fn g2_a_restart_before_the_end_of_an_epoch_knows_where_it_ends() {
     assert_eq!((cluster.executed(2), cluster.nodes[2].closed.first()), (LAST.get(), Some(&LAST)));
 }
 
-/// The members of an epoch that begins after the first checkpoint. They have just started.
+/// A freshly started cluster whose epoch begins after the first checkpoint.
 fn later() -> Cluster {
     let first = members(4);
     let seats = first.iter().map(|(_, member)| member.clone()).collect();
@@ -304,7 +304,8 @@ fn t3_the_state_that_opens_an_epoch_needs_no_certificate_of_it() {
         cluster.nodes[3].closed.is_empty(),
         "this slot ended the previous epoch, and the present epoch goes on"
     );
-    // K4: this state does not belong to the last block of the previous epoch, so the replica halts.
+    // K4: the fetched state does not belong to the last block of the previous epoch, so the replica
+    // halts.
     cluster.nodes[3].log.durable = vec![anchor(BaseProof::Genesis)];
     cluster.start(3);
     let _ = cluster.input(3, Input::StateFetched { seq: LAST });
