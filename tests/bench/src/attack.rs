@@ -61,11 +61,11 @@ const ATTACKS: &[Attack] = &[
     Attack { name: "client connects and disconnects", attacker: Attacker::Client(&[46]) },
 ];
 
-/// The result of one run under an attack.
+/// The result of one run under attack.
 #[derive(Clone, Debug)]
 struct Attacked {
     sample: Sample,
-    /// Cores that the attacker kept busy, on average.
+    /// How many cores the attacker kept busy, on average.
     attacker: f64,
 }
 
@@ -192,8 +192,8 @@ fn measure(program: &Path, attack: &Attack, load: &Load, duration: Duration) -> 
     Ok(Attacked { sample, attacker: taken.unwrap_or_default() })
 }
 
-/// A table with one row for each attack. Throughput is a percentage of the baseline, which is the
-/// run without an attack in the same round.
+/// Formats a table with one row per attack. Throughput is shown as a percentage of the same round's
+/// attack-free run.
 fn text(attacks: &[Attack], rounds: &[Vec<Attacked>]) -> String {
     let mut text =
         String::from("| attack | tx/s, % of the first row | worst run | p99, ms |\n|---|---|---|---|\n");

@@ -1,7 +1,7 @@
 //! Compares two ledgers that differ only in the number of their registered clients.
 //!
-//! The same clients send the same load to both. The measurements take turns, so that other load on
-//! the machine affects both alike.
+//! The same clients send the same load to both ledgers. The ledgers are measured alternately, so
+//! that other load on the machine affects them equally.
 
 mod admission;
 
@@ -17,25 +17,27 @@ use std::time::Duration;
 
 const LOAD: Load = Load { clients: 64, size: 128, keys: 1, appends: None, reads: None };
 const MEMBERS: u16 = 4;
-/// How many different clients send the transactions whose admission is measured.
+/// The maximum number of clients that send transactions in the admission benchmark.
 const MAX_SENDERS: usize = 100;
-/// How often the two ledgers take turns in one run, so that other programs slow both down alike.
+/// How many times a run alternates between the two ledgers, so that other programs slow them down
+/// equally.
 const TURNS: usize = 20;
 /// How long the operator may take to register all clients.
 const REGISTRATION_LIMIT: &str = "120s";
 
-/// How to measure.
+/// The parameters of the benchmark.
 pub(crate) struct Plan {
-    /// The numbers of registered clients in the two ledgers.
+    /// How many clients are registered in each of the two ledgers.
     pub(crate) clients: [usize; 2],
     pub(crate) runs: usize,
     /// The duration of the load in each run.
     pub(crate) duration: Duration,
-    /// Whether the genesis names the clients. Otherwise an operator adds them.
+    /// Whether the clients are listed in the genesis, rather than added by an operator.
     pub(crate) in_genesis: bool,
 }
 
-/// The name of a figure, how many decimals it has, and its values for both ledgers in each run.
+/// A table row: the name of a figure, its number of decimal places, and one pair of values per run
+/// (a value for each ledger).
 type Row = (&'static str, usize, Vec<[f64; 2]>);
 
 /// The keys of `count` clients. The list for a smaller `count` is a prefix of the list for a larger
@@ -53,7 +55,8 @@ fn signer(number: usize) -> Ed25519Signer {
     Ed25519Signer::from_seed(&seed)
 }
 
-/// Measures both ledgers `runs` times: first admission in this process, then testnets.
+/// Measures both ledgers `plan.runs` times. Admission is measured first, in this process. The
+/// remaining measurements use testnets.
 ///
 /// # Errors
 /// If a command fails, a transaction is not admitted, or two replicas have different ledgers.
@@ -64,7 +67,7 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
     Ok(text(plan.clients, rows))
 }
 
-/// The order in which one run or turn measures the two ledgers. It changes each time.
+/// The order in which to measure the two ledgers. The order flips with every run or turn.
 fn order(run: usize) -> [usize; 2] {
     if run.is_multiple_of(2) { [0, 1] } else { [1, 0] }
 }
@@ -169,8 +172,8 @@ fn write(net: &Net<'_>, name: &str, text: &str) -> Result<(), String> {
     std::fs::write(net.place.path().join(name), text).map_err(|why| format!("{name}: {why}"))
 }
 
-/// Medians with their spread. The last column has the ratio of the second ledger to the first one
-/// in the same run.
+/// Formats a table of medians and their spread. The last column shows the second ledger's figure
+/// divided by the first ledger's figure from the same run.
 fn text([few, many]: [usize; 2], rows: Vec<Row>) -> String {
     let mut text =
         format!("| median (least–most) | {few} clients | {many} clients | ratio |\n|---|---|---|---|\n");

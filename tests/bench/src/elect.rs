@@ -1,5 +1,4 @@
-//! Measures how long an election of `quorate elect` stays without a leader after the leader's
-//! process has ended.
+//! Measures how long `quorate elect` takes to elect a new leader after the leader's process ends.
 
 use crate::net::Net;
 use crate::processes::Running;

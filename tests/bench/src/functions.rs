@@ -1,4 +1,4 @@
-//! Measures the time of the hot functions per transaction, without a testnet.
+//! Measures how long the hot functions take per transaction, without a testnet.
 
 use crate::hot::{BLOCK, Encoding, Executing, Verifying, index_entries, indexed};
 use std::hint::black_box;

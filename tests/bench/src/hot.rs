@@ -1,4 +1,5 @@
-//! The functions that take most of the CPU per transaction, with inputs to measure them separately.
+//! The functions that use the most CPU time per transaction, and inputs for measuring each one in
+//! isolation.
 
 use quorate_codec::{Caps, decode_message, encode_message};
 use quorate_crypto::{
@@ -12,7 +13,7 @@ use quorate_types::{
 };
 use std::sync::Arc;
 
-/// Transactions in a block. 256 clients cause blocks of about this size.
+/// The number of transactions per block. A load of 256 clients produces blocks of about this size.
 pub(crate) const BLOCK: usize = 64;
 /// The number of client keys. Each key has 16 sessions.
 const SIGNERS: u8 = 16;
@@ -29,8 +30,8 @@ fn genesis() -> Genesis {
     Genesis { registry: RegistryMode::Open, ..Genesis::new("bench", LedgerTime(CREATED), members) }
 }
 
-/// Makes transactions that each put a value of 128 bytes. The client keys and their sessions take
-/// turns.
+/// Generates transactions that each put a 128-byte value, cycling through the client keys and their
+/// sessions.
 struct Load {
     genesis: Genesis,
     ledger: LedgerId,

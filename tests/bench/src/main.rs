@@ -142,7 +142,7 @@ enum Command {
     },
 }
 
-/// The number and the duration of the measurements.
+/// How many measurements to take, and how long each one lasts.
 #[derive(Debug, Args)]
 struct Runs {
     /// How many times to measure each case

@@ -23,12 +23,12 @@ pub(crate) struct Sample {
     pub(crate) p99: f64,
     /// CPU seconds of all replicas per 1,000 transactions.
     pub(crate) cpu: f64,
-    /// The floor of `cpu`: CPU seconds per 1,000 transactions if the replicas did nothing but
+    /// A lower bound for `cpu`: CPU seconds per 1,000 transactions if the replicas did nothing but
     /// verify each client signature once, in large batches.
     pub(crate) floor: f64,
     /// Transactions per block.
     pub(crate) per_block: f64,
-    /// Syncs of 4 KiB that the disk completes per second.
+    /// How many 4 KiB syncs the disk completes per second.
     pub(crate) syncs: f64,
 }
 
@@ -43,7 +43,7 @@ impl fmt::Display for Sample {
     }
 }
 
-/// The load of the clients.
+/// The load that the clients generate.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Load {
     pub(crate) clients: u32,
@@ -51,7 +51,7 @@ pub(crate) struct Load {
     pub(crate) size: u32,
     /// The number of client keys.
     pub(crate) keys: u32,
-    /// The number of appends to a topic in each transaction. If `None`, each transaction puts one
+    /// How many times each transaction appends to a topic. If `None`, each transaction puts one
     /// value.
     pub(crate) appends: Option<u32>,
     /// The consistency of the clients' reads. If `None`, the clients write.
@@ -94,7 +94,7 @@ impl<'p> Net<'p> {
         Self::with(program, members, &["--open"])
     }
 
-    /// Creates the testnet with these options of `testnet new`, without starting it.
+    /// Creates the testnet without starting it, passing `options` to `testnet new`.
     pub(crate) fn with(program: &'p Path, members: u16, options: &[&str]) -> Result<Self, String> {
         let place = tempfile::tempdir().map_err(|why| why.to_string())?;
         let down = [program.as_os_str(), "testnet".as_ref(), "down".as_ref(), place.path().as_ref()];
@@ -138,7 +138,7 @@ impl Net<'_> {
         command
     }
 
-    /// A client with the client key of the testnet.
+    /// Returns a client that signs with the testnet's client key.
     pub(crate) async fn client(&self) -> Result<Client, String> {
         let place = self.place.path();
         let key = Ed25519Signer::read_file(&place.join("keys/client.pem"), None);
@@ -188,8 +188,8 @@ impl Net<'_> {
         Ok(start.elapsed().as_secs_f64())
     }
 
-    /// The status of all members. Ignores the exit code, which is not 0 while a member does not
-    /// vote.
+    /// Returns the status of all members. Ignores the command's exit code, which is nonzero
+    /// whenever a member is not voting.
     fn status(&self) -> Result<Value, String> {
         let output = self.output(&["status"])?;
         serde_json::from_slice(&output.stdout).map_err(|why| why.to_string())
@@ -241,7 +241,7 @@ impl Net<'_> {
         found
     }
 
-    /// Waits until a condition holds. Fails after the time `limit`.
+    /// Waits until `condition` holds. Fails once `limit` has elapsed.
     pub(crate) fn wait_until(
         &self,
         what: &str,
@@ -276,8 +276,9 @@ impl Net<'_> {
     }
 
     /// Waits until `members` have executed the same blocks, stops the testnet, and verifies their
-    /// files with `quorate verify`. This command checks each ledger from the genesis, executes the
-    /// blocks of the first member again, and compares the other members' ledgers with the first.
+    /// files with `quorate verify`. `quorate verify` checks each ledger from the genesis, executes
+    /// the blocks of the first member again, and compares the other members' ledgers with the
+    /// first.
     pub(crate) fn verify_ledgers(&self, members: &[usize]) -> Result<(), String> {
         self.settle(members)?;
         self.run(&["testnet", "down", "."])?;

@@ -1,5 +1,5 @@
-//! Compares the writes of a ledger with those of etcd. One load generator loads both in turn, on the
-//! same machine and disk.
+//! Compares the write performance of a ledger and of etcd. The same load generator drives each
+//! system in turn, on the same machine and disk.
 
 mod etcd;
 
@@ -23,17 +23,17 @@ const WARM_UP: Duration = Duration::from_secs(1);
 /// The figures of one run.
 struct Sample {
     writes_per_second: f64,
-    /// Milliseconds until the answer.
+    /// The median latency of a write, in milliseconds.
     p50: f64,
     p99: f64,
-    /// CPU seconds of all nodes for 1,000 writes.
+    /// CPU seconds of all nodes per 1,000 writes.
     cpu: f64,
 }
 
-/// Measures etcd and a ledger under load, as often as `runs` says.
+/// Measures etcd and a ledger under load. `runs` sets the number and length of the measurements.
 ///
 /// # Errors
-/// If there is no program `etcd`, a command fails, or a write fails.
+/// If `etcd` is not installed, a command fails, or a write fails.
 pub(crate) fn run(program: &Path, runs: &Runs, clients: usize, size: usize) -> Result<String, String> {
     let runtime = tokio::runtime::Runtime::new().map_err(|why| why.to_string())?;
     let etcd = Etcd::start()?;
@@ -90,8 +90,8 @@ async fn put(client: Client, key: String, value: Vec<u8>) -> Result<(), String> 
     }
 }
 
-/// Lets each client send one write after the other. `write` gets the index of the client and the
-/// sequence number of the write.
+/// Runs `clients` clients, each of which sends one write at a time. `write` is called with the
+/// client's index and the write's sequence number.
 async fn load<F>(
     clients: usize,
     duration: Duration,
@@ -142,7 +142,7 @@ where
 /// Takes one figure out of a sample.
 type Figure = fn(&Sample) -> f64;
 
-/// A table of medians with their spread, and of what each system guarantees.
+/// Formats a table that shows the medians, their spread, and each system's guarantees.
 fn text(version: &str, samples: &[Vec<Sample>; 2]) -> String {
     let mut text =
         format!("| median (least–most) | {NODES} × {version} | {MEMBERS} × Quorate |\n|---|---|---|\n");

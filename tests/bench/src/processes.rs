@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// Kills its process when it is dropped.
+/// A child process that is killed on drop.
 pub(crate) struct Running(pub(crate) Child);
 
 impl Drop for Running {
@@ -66,8 +66,8 @@ fn status_mib(pid: u32, name: &str) -> Result<f64, String> {
     Ok(kib.ok_or_else(|| format!("the process status has no {name}"))? / 1_024.0)
 }
 
-/// What a thread of a process has written to files so far, in MiB. Zero if there is no thread of
-/// this name.
+/// How many MiB the thread named `thread` in process `pid` has written to files so far. Zero if
+/// there is no such thread.
 pub(crate) fn written_mib(pid: u32, thread: &str) -> Result<f64, String> {
     let tasks = std::fs::read_dir(format!("/proc/{pid}/task")).map_err(|why| why.to_string())?;
     let read = |path: PathBuf| std::fs::read_to_string(path).unwrap_or_default();
@@ -77,7 +77,8 @@ pub(crate) fn written_mib(pid: u32, thread: &str) -> Result<f64, String> {
     Ok(bytes.unwrap_or(0.0) / f64::from(1 << 20))
 }
 
-/// Waits for a process. Returns how many seconds it took, and its largest resident memory in MiB.
+/// Waits for `child` to exit. Returns the elapsed seconds and the child's peak resident memory in
+/// MiB.
 ///
 /// # Errors
 /// If the process fails.
@@ -96,7 +97,8 @@ pub(crate) fn peak(child: Child) -> Result<(f64, f64), String> {
     }
 }
 
-/// The size of all files below a directory, in MiB. Files that disappear meanwhile count as 0.
+/// The total size of the files under `directory`, in MiB. Files that disappear during the scan
+/// count as 0.
 pub(crate) fn disk_mib(directory: &Path) -> f64 {
     let Ok(entries) = std::fs::read_dir(directory) else { return 0.0 };
     entries

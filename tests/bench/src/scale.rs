@@ -1,5 +1,5 @@
-//! Predicts throughput and CPU cost for more members. It runs the real protocol in the simulator,
-//! with a CPU cost for each step, and compares the model with real replicas.
+//! Predicts throughput and CPU cost for larger clusters. Runs the real protocol in the simulator,
+//! with a CPU cost for each step, and compares the results with those of real replicas.
 
 use crate::net::Net;
 use crate::processes::{Running, cpu_seconds};
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// The cluster sizes.
 const SIZES: [u16; 8] = [4, 7, 10, 13, 16, 19, 25, 31];
-/// Clients of all gateways together: enough to fill the batches.
+/// The total number of clients across all gateways, which is enough to fill the batches.
 const CLIENTS: u32 = 1_600;
 /// Transactions in a full batch.
 const BATCH: u32 = 400;
@@ -35,10 +35,10 @@ const SITES: [Site; 2] = [
     Site { name: "far apart: 25 ms, 1 Gbit/s", delay_us: 25_000, bytes_per_second: 125_000_000 },
 ];
 
-/// The CPU costs of the steps. With these values, simulated clusters of four and of seven replicas
-/// take as much CPU as real ones on the machine of `docs/performance.md`, with 60 to 200
-/// transactions in a block. `message_ns` includes the check of one vote, because votes arrive one
-/// by one.
+/// The CPU cost of each simulated step. The values are fitted so that simulated clusters use as
+/// much CPU as real ones on the machine described in `docs/performance.md`. The fit covers four and
+/// seven replicas, and 60 to 200 transactions per block. `message_ns` includes verifying one vote,
+/// because votes arrive one by one.
 fn fitted(bytes_per_second: u64) -> Costs {
     Costs {
         verify_ns: 9_000,
@@ -69,7 +69,7 @@ struct Comparison {
 /// Costs of one cluster.
 struct Measured {
     per_block: f64,
-    /// Messages of all members for each block.
+    /// Messages per block, summed over all members.
     messages: f64,
     /// CPU of the primary in microseconds per transaction.
     primary: f64,
@@ -104,7 +104,7 @@ fn compare(program: &Path) -> Result<Vec<Comparison>, String> {
     Ok(found)
 }
 
-/// The load runs this long before the first reading of the counters.
+/// How long the load runs before the counters are first read.
 const SETTLING_TIME: Duration = Duration::from_secs(3);
 /// The time between the two readings.
 const MEASURED_TIME: Duration = Duration::from_secs(8);
@@ -157,8 +157,8 @@ fn counters(net: &Net<'_>, pids: &[u32]) -> Result<Counters, String> {
     })
 }
 
-/// A table of the primary's CPU per transaction. The other figures help to fit the costs and go to
-/// stderr.
+/// A table of the primary's CPU per transaction. Prints the other figures, which help to fit the
+/// costs, to stderr.
 fn comparison_table(found: &[Comparison]) -> String {
     let mut text = String::from("\n| members | real, µs | model, µs |\n|---|---|---|\n");
     for Comparison { n, real, model } in found {
@@ -233,8 +233,8 @@ impl Run {
     fn transaction(&mut self, client: u32) -> SignedTransaction {
         let number = self.next[client as usize];
         self.next[client as usize] += 1;
-        // Use few keys, because the reference ledger of the checkers copies its whole state for
-        // each block.
+        // Use few keys, because the checkers' reference ledger copies its whole state for each
+        // block.
         let key = format!("{}", client % 64).into_bytes();
         let put = Operations(vec![Operation::Put { key, value: vec![7; 128] }]);
         self.cluster.transaction(client as usize % 16, (u64::from(client / 16), number), 600_000, &put)

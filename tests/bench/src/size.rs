@@ -1,5 +1,5 @@
-//! Measures what may grow with the number of keys: memory, starts, changes of members, checkpoints,
-//! backups, lists and transfers of the state.
+//! Measures the costs that may grow with the number of keys: memory, startup, membership changes,
+//! checkpoints, backups, key listings and state transfer.
 
 mod load;
 
@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 
 const MEMBERS: usize = 4;
-/// The member whose own keys the benchmark rotates, and whose data directory it removes.
+/// The benchmark rotates this member's cryptographic keys and removes its data directory.
 const CHANGED: usize = 3;
-/// Options with which an operator signs.
+/// The command-line options for signing as the operator.
 const AS_OPERATOR: [&str; 4] = ["--key", "keys/operator.pem", "--timeout", "60s"];
 /// How long one step may take with a large state.
 const STEP_LIMIT: Duration = Duration::from_secs(1_200);
@@ -29,7 +29,7 @@ const FEW_BLOCKS: &str = "retain-blocks = 10\n";
 /// A figure with its name.
 type Figure = (&'static str, f64);
 
-/// For each number in `keys`, fills a new testnet with this many keys, and measures it.
+/// For each number in `keys`, fills a new testnet with that many keys and measures the testnet.
 ///
 /// # Errors
 /// If a command fails, or a step takes too long.
@@ -123,8 +123,8 @@ impl Checkpoints {
         Ok(Self { count: sample("count"), seconds: sample("sum"), mib: written_mib(pid, "checkpoint")? })
     }
 
-    /// The mean duration of a checkpoint and the mean MiB that a checkpoint wrote, between the
-    /// readings `self` and `later`.
+    /// The mean duration and the mean MiB written per checkpoint, between the readings `self` and
+    /// `later`.
     fn mean_until(&self, later: &Self) -> (f64, f64) {
         let count = later.count - self.count;
         ((later.seconds - self.seconds) / count, (later.mib - self.mib) / count)
@@ -147,15 +147,15 @@ fn store_state(net: &Net<'_>, runtime: &Runtime, client: &Client) -> Result<(), 
     })
 }
 
-/// The longest time without a commit while a member rotates its own keys, under the load of one
-/// client.
+/// Rotates a member's cryptographic keys while one client writes. Returns the longest gap between
+/// commits.
 fn pause(net: &Net<'_>, runtime: &Runtime, client: &Client) -> Result<f64, String> {
     let epoch = net.status_of(0, "epoch")?;
     let change = || {
         let node = format!("node{CHANGED}");
         net.run(&[&["member", "rotate", "--dir", &node], &AS_OPERATOR[..]].concat())?;
         net.wait_until("all members vote in the next epoch", STEP_LIMIT, |net| {
-            // Pause between requests for the status, since they take CPU time from the members.
+            // Pause between status requests, which cost the members CPU time.
             std::thread::sleep(Duration::from_millis(100));
             let epochs = net.statuses("epoch").unwrap_or_default();
             epochs.iter().all(|now| *now > Some(epoch)) && net.run(&["status"]).is_ok()
@@ -174,8 +174,8 @@ fn pause(net: &Net<'_>, runtime: &Runtime, client: &Client) -> Result<f64, Strin
     })
 }
 
-/// Removes a member's data directory, and returns how many seconds the member then needs until it
-/// has executed as many blocks as the others.
+/// Removes a member's data directory, and returns how many seconds the member then takes to catch
+/// up with the others.
 fn refill(net: &Net<'_>) -> Result<f64, String> {
     let node = format!("node{CHANGED}");
     net.stop(CHANGED)?;

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 const MEMBERS: usize = 4;
-/// The approximate number of readings of memory and disk in one run.
+/// Roughly how many times a run samples memory and disk usage.
 const READING_COUNT: u32 = 120;
 
 /// Memory and disk usage of all members at one moment.

@@ -23,13 +23,13 @@ pub(crate) fn percentiles(mut values: Vec<f64>) -> String {
     [50, 90, 100].map(|percent| format!("{:.0}", at(percent))).join(" | ")
 }
 
-/// The median of one figure of the samples.
+/// The median of the figure that `of` extracts from each sample.
 fn median(samples: &[Sample], of: impl Fn(&Sample) -> f64) -> f64 {
     spread(samples.iter().map(of).collect()).0
 }
 
-/// A table with one row for each case. The table has only medians. The chart also shows the spread,
-/// and the progress on stderr shows all figures.
+/// Formats a table of medians, with one row per case. The spread appears in the chart, and the
+/// individual figures in the progress output on stderr.
 pub(crate) fn text(cases: &[Case], samples: &[Vec<Sample>]) -> String {
     let mut text =
         String::from("| case | tx/s | p50, ms | p99, ms | CPU-s per 1,000 |\n|---|---|---|---|---|\n");

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 const LOAD: Load = Load { clients: 256, size: 128, keys: 16, appends: None, reads: None };
 
-/// Loads a testnet for the time `duration`. Then verifies the ledger of one member `runs` times in
+/// Puts a testnet under load for `duration`. Then verifies the ledger of one member `runs` times in
 /// each mode.
 ///
 /// # Errors

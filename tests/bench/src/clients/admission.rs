@@ -15,17 +15,17 @@ use std::sync::Arc;
 use std::time::Instant;
 
 const CREATED: u64 = 1_000_000;
-/// How many times one measurement repeats its work: first with signature checks, then without them,
-/// which is faster.
+/// How many times a measurement repeats its work. The first count applies with signature checks,
+/// and the second to the faster work without them.
 const REPEATS: [usize; 2] = [1, 25];
 
-/// A ledger with registered clients, and a transaction of each sender.
+/// A ledger with registered clients, and a transaction from each sender.
 pub(super) struct Admitting {
     machine: Machine,
     gateway: AdmissionControl,
     members: Members,
     transactions: Vec<SignedTransaction>,
-    /// A block in which all transactions have expired, so that its execution only checks them.
+    /// A block of expired transactions. Executing the block checks them but does not apply them.
     block: Arc<HashedBatch>,
 }
 
@@ -67,9 +67,9 @@ impl Admitting {
         }
     }
 
-    /// Returns three durations, in microseconds per transaction. The first is for admission by a
-    /// gateway. The second is for admission without the signature check. The third is for the
-    /// checks by a replica that executes all transactions in one block.
+    /// Returns the microseconds per transaction for three tasks: admission at a gateway, admission
+    /// without the signature check, and the checks that a replica makes when it executes all the
+    /// transactions as one block.
     ///
     /// # Panics
     /// If a gateway refuses a transaction.

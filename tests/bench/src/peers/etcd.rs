@@ -24,7 +24,7 @@ struct PutRequest {
     value: Vec<u8>,
 }
 
-/// An answer, whose content does not matter here.
+/// The response to a put. The benchmark ignores its fields.
 #[derive(Clone, PartialEq, Message)]
 struct PutResponse {}
 
@@ -39,7 +39,7 @@ pub(super) struct Etcd {
 }
 
 impl Etcd {
-    /// Starts the nodes. They may need a moment until they take writes.
+    /// Starts the nodes. They may not accept writes immediately.
     pub(super) fn start() -> Result<Self, String> {
         let version = version()?;
         let place = tempfile::tempdir().map_err(|why| why.to_string())?;
@@ -98,7 +98,7 @@ fn version() -> Result<String, String> {
         .ok_or_else(|| "`etcd --version` names no version".to_owned())
 }
 
-/// Addresses on loopback whose ports were free just now.
+/// Returns `count` loopback addresses whose ports were free during the call.
 fn free_addresses(count: usize) -> Result<Vec<SocketAddr>, String> {
     // All sockets stay open until the end, so that no port is chosen twice.
     let held = (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<Vec<_>, _>>();

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 use tokio::task::JoinSet;
 
-/// Filling takes at least this many transactions, so that there are checkpoints meanwhile.
+/// The minimum number of transactions used to fill a ledger, so that checkpoints occur while it
+/// fills.
 const TRANSACTIONS: u64 = 1_000;
 const IN_FLIGHT: usize = 4;
 
@@ -30,8 +31,8 @@ pub(super) async fn fill(client: &Client, keys: u64, size: usize) -> Result<(), 
     Ok(())
 }
 
-/// A different key for each number. The odd factor turns neighbouring numbers into keys that are
-/// far apart.
+/// Maps each `number` to a distinct key. Multiplying by an odd factor turns neighbouring numbers
+/// into keys that are far apart.
 fn key(number: u64) -> Vec<u8> {
     format!("size/{:016x}", number.wrapping_mul(0x9e37_79b9_7f4a_7c15)).into_bytes()
 }
