@@ -1,6 +1,5 @@
-//! 35: a member that has lost nothing sends RECOVER repeatedly, each time for a new store.
-//! RECOVER needs only the member's key (L2), and each RECOVER that the ledger accepts ends an
-//! epoch.
+//! 35: a member that has lost no data sends RECOVER repeatedly, naming a new store each time.
+//! RECOVER needs only the member's key (L2), and every accepted RECOVER ends an epoch.
 
 use crate::governance::{CallResult, GovernanceCaller};
 use crate::report::Report;

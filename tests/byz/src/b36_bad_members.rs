@@ -1,6 +1,6 @@
-//! 36: an operator proposes members whose keys are weak, in use, or not their own (G5).
-//! If the ledger accepted such a proposal, the member would join at once, because the proposal
-//! includes a READY and needs no other operator's approval.
+//! 36: an operator proposes members whose keys are weak, are already in use, or belong to someone
+//! else (G5). If the ledger accepted such a proposal, the member would join at once, because the
+//! proposal includes a READY and needs no other operator's approval.
 
 use crate::b40_malformed_frames::NEUTRAL;
 use crate::governance::{CallResult, GovernanceCaller};
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_millis(20);
 /// The neutral element of the curve as a public key. Under the rules of ZIP-215 alone, [`NEUTRAL`]
-/// would be a valid signature of this key for every message.
+/// would be a valid signature by this key on every message.
 const WEAK: PublicKey = {
     let mut bytes = [0; 32];
     bytes[0] = 1;
@@ -24,7 +24,8 @@ const WEAK: PublicKey = {
 enum Flaw {
     WeakVoteKey,
     WeakTransportKey,
-    /// The key of another member. The proposed member has no proof of possession for this key.
+    /// The key belongs to another member. The proposed member has no proof of possession for this
+    /// key.
     ForeignKey,
     /// The operator's own key, with a valid proof of possession.
     KeyInUse,
@@ -45,8 +46,8 @@ const FLAWS: [Flaw; 7] = [
     Flaw::OtherStore,
 ];
 
-/// Proposes members in rounds, with one proposal for each flaw. `report` counts a round if the
-/// ledger has refused all proposals of that round.
+/// Proposes members in rounds, with one proposal for each flaw. A round is recorded in `report` if
+/// the ledger refused all of its proposals.
 pub(crate) async fn propose(mut caller: GovernanceCaller, report: Arc<Report>) {
     for round in 0_u64.. {
         let mut refused = 0;

@@ -1,6 +1,6 @@
-//! 37: a member keeps using its replaced key.
-//! Before each vote it sends a contradicting vote under the old key (G4). A peer that still
-//! accepted the old key would take the two votes for evidence of equivocation.
+//! 37: a member keeps using its old key after a key rotation. Before each vote it sends a
+//! contradicting vote under the old key (G4). A peer that still accepted the old key would take the
+//! two votes for evidence of equivocation.
 
 use crate::outgoing::FrameLie;
 use quorate_codec::encode_message;
@@ -10,7 +10,7 @@ use quorate_types::{Digest, Epoch, LedgerId, Message, SignedStatement, Statement
 
 pub(crate) struct RetiredKey {
     pub(crate) ledger: LedgerId,
-    /// The member's vote key in the first epoch, which it later replaces.
+    /// The vote key that the member uses in the first epoch and later replaces.
     pub(crate) key: Ed25519Signer,
 }
 

@@ -1,6 +1,5 @@
-//! 40: a member sends frames that are almost valid.
-//! They are truncated, or they have trailing bytes, invalid tags, lists out of order, or signatures
-//! that were changed without the key.
+//! 40: a member sends frames that are almost valid. They are truncated, or they have trailing
+//! bytes, invalid tags, lists out of order, or signatures altered without the private key.
 
 use crate::outgoing::FrameLie;
 use quorate_codec::encode_message;
@@ -13,7 +12,7 @@ const ORDER: [u8; 32] = [
     0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x10,
 ];
 
-/// The permille of messages before which the member sends a malformed copy.
+/// The probability, in permille, that the member precedes a message with a malformed copy.
 const CHANCE_PERMILLE: u64 = 200;
 
 pub(crate) struct MalformedFrames;
@@ -38,7 +37,7 @@ pub(crate) const NEUTRAL: Signature = {
     Signature(bytes)
 };
 
-/// All malformed variants of a message. Replicas must accept none of them as a message of the
+/// All malformed variants of `message`. Replicas must not accept any of them as coming from the
 /// signer.
 pub(crate) fn malformed(message: &Message, honest: &[u8]) -> Vec<Vec<u8>> {
     let mut frames = vec![Vec::new(), [honest, &[0]].concat(), honest[..honest.len() - 1].to_vec()];

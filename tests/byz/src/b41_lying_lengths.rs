@@ -1,7 +1,6 @@
-//! 41: a member sends wrong lengths.
-//! Some lists claim to be longer than their frame or than the memory, or have a length that is
-//! negative as a signed number. Some frames and prefaces announce more bytes than are allowed, or
-//! more than follow.
+//! 41: a member sends wrong lengths. Some lists declare a length that exceeds their frame, exceeds
+//! the available memory, or is negative when read as a signed integer. Some frames and prefaces
+//! announce more bytes than are allowed, or more than follow.
 
 use crate::link::Dialler;
 use crate::outgoing::FrameLie;
@@ -14,10 +13,10 @@ use std::time::Duration;
 
 /// Lengths that no valid list has.
 const LENGTHS: [u64; 6] = [u64::MAX, 1 << 63, (1 << 63) - 1, 1 << 32, 1 << 29, 100_000];
-/// Wrong lengths of a frame or preface: −1, the minimum and the maximum as signed numbers, and 16
-/// MiB.
+/// Invalid lengths for a frame or preface: −1, `i32::MIN`, `i32::MAX` and 16 MiB.
 const ANNOUNCED: [u32; 4] = [u32::MAX, 1 << 31, (1 << 31) - 1, 1 << 24];
-/// The permille of messages before which the member sends a frame with a wrong length.
+/// The probability, in permille, that the member precedes a message with a frame that declares a
+/// wrong length.
 const CHANCE_PERMILLE: u64 = 100;
 /// The pause between two connections.
 const PAUSE: Duration = Duration::from_millis(300);

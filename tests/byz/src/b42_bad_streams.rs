@@ -1,4 +1,4 @@
-//! 42: a peer sends one byte at a time, opens streams without end, or never reads.
+//! 42: a peer sends one byte at a time, opens streams endlessly, or never reads.
 
 use crate::link::Dialler;
 use crate::report::Report;
@@ -12,11 +12,11 @@ use std::time::Duration;
 const ATTACK_TIME: Duration = Duration::from_millis(1_500);
 /// The pause between two bytes.
 const BYTE_INTERVAL: Duration = Duration::from_millis(20);
-/// The pause between two connections. It lets the node of the Byzantine member connect to the peer
-/// as usual.
+/// The pause between two attack connections, during which the Byzantine member's node can connect
+/// to the peer as usual.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Opens one connection after the other, each with one attack.
+/// Connects to `peer` repeatedly, and runs one attack on each connection.
 pub(crate) async fn dial(dialler: Arc<Dialler>, peer: ReplicaId, mut random: Random, report: Arc<Report>) {
     loop {
         let abuse = async {
@@ -75,8 +75,8 @@ async fn flood(dialler: &Dialler, peer: ReplicaId, report: &Report) -> Option<()
     Some(())
 }
 
-/// Opens the three streams of a member and never reads, so that the peer's messages pile up in the
-/// peer's buffers.
+/// Opens the three streams that an honest member would open, but never reads, so that the peer's
+/// messages pile up in the peer's buffers.
 async fn never_read(dialler: &Dialler, peer: ReplicaId, report: &Report) -> Option<()> {
     let (connection, _send, _receive) = dialler.exchange_prefaces(peer).await?;
     let mut streams = Vec::new();

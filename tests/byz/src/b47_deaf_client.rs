@@ -17,10 +17,12 @@ const RECEIVE_BUFFER: u32 = 4_096;
 const CALLS: u32 = 200;
 /// The time that a connection stays open after its last call.
 const OPEN_AFTER_LAST_CALL: Duration = Duration::from_secs(2);
-/// The time limit of a write. A gateway may stop reading from a client that reads no answers.
+/// The write timeout. A write can block because a gateway may stop reading from a client that never
+/// reads its answers.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Submits on one connection after the other, each with its own session, until the process ends.
+/// Submits transactions on successive connections until the process ends. Each connection uses its
+/// own session.
 pub(crate) async fn submit(place: Place, endpoint: String, mut random: Random, report: Arc<Report>) {
     loop {
         let session = random.any();

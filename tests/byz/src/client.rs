@@ -20,7 +20,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const ATTACKERS_PER_GATEWAY: u64 = 4;
 /// The behaviours of clients, except those of [`Flood`].
 const BEHAVIOURS: [u16; 4] = [35, 36, 46, 47];
-/// The validity of a transaction, in milliseconds.
+/// How long a transaction remains valid, in milliseconds.
 const VALID_MS: u64 = 60_000;
 
 /// The ledger to attack: its gateways, its genesis and the client's key.
@@ -59,7 +59,7 @@ impl Place {
         self.sign(session, number, operation::APP, Operations(vec![put]).to_payload())
     }
 
-    /// A signed transaction for an application.
+    /// Signs a transaction that sends `payload` to the application `app`.
     pub(crate) fn sign(&self, session: u64, number: u64, app: &str, payload: Vec<u8>) -> SignedTransaction {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let now = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);

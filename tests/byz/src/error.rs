@@ -1,4 +1,4 @@
-//! The errors with which a Byzantine process fails to start.
+//! Errors that prevent a Byzantine process from starting.
 
 use quorate_crypto::KeyError;
 use quorate_node::NodeError;

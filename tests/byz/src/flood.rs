@@ -15,10 +15,11 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 /// The number of invalid transactions that a flood signs in advance and then repeats. Signing costs
-/// as much as verifying, so with new transactions the client would work as hard as the gateway.
+/// as much as verifying, so a client that signed each transaction afresh would work as hard as the
+/// gateway.
 const SIGNED_IN_ADVANCE: u64 = 1_024;
-/// The number of sessions in one flood. Four floods at each of four gateways make 1,024 sessions,
-/// the most that one client may have.
+/// The number of sessions in one flood. With four floods at each of four gateways, the total is
+/// 1,024 sessions, the most that one client may have.
 const SESSIONS: u64 = 64;
 /// The size of a huge value, in bytes. The ledger still accepts values of this size.
 const HUGE_BYTES: usize = 200_000;
@@ -30,13 +31,13 @@ const FAR_NUMBER: u64 = 1 << 40;
 pub(crate) enum Flood {
     /// 50: invalid signatures.
     Junk,
-    /// 51: valid transactions of many sessions, which all execute.
+    /// 51: valid transactions from many sessions. The ledger executes every one.
     Good,
     /// 52: every second signature is invalid.
     Half,
     /// 53: valid transactions of almost the maximum size.
     Huge,
-    /// 56: valid signatures, but numbers that the ledger refuses.
+    /// 56: valid signatures, but transaction numbers that the ledger refuses.
     Hopeless,
 }
 
@@ -90,8 +91,8 @@ impl Flood {
     }
 }
 
-/// Creates the transactions of a flood. It repeats refused transactions, because a session goes on
-/// only if the ledger executes each of its numbers.
+/// Generates the transactions of a flood. Refused transactions are resent, because a session cannot
+/// advance past a transaction number that the ledger has not executed.
 struct Supply {
     flood: Flood,
     place: Place,
@@ -152,7 +153,7 @@ impl Supply {
         }
     }
 
-    /// After a stream has ended, repeats all transactions without an answer.
+    /// Queues all unanswered transactions for resending after a stream has ended.
     fn unanswered(&self) {
         let mut state = self.state();
         let waiting = std::mem::take(&mut state.waiting);

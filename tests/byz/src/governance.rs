@@ -1,4 +1,4 @@
-//! Submits governance calls with any key.
+//! Submits governance calls signed with an arbitrary key.
 
 use crate::client::Place;
 use quorate_api::v1::{GetStatusRequest, SubmitAndWaitRequest, ledger_client::LedgerClient, outcome};
@@ -17,7 +17,7 @@ pub(crate) enum CallResult {
     Done,
     /// A gateway or the ledger refused the call.
     Refused,
-    /// No answer came, or an answer that does not say whether the ledger accepts the call.
+    /// Either no answer arrived, or the answer does not say whether the ledger accepted the call.
     Unknown,
 }
 

@@ -1,5 +1,5 @@
-//! The part of HTTP/2 (RFC 9113) that a client needs if it never reads. HTTP/2 libraries always
-//! read the answers, so this client cannot use one.
+//! The subset of HTTP/2 (RFC 9113) needed by a client that never reads. Such a client cannot use an
+//! HTTP/2 library, because libraries always read the responses.
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;

@@ -1,5 +1,6 @@
-//! A QUIC client with a member's transport key. It starts a connection like an honest member, and
-//! can then send anything. So the released node needs no code for these attacks.
+//! A QUIC client that authenticates with a member's transport key. It opens a connection as an
+//! honest member would, and can then send arbitrary bytes. Having a separate client keeps attack
+//! code out of the released node.
 
 use crate::error::ByzError;
 use quinn::{Connection, Endpoint, RecvStream, SendStream, TransportConfig, VarInt};
@@ -107,8 +108,8 @@ fn preface(trust: &TrustRoot, name: &str) -> Vec<u8> {
 }
 
 impl Dialler {
-    /// Uses the addresses in a member's configuration and genesis. Must be called on a Tokio
-    /// runtime.
+    /// Creates a dialler that takes the peers' addresses from a member's configuration and genesis.
+    /// Must be called on a Tokio runtime.
     pub(crate) fn new(
         config: &FileConfig,
         trust: &TrustRoot,

@@ -1,6 +1,6 @@
-//! Runs Byzantine members and clients as real processes, for tests. They use the adversaries of the
-//! simulator with a real key, and attacks that need real sockets. Behaviours are numbered as in
-//! docs/assurance.md. This program is never part of a release.
+//! Runs Byzantine members and clients as real processes, for tests. These processes run the
+//! simulator's adversaries with a real key, and add attacks that need real sockets. Behaviours are
+//! numbered as in docs/assurance.md. This program is never part of a release.
 
 mod b35_recover_storm;
 mod b36_bad_members;
@@ -109,7 +109,7 @@ fn run(command: Command) -> Result<(), ByzError> {
             }
         }
     });
-    // Do not wait for the tasks of the attacks, which still use their sockets.
+    // Do not wait for the attack tasks, which are still using their sockets.
     runtime.shutdown_background();
     done?;
     report.write()?;
@@ -124,7 +124,7 @@ fn die_with(parent: u32) -> Result<(), ByzError> {
     if std::os::unix::process::parent_id() == parent { Ok(()) } else { Err(ByzError::ParentEnded) }
 }
 
-/// Resolves at SIGTERM or SIGINT.
+/// Resolves when the process receives SIGTERM or SIGINT.
 fn stop_signal() -> std::io::Result<impl Future<Output = ()> + Send + 'static> {
     use tokio::signal::unix::{SignalKind, signal};
     let mut terminate = signal(SignalKind::terminate())?;

@@ -1,5 +1,5 @@
-//! Runs a Byzantine member: the real node with its real key, and an adversary that replaces its
-//! messages.
+//! Runs a Byzantine member: the real node with its real key, and an adversary that replaces the
+//! node's outgoing messages.
 
 use crate::b37_retired_key::RetiredKey;
 use crate::error::ByzError;
@@ -15,7 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// The behaviours that this program implements itself. They act on frames and connections, or need
-/// a replaced key.
+/// a key that has been rotated out.
 const FRAME_BEHAVIOURS: [u16; 5] = [37, 40, 41, 42, 54];
 
 fn key(config: &FileConfig, file: &str) -> Result<Ed25519Signer, ByzError> {

@@ -1,4 +1,4 @@
-//! Replaces the messages that leave the honest engine of a Byzantine member.
+//! Intercepts and replaces the messages sent by the honest engine inside a Byzantine member.
 
 use crate::b37_retired_key::RetiredKey;
 use crate::b40_malformed_frames::MalformedFrames;
@@ -14,18 +14,19 @@ use quorate_types::{Message, ReplicaId};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The interval at which the adversary may add messages.
+/// The interval at which the adversary may inject messages.
 const UNSOLICITED_INTERVAL: Duration = Duration::from_millis(20);
-/// The maximum number of added messages that wait for the next honest one.
+/// The maximum number of injected messages that can be queued to go out with the next honest
+/// message.
 const MAX_UNSOLICITED: usize = 1_024;
 
 /// A behaviour that the simulator's adversary cannot implement, because the Byzantine member sends
-/// bytes that encode no [`Message`], or signs with a replaced key.
+/// bytes that encode no [`Message`], or signs with a retired key.
 pub(crate) trait FrameLie: Send {
     /// The number of the behaviour.
     fn way(&self) -> u16;
 
-    /// The additional frames to send before the honest frame of a message.
+    /// Returns extra frames to send before `honest`, the correct encoding of `message`.
     fn beside(&mut self, random: &mut Random, message: &Message, honest: &[u8]) -> Vec<Vec<u8>>;
 }
 
@@ -39,9 +40,9 @@ struct State {
     adversary: Adversary,
     frames: Vec<Box<dyn FrameLie>>,
     random: Random,
-    /// Messages that the adversary adds. They leave with the next honest message. If a separate
-    /// task sent them, that task would keep the port in use when an epoch ends, and the node of the
-    /// next epoch could not open the port.
+    /// Messages that the adversary injects. They are sent along with the next honest message. If a
+    /// separate task sent them, that task would keep the port in use when an epoch ends, and the
+    /// node of the next epoch could not open the port.
     unsolicited: Vec<(ReplicaId, Message)>,
 }
 
@@ -87,7 +88,7 @@ impl Liar {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The frames of a message: the malformed ones that precede it, then the message itself.
+    /// The frames to send for `message`: any malformed frames first, then the correct one.
     fn frames(&self, state: &mut State, message: &Message) -> Vec<Bytes> {
         let honest = encode_message(message);
         let mut frames = Vec::new();
@@ -113,7 +114,8 @@ impl Liar {
         });
     }
 
-    /// Collects added messages and updates the report, until the process ends.
+    /// Collects the messages that the adversary injects and updates the report, until the process
+    /// ends.
     pub(crate) async fn send_unsolicited(self: Arc<Self>) {
         let mut ticks = tokio::time::interval(UNSOLICITED_INTERVAL);
         loop {

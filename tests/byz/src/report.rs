@@ -21,12 +21,12 @@ impl Report {
         self.lies.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts an occurrence of a behaviour.
+    /// Counts one occurrence of behaviour `way`.
     pub(crate) fn lied(&self, way: u16) {
         *self.lies().entry(way).or_default() += 1;
     }
 
-    /// Sets the counts of these behaviours.
+    /// Overwrites the count of each behaviour in `lies`.
     pub(crate) fn set_counts(&self, lies: &BTreeMap<u16, u64>) {
         self.lies().extend(lies);
     }

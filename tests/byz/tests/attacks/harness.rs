@@ -14,13 +14,13 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The time limit of every wait. It exceeds the longest pause that V6 allows between two commits
-/// with the default timeouts.
+/// The time limit for every wait. The limit exceeds the longest gap between commits that V6 allows
+/// under the default timeouts.
 pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(60);
 /// The maximum resident memory of an honest process, in KiB.
 const MAX_RESIDENT_KIB: u64 = 256 * 1024;
 /// The maximum virtual memory of an honest process, in KiB. A message with a wrong length must not
-/// make it allocate memory, not even memory that it never touches.
+/// make the process allocate memory, not even memory that it never touches.
 const MAX_VIRTUAL_KIB: u64 = 768 * 1024;
 
 /// The running test holds this lock. Several testnets at a time would slow each other down, and
@@ -34,7 +34,7 @@ pub(crate) struct Plan {
     pub(crate) checkpoint_every: u64,
 }
 
-/// The honest program, in the build directory of `quorate-byz`.
+/// The path of the honest `quorate` binary, which is built next to `quorate-byz`.
 fn quorate() -> PathBuf {
     let path = Path::new(env!("CARGO_BIN_EXE_quorate-byz")).with_file_name("quorate");
     assert!(
@@ -55,8 +55,8 @@ pub(crate) struct Net {
 }
 
 impl Net {
-    /// Starts a testnet in which the member `liar` has these behaviours. The replicas listen on
-    /// 127.78.`number`.1.
+    /// Starts a testnet in which the member `liar` shows the behaviours in `ways`. The replicas
+    /// listen on 127.78.`number`.1.
     pub(crate) fn new(number: u8, plan: Plan, liar: usize, ways: &[u16]) -> Self {
         let mut net = Self::prepare(number, plan);
         net.honest = (0..plan.n).filter(|index| *index != liar).map(|index| (index, None)).collect();
@@ -74,7 +74,7 @@ impl Net {
         net
     }
 
-    /// Starts a testnet without the member `away`, whose key an attacker uses.
+    /// Starts a testnet but leaves the member `away` down, so that an attacker can use its key.
     pub(crate) fn without(number: u8, plan: Plan, away: usize) -> Self {
         let mut net = Self::prepare(number, plan);
         net.honest = (0..plan.n).filter(|index| *index != away).map(|index| (index, None)).collect();
@@ -180,8 +180,8 @@ impl Net {
         send(self.child(index), Signal::SIGCONT);
     }
 
-    /// Runs a Byzantine client with a new key at one gateway. An attack on all gateways would only
-    /// overload the machine, because every member verifies all transactions.
+    /// Runs a Byzantine client that attacks one gateway, signing with a new key. An attack on all
+    /// gateways would only overload the machine, because every member verifies all transactions.
     pub(crate) fn attack_as_new_client(&mut self, ways: &[u16]) {
         let key = self.place.path().join("deaf.pem");
         Ed25519Signer::generate().write_file(&key, None).unwrap();
@@ -205,7 +205,7 @@ impl Net {
         self.honest.iter().map(|(index, _)| members[*index].api.replace("http://", "")).collect()
     }
 
-    /// Starts clients at the honest gateways, once these listen.
+    /// Waits until the honest gateways are listening, then starts `count` clients that use them.
     pub(crate) fn load(&self, count: usize) -> Load {
         let endpoints = self.endpoints();
         until("the gateways listen", || {
@@ -220,7 +220,7 @@ impl Net {
         assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     }
 
-    /// Waits until all honest members have reached this epoch.
+    /// Waits until all honest members have reached `epoch`.
     pub(crate) fn until_epoch(&self, epoch: u64) {
         let endpoints = self.endpoints();
         until(&format!("epoch {epoch}"), || {
@@ -234,14 +234,14 @@ impl Net {
         epochs.expect("a replica answers")
     }
 
-    /// Whether each of these behaviours has occurred.
+    /// Whether every behaviour in `ways` has occurred.
     pub(crate) fn lied(&self, ways: &[u16]) -> bool {
         let Ok(text) = std::fs::read_to_string(self.report()) else { return false };
         let report: Value = serde_json::from_str(&text).unwrap();
         ways.iter().all(|way| report["lies"][way.to_string()].as_u64().is_some_and(|count| count > 0))
     }
 
-    /// Waits until each of these behaviours has occurred.
+    /// Waits until every behaviour in `ways` has occurred.
     pub(crate) fn until_lied(&self, ways: &[u16]) {
         let start = Instant::now();
         while !self.lied(ways) {
@@ -301,16 +301,17 @@ impl Net {
         eprintln!("{report}");
     }
 
-    /// Ends the test: waits until all honest members have executed the same blocks while the
-    /// Byzantine process still runs, stops them, and compares their ledgers with the receipts.
+    /// Ends the test. With the Byzantine process still running, waits until all honest members have
+    /// executed the same blocks. Then stops the members and checks their ledgers against
+    /// `receipts`.
     pub(crate) fn verify_ledgers(mut self, receipts: Vec<Receipt>) {
         let honest = self.end();
         let blocks = verify_members(&self.dir(), &honest, &receipts).unwrap();
         eprintln!("{blocks} blocks, {} receipts", receipts.len());
     }
 
-    /// Like [`Net::verify_ledgers`], for a ledger whose members have changed. `quorate verify`
-    /// checks the blocks, because it follows the epochs from the genesis.
+    /// Like [`Net::verify_ledgers`], for a ledger whose members have changed. Checks the blocks
+    /// with `quorate verify`, which can follow the epoch changes from the genesis onwards.
     pub(crate) fn judge_epochs(mut self, receipts: Vec<Receipt>) {
         let honest: Vec<String> = self.end().iter().map(|index| format!("node{index}")).collect();
         for node in &honest {

@@ -9,15 +9,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// The longest pause between two commits. V6 allows (n − q + 2) times the longest view timeout of 8
-/// s, which is 32 s for seven members. The other 8 s are for round trips.
+/// The longest permitted gap between two commits. V6 allows (n − q + 2) times the maximum view
+/// timeout (8 s). For seven members, that comes to 32 s. The remaining 8 s allow for round trips.
 const NEXT_COMMIT: Duration = Duration::from_secs(40);
 
 /// The state that clients share with the test.
 #[derive(Default)]
 struct Shared {
     stopped: AtomicBool,
-    /// The number of acknowledged transactions of each client.
+    /// How many transactions have been acknowledged, per client.
     acknowledged: Vec<AtomicU64>,
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct Load {
 
 impl Load {
     /// Starts `count` clients with new keys. The first byte of every second key is below 128;
-    /// behaviour 16 censors these clients.
+    /// behaviour 16 censors the clients with such keys.
     pub(crate) fn start(net: &Path, endpoints: Vec<String>, count: usize) -> Self {
         let acknowledged = (0..count).map(|_| AtomicU64::default()).collect();
         let shared = Arc::new(Shared { stopped: AtomicBool::default(), acknowledged });
@@ -64,13 +64,14 @@ impl Load {
         Self { shared, clients }
     }
 
-    /// Waits until `more` further transactions are acknowledged. Fails if none is acknowledged for
-    /// the time [`NEXT_COMMIT`].
+    /// Waits until `more` further transactions are acknowledged. Fails if none is acknowledged
+    /// within [`NEXT_COMMIT`].
     pub(crate) fn progress(&self, more: u64) {
         self.until_risen(more, || self.shared.sum());
     }
 
-    /// Like [`Load::progress`], but for each client, so that a censored client fails the test.
+    /// Like [`Load::progress`], but requires progress from every client, so that a censored client
+    /// fails the test.
     pub(crate) fn progress_of_everyone(&self, more: u64) {
         for client in 0..self.shared.acknowledged.len() {
             self.until_risen(more, || self.shared.of(client));
@@ -102,7 +103,7 @@ impl Load {
     }
 }
 
-/// A new key whose first byte is below 128 if `lower` is set, else at or above it.
+/// Generates a key whose first byte is below 128 if `lower` is true, and at least 128 otherwise.
 fn key_in_half(lower: bool) -> Ed25519Signer {
     let mut keys = std::iter::repeat_with(Ed25519Signer::generate);
     keys.find(|key| (key.public_key().0[0] < 128) == lower).unwrap()

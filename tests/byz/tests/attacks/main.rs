@@ -1,6 +1,6 @@
 //! Runs testnets of real processes in which one member or client is Byzantine. Each test checks
-//! that clients get receipts, that the honest replicas live and have equal ledgers, and that the
-//! Byzantine process did lie.
+//! that clients get receipts, that the honest replicas stay up and have identical ledgers, and that
+//! the Byzantine process did lie.
 
 mod harness;
 mod load;
@@ -29,7 +29,7 @@ fn one_member_equivocates() {
 
 /// Forces up to 20 view changes, until the Byzantine member has shown all behaviours in `ways`. The
 /// member is the primary of view 1 and of every fourth view after it. A single view change may not
-/// give it the chance to tell every lie.
+/// give the member the chance to tell every lie.
 fn with_view_changes(number: u8, checkpoint_every: u64, ways: &[u16]) {
     let liar = 1;
     let mut net = Net::new(number, Plan { n: 4, checkpoint_every }, liar, ways);
@@ -59,7 +59,7 @@ fn one_member_sends_two_view_changes_and_a_wrong_new_view() {
     with_view_changes(3, 128, &[21, 23, 26, 27]);
 }
 
-/// One of seven members lies to peers that catch up, while another is killed and restarted
+/// One of seven members lies to peers that catch up, while another member is killed and restarted
 /// repeatedly.
 #[test]
 fn one_member_sends_wrong_repairs() {
@@ -109,8 +109,8 @@ fn one_member_is_silent_after_its_new_view() {
     with_view_changes(11, 128, &[28]);
 }
 
-/// The member sends COMMITs without a certificate, and votes in the names of others, from other
-/// views and for other ledgers. It sends nothing to one of its peers.
+/// The member sends COMMITs without a certificate. It also sends votes that bear other members'
+/// names, come from other views, or belong to other ledgers. It sends nothing to one of its peers.
 #[test]
 fn one_member_sends_votes_that_do_not_count() {
     let ways = [4, 6, 7, 8, 19];
@@ -159,8 +159,8 @@ fn clients_flood_and_read_no_answers() {
     net.verify_ledgers(load.stop());
 }
 
-/// With a member's key, an attacker can end a few epochs by RECOVER. Then the ledger refuses more
-/// for an hour.
+/// With a member's key, an attacker can end a few epochs by sending RECOVER. The ledger then
+/// refuses further RECOVERs for an hour.
 #[test]
 fn one_member_recovers_repeatedly() {
     let mut net = Net::without(12, Plan { n: 4, checkpoint_every: 16 }, 0);
@@ -178,7 +178,8 @@ fn one_member_recovers_repeatedly() {
     net.judge_epochs(load.stop());
 }
 
-/// An operator cannot add members whose keys are weak, in use, or not their own.
+/// An operator cannot add members whose keys are weak, are already in use, or belong to someone
+/// else.
 #[test]
 fn one_operator_proposes_bad_members() {
     let mut net = Net::without_liar(13, Plan { n: 4, checkpoint_every: 16 });
@@ -187,13 +188,13 @@ fn one_operator_proposes_bad_members() {
     load.progress(100);
     net.until_lied(&[36]);
     net.end_of_liar();
-    // `verify_ledgers` accepts only certificates of the genesis members. So it also shows that the
-    // members have not changed.
+    // `verify_ledgers` accepts only certificates signed by the genesis members, so its success also
+    // shows that the membership has not changed.
     net.verify_ledgers(load.stop());
 }
 
-/// A member also signs with its replaced key. No replica may count these votes, or take them for
-/// evidence of equivocation.
+/// After a key rotation, a member also signs votes with its old key. Replicas must neither count
+/// those votes nor treat them as evidence of equivocation.
 #[test]
 fn one_member_signs_with_a_retired_key() {
     let net = Net::new(14, Plan { n: 4, checkpoint_every: 16 }, 3, &[37]);
