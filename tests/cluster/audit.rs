@@ -71,7 +71,8 @@ fn a_stored_ledger_is_verified_with_nothing_but_the_genesis() {
     std::fs::write(&file, damaged).unwrap();
     let why = refused(&net, "node1");
     assert!(why.contains("is damaged at byte") && why.contains("blocks up to"), "{why}");
-    // Cut off most of the block file. The block to which the stored state belongs is then missing.
+    // Truncate most of the block file, so that the block at the height of the stored state is
+    // missing.
     std::fs::write(&file, &whole[..whole.len() / 8]).unwrap();
     let why = refused(&net, "node1");
     assert!(why.contains("the blocks end at"), "{why}");
@@ -95,8 +96,8 @@ fn equal_ledgers_compare_as_equal() {
     assert!(same["state"].as_str().unwrap().starts_with("equal after block "), "{same}");
 }
 
-/// The only replica of a ledger starts again from the same genesis with an empty data directory,
-/// and so signs two different histories.
+/// A ledger's only replica restarts from the same genesis with an empty data directory, so the
+/// replica signs two different histories.
 #[test]
 fn two_signed_histories_are_named() {
     let place = Place::beside_others(40);

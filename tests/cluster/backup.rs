@@ -126,7 +126,8 @@ fn a_damaged_or_empty_backup_is_refused() {
     net.succeed(&["backup", "restore", "copy", "--dir", "node1"]);
     let again = refused(&["backup", "restore", "copy", "--dir", "node1"]);
     assert!(again["what"].as_str().unwrap().contains("exists already"), "{again}");
-    // `backup verify` refuses a directory without a state, since no node can be restored from it.
+    // `backup verify` refuses a directory that holds no state, because such a directory cannot
+    // restore a node.
     let empty = place.path("empty");
     std::fs::create_dir_all(empty.join("blocks")).unwrap();
     let failure = refused(&["backup", "verify", empty.to_str().unwrap()]);
@@ -135,7 +136,7 @@ fn a_damaged_or_empty_backup_is_refused() {
 }
 
 /// A ledger with few transactions may have no checkpoint for weeks. A backup still contains every
-/// confirmed transaction that its node has, even if the node was killed.
+/// confirmed transaction that the source node holds, even if the node was killed.
 #[test]
 fn a_young_ledger_is_backed_up_and_restored() {
     let place = Place::beside_others(180);

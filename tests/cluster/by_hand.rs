@@ -30,13 +30,13 @@ pub(crate) fn free_port(address: &str) -> u16 {
     }
 }
 
-/// The options with which commands decrypt the keys of a ledger that [`set_up`] made.
+/// The command-line options that decrypt the keys created by [`set_up`].
 pub(crate) const SECRET: [&str; 2] = ["--passphrase-file", "words"];
 
 /// Sets up and starts a ledger of four members as docs/set-up.md describes, with encrypted keys.
-/// `options` are passed to `genesis new`. For each member's name, `api` returns additional lines of
-/// the section `[api]` in its configuration. The replicas listen on 127.77.`subnet`.1 to .4.
-/// Returns the replicas and their addresses.
+/// `options` are passed to `genesis new`. `api` maps a member's name to extra lines for the `[api]`
+/// section of that member's configuration. The replicas listen on 127.77.`subnet`.1 to .4. Returns
+/// the replicas and their addresses.
 pub(crate) fn set_up(
     place: &Place,
     subnet: u8,
@@ -97,8 +97,8 @@ fn four_operators_set_up_a_ledger() {
     let locked = place.fail(&[&["kv", "put", "deal", "broken"][..], &signing].concat(), 8);
     assert!(locked["what"].as_str().unwrap().contains("encrypted"), "{locked}");
     place.succeed(&["node", "status", "--dir", "alice"]);
-    // Dave's disk is lost. His node takes no transactions, so `node recover` also asks the members
-    // that the genesis lists.
+    // Dave's disk is lost. His node takes no transactions, so `node recover` also contacts the
+    // members listed in the genesis.
     let dave = &mut nodes.0[3];
     dave.kill().unwrap();
     dave.wait().unwrap();

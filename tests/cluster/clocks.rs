@@ -17,7 +17,7 @@ pub(crate) fn compile_shim(place: &Place) -> PathBuf {
     library
 }
 
-/// The clock of all processes of a test, which the test sets while they run.
+/// A clock shared by all processes of a test. The test can set it while they run.
 pub(crate) struct SharedClock(File);
 
 impl SharedClock {
@@ -31,7 +31,7 @@ impl SharedClock {
         clock
     }
 
-    /// Sets the clock. `ahead` is the difference from this machine's clock in seconds.
+    /// Sets the clock to `ahead` seconds ahead of this machine's clock.
     pub(crate) fn set(&self, ahead: i64) {
         self.0.write_all_at(&ahead.to_ne_bytes(), 0).unwrap();
     }

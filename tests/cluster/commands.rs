@@ -48,7 +48,7 @@ fn every_command_runs_against_a_live_testnet() {
     let put = net.json(&["kv", "put", "a", "1", "--receipt", "receipt.json"]);
     let txid = put["txid"].as_str().unwrap();
     run.insert("kv put".to_owned());
-    // This command ends the lock under which it runs.
+    // `lease end` ends the lease of the very lock that it runs under.
     net.succeed(&["lock", "job", "--", env!("CARGO_BIN_EXE_quorate"), "lease", "end", "job"]);
     run.insert("lease end".to_owned());
     for (command, arguments) in [
@@ -150,7 +150,7 @@ fn every_command_runs_against_a_live_testnet() {
         "node recover",
     ];
     run.extend(changes.map(str::to_owned));
-    // rules.rs tests raising the rules.
+    // rules.rs tests raising the rules version.
     run.insert("rules raise".to_owned());
     // The tests of `quorate-examples` read the state of an application.
     run.insert("app get".to_owned());
@@ -226,8 +226,8 @@ fn documents_match_their_schemas() {
         vec!["explain", "list"],
         vec!["schema"],
         vec!["version"],
-        // `testnet chaos` comes last, because commands that ran soon after it would still report
-        // the link faults that it causes.
+        // `testnet chaos` comes last, because any command run soon afterwards would still report
+        // the injected link faults.
         vec!["testnet", "chaos", "--for", "1s", "--load", "20"],
     ] {
         check(&place, &net.json(&arguments));

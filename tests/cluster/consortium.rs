@@ -21,7 +21,7 @@ fn new_key(net: &Net<'_>, file: &str) -> String {
     String::from_utf8(net.run(&["key", "new", "--out", file]).stdout).unwrap().trim().to_owned()
 }
 
-/// Lets one operator propose a change, and another one approve it. Returns the output of
+/// One operator proposes the change in `arguments`, and another approves it. Returns the output of
 /// `operator approve`.
 fn agree(net: &Net<'_>, arguments: &[&str]) -> Value {
     let proposed = net.json(&[arguments, &["--key", "keys/operator.pem"]].concat());
@@ -30,7 +30,7 @@ fn agree(net: &Net<'_>, arguments: &[&str]) -> Value {
     net.json(&["operator", "approve", id, "--key", "keys/operator3.pem"])
 }
 
-/// Writes to the ledger, and signs with the key file `key`.
+/// Writes to the ledger, signing with the key file `key`.
 fn write(net: &Net<'_>, key: &str) {
     net.json(&["topic", "append", "log", "entry", "--key", key]);
 }
@@ -77,7 +77,7 @@ async fn a_consortium_changes_for_a_year() {
     net.succeed(&["verify", "node0", "--replay"]);
 }
 
-/// An organisation brings two clients, an operator and a member. Returns the member's address.
+/// An organisation joins with two clients, an operator and a member. Returns the member's address.
 fn an_organisation_joins(net: &Net<'_>, nodes: &mut Nodes) -> String {
     let [shop, till, operator] = ["shop", "till", "acme"].map(|name| new_key(net, &format!("{name}.pem")));
     // A file as Excel writes it, with a byte-order mark, semicolons and Windows line ends.
@@ -102,7 +102,7 @@ fn an_organisation_joins(net: &Net<'_>, nodes: &mut Nodes) -> String {
     address
 }
 
-/// The organisation moves its node to another address, at which all others find it.
+/// The organisation moves its node to a new address, and all other members find the node there.
 fn a_member_moves(net: &Net<'_>, nodes: &mut Nodes, old: &str) {
     end(nodes.0.pop().unwrap());
     let new = format!("127.77.151.6:{}", free_port("127.77.151.6"));
@@ -161,10 +161,10 @@ fn operators_leave(net: &Net<'_>) {
     assert_eq!(names(&people["operators"]), ["operator"]);
 }
 
-/// A thief writes with the shop's key, and replaces it by a key that only the thief has. Meanwhile
-/// two programs of the shop take orders. The operator admits a new client with a new key, and
-/// removes the old client. One program is started again with the new key. The other changes to the
-/// new key when the ledger refuses the old one.
+/// A thief writes with the shop's key, then rotates it to a key that only the thief holds.
+/// Meanwhile, two of the shop's programs are taking orders. The operator admits a new client with a
+/// new key and removes the old client. One program is restarted with the new key. The other program
+/// switches keys when the ledger refuses the old key.
 async fn a_leaked_key_is_replaced(net: &Net<'_>) -> (Vec<Receipt>, Arc<TrustRoot>) {
     let public = new_key(net, "shop2.pem");
     let open = async |file: &str| {
@@ -204,7 +204,8 @@ async fn a_leaked_key_is_replaced(net: &Net<'_>) -> (Vec<Receipt>, Arc<TrustRoot
     for program in programs {
         taken.push(program.await.unwrap());
     }
-    // Each order is in the ledger once, in the order in which the program took it.
+    // The ledger holds each order exactly once, and preserves the sequence in which each program
+    // took its orders.
     let entries = net.json(&["topic", "read", "orders"]);
     let entries: Vec<&str> =
         entries["entries"].as_array().unwrap().iter().map(|entry| entry["entry"].as_str().unwrap()).collect();
@@ -216,8 +217,8 @@ async fn a_leaked_key_is_replaced(net: &Net<'_>) -> (Vec<Receipt>, Arc<TrustRoot
     (taken.concat(), trust)
 }
 
-/// Appends orders to a topic until the shop closes, and returns their receipts. Signs with the
-/// second key as soon as the program is started again, or the ledger refuses the first key.
+/// Appends orders to a topic until the shop closes, and returns their receipts. Switches from
+/// `keys[0]` to `keys[1]` once `restarted` is set or the ledger refuses `keys[0]`.
 async fn take_orders(
     program: usize,
     keys: [Client; 2],
@@ -247,8 +248,8 @@ async fn take_orders(
     receipts
 }
 
-/// Writes with a stolen key until the ledger refuses it ten times. Returns the block of the last
-/// write.
+/// Writes with a stolen key until the ledger refuses it ten times. Returns the block height of the
+/// last successful write.
 async fn steal(ledger: Client) -> u64 {
     let (mut last, mut refusals) = (0, 0);
     while refusals < 10 {

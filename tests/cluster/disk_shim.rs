@@ -1,5 +1,5 @@
-//! Simulates failing disks, full disks and power cuts for all processes of a test. It compiles and
-//! preloads `shim/disk.c`.
+//! Simulates failing disks, full disks and power cuts for all processes of a test, by compiling and
+//! preloading `shim/disk.c`.
 
 use crate::harness::Place;
 use std::fs::File;
@@ -33,7 +33,7 @@ pub(crate) struct Lost {
 }
 
 impl DiskShim {
-    /// Preloads the library into every process that the test starts from now on.
+    /// Preloads the disk shim into every process that the test starts from now on.
     pub(crate) fn preload(place: &mut Place) -> Self {
         let root = place.dir.path().canonicalize().unwrap();
         let library = root.join("disk.so");
@@ -80,8 +80,8 @@ impl DiskShim {
     }
 
     /// Applies a power cut to the files of killed processes. `keeps` decides for each unsynced
-    /// write whether the write survives. It also decides once for each directory whether the
-    /// unsynced changes of file names survive: creations, renamings and removals.
+    /// write whether the write survives. `keeps` is also called once per directory, to decide
+    /// whether the unsynced creations, renames and removals in that directory survive.
     pub(crate) fn cut_power(&self, mut keeps: impl FnMut() -> bool) -> Lost {
         let mut lost = Lost::default();
         for entry in std::fs::read_dir(&self.journals).unwrap() {
@@ -108,8 +108,8 @@ impl DiskShim {
             }
             std::fs::remove_file(journal).unwrap();
         }
-        // For each directory, the folder `names` contains a list of the unsynced changes of file
-        // names. The folder also contains links to the files that those changes removed or
+        // For each directory, the folder `names` contains a list of the unsynced changes to its
+        // entries. The folder also contains links to the files that those changes removed or
         // replaced. In sorted order, each list comes before its links.
         let mut entries: Vec<PathBuf> =
             std::fs::read_dir(&self.names).unwrap().map(|entry| entry.unwrap().path()).collect();
@@ -127,8 +127,8 @@ impl DiskShim {
     }
 }
 
-/// Undoes the changes of file names in `folder`, latest first. The file `lines` lists the changes.
-/// Returns the number of changes.
+/// Undoes the creations, renames and removals in `folder`, latest first. The file `lines` lists the
+/// changes. Returns the number of changes.
 fn take_names_back(lines: &Path, folder: &Path) -> usize {
     let text = std::fs::read_to_string(lines).unwrap();
     let kept = |id: &str| PathBuf::from(format!("{}.{id}", lines.display()));
@@ -149,7 +149,7 @@ fn take_names_back(lines: &Path, folder: &Path) -> usize {
 
 const SOURCE: &str = "../../tests/cluster/shim/disk.c";
 
-/// The records of a journal. The shim completes the record of a write before the write itself. So a
+/// Parses the records of a journal. The shim finishes recording a write before performing it. So a
 /// truncated record at the end belongs to a write that did not happen, and is left out.
 fn writes_of(bytes: &[u8]) -> Vec<Write> {
     let mut writes = Vec::new();

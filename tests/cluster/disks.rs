@@ -1,5 +1,5 @@
 //! Damages the files of a stopped replica and starts it again. The replica must repair itself or
-//! name the damaged file, and must never equivocate. The other replicas run on.
+//! name the damaged file, and must never equivocate. The other replicas keep running.
 
 use crate::by_hand::Nodes;
 use crate::harness::{Net, Place, copy, until};
@@ -28,8 +28,8 @@ enum Fate {
 /// Damages a file. The second argument says how many bytes at the start of the file are in use.
 type Damage = fn(&Path, usize);
 
-/// The number of bytes of complete frames in a numbered file (docs/formats.md). Log files are
-/// preallocated, and may end with frames of an earlier file.
+/// How many bytes of a numbered file (docs/formats.md) consist of complete frames. Log files are
+/// preallocated, so they may end with stale frames from an earlier file.
 fn framed(bytes: &[u8], ledger: LedgerId, file: u64) -> usize {
     let mut end = 0;
     while let Some(head) = bytes.get(end..end + 12) {
@@ -46,7 +46,7 @@ fn framed(bytes: &[u8], ledger: LedgerId, file: u64) -> usize {
     end
 }
 
-/// The number of bytes of a file that are in use.
+/// How many bytes of `file` are in use.
 fn counted(file: &Path, ledger: LedgerId) -> usize {
     let bytes = std::fs::read(file).unwrap();
     let name = file.file_stem().unwrap().to_string_lossy().into_owned();
@@ -135,7 +135,7 @@ fn fate(net: &Net<'_>) -> Fate {
             Some("normal") => {
                 let stable = status["nodes"][0]["stable"].as_u64().unwrap();
                 let from = *voting_from.get_or_insert(stable);
-                // Two checkpoints later, the replica has surely stored a new state.
+                // Two checkpoints later, the replica is certain to have stored a new state.
                 if stable > from + 2 * CHECKPOINT_EVERY {
                     stop(&mut nodes.0[0]);
                     return Fate::Votes;
@@ -160,8 +160,9 @@ fn every_damaged_file_is_repaired_or_named() {
     net.succeed(&["testnet", "kill", "2"]);
     let (data, image) = (net.dir().join("node2/data"), net.place.path("image"));
     copy(&data, &image);
-    // Files whose damage the replica cannot repair come first. After a repair the replica votes
-    // again. From then on the test must not restore the older image, which lacks the new votes.
+    // Start with the files that the replica cannot repair. After a successful repair, the replica
+    // casts new votes. From then on, the test must not restore the older image, which lacks those
+    // votes.
     let files: [(&str, &dyn Fn() -> PathBuf); 6] = [
         ("META.toml", &|| data.join("META.toml")),
         ("a handover", &|| newest(&data.join("handovers"))),
@@ -172,8 +173,8 @@ fn every_damaged_file_is_repaired_or_named() {
     ];
     let ledger = trust(&net.dir()).ledger();
     // If the kill interrupted a compaction of the log, the image still has the old log beside the
-    // new one. The old log is complete, so the replica may vote again whatever happens to the new
-    // one.
+    // new one. The old log is complete, so the replica may resume voting no matter how the new log
+    // is damaged.
     let mut between_two_logs = numbered(&image.join("wal")).len() > 1;
     let mut results = Vec::new();
     for (name, file) in files {
@@ -199,7 +200,7 @@ fn every_damaged_file_is_repaired_or_named() {
                 ("the log", Fate::Follows) => {}
                 // A truncated log looks as if a crash had interrupted its last write. The peers
                 // tell the replica about votes that it has lost (D6). If a stable checkpoint covers
-                // all lost votes, they no longer matter, and the replica votes again.
+                // all lost votes, the loss is harmless, and the replica votes again.
                 ("the log", Fate::Votes)
                     if old_log_left || what == "cut in half" || what.contains("middle") =>
                 {

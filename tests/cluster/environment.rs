@@ -1,5 +1,5 @@
-//! Tests commands in the environments in which people run them: empty variables, a home directory
-//! that cannot be used, and a program that was built anew.
+//! Tests commands under real-world conditions: empty environment variables, an unusable home
+//! directory, and a binary that has been rebuilt.
 
 use crate::harness::{Place, is_alive, until};
 use std::os::unix::fs::PermissionsExt;
@@ -76,7 +76,7 @@ fn a_restart_runs_the_program_that_was_built_meanwhile() {
     assert!(is_alive(replica));
     assert_eq!(std::fs::read_link(format!("/proc/{replica}/exe")).unwrap(), program);
     until("the replica votes", || net.status().0);
-    // While the compiler writes the program, its file is missing.
+    // Simulate a rebuild: the binary is missing while the compiler writes it.
     std::fs::remove_file(&program).unwrap();
     net.succeed(&["testnet", "restart", "0"]);
     until("the replica votes again", || net.status().0);

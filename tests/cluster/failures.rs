@@ -16,8 +16,8 @@ fn put(net: &Net<'_>, number: usize) -> u64 {
     done["height"].as_u64().unwrap()
 }
 
-/// Checks that every acknowledged write is in the ledger once, and that its receipt verifies with
-/// the genesis.
+/// Checks that every acknowledged write is in the ledger exactly once, and that its receipt
+/// verifies against the genesis.
 fn verify_ledger(net: &Net<'_>, acknowledged: usize) {
     for number in 0..acknowledged {
         let receipt = net.dir().join(format!("receipt{number}.json"));
@@ -144,8 +144,8 @@ fn a_replica_whose_log_does_not_sync_stops_with_74() {
     until("node2 votes again", || net.run(&["-q", "status"]).status.success());
 }
 
-/// With node3 down, every quorum needs node2, a backup. Each vote of node2 waits for a sync of its
-/// log, which takes 200 ms, so no write commits faster. A write may commit after a single sync,
+/// With node3 down, every quorum needs node2, a backup. Before each vote, node2 waits 200 ms for
+/// its log to sync, so no write can commit in less time. A write may commit after a single sync,
 /// because one sync can cover both the PREPARE and the COMMIT.
 #[test]
 fn commits_wait_for_log_syncs() {
@@ -261,12 +261,12 @@ fn a_replica_and_a_lock_outlive_a_full_disk_of_logs() {
     assert!(replica.0[0].try_wait().unwrap().is_none(), "the replica ended");
 }
 
-/// D5: two processes with one log and one key would equivocate.
+/// D5: two processes sharing a log and a key would equivocate.
 #[test]
 fn a_second_process_on_one_store_is_refused() {
     let place = Place::beside_others(65);
     let net = place.testnet(&[]);
-    // Use other ports, so that only the lock of the store can keep the second process from
+    // Use other ports, so that only the lock on the store can keep the second process from
     // starting.
     let mut second = net.command(&["-o", "json", "node", "run", "--dir", "node1"]);
     second.env("QUORATE_API__LISTEN", "127.77.65.9:0").env("QUORATE_PEER__LISTEN", "127.77.65.9:0");
@@ -274,7 +274,8 @@ fn a_second_process_on_one_store_is_refused() {
     assert_eq!(refused.status.code(), Some(9));
     let error: Value = serde_json::from_slice(&refused.stderr).unwrap();
     assert_eq!(error["code"], "Q0804", "{error}");
-    // The first process still votes: with node2 down, nothing commits without node1.
+    // Check that the first process still votes. With node2 down, a write can commit only if node1
+    // votes.
     net.succeed(&["testnet", "kill", "2"]);
     net.succeed(&["--timeout", "60s", "kv", "put", "still", "here"]);
 }

@@ -1,5 +1,5 @@
-//! Tests the gRPC API with a client that was generated from the proto file and uses the default
-//! settings of its library.
+//! Tests the gRPC API with a client generated from the proto file, using the gRPC library's default
+//! settings.
 
 use crate::harness::{Place, until};
 use futures_util::StreamExt;
@@ -22,7 +22,7 @@ async fn read(client: &mut LedgerClient<Channel>, query: Query) -> v1::ReadLocal
 fn a_generated_client_needs_no_settings() {
     let place = Place::beside_others(107);
     let net = place.testnet(&[]);
-    // Together these values have more than 4 MiB, the largest message that the client accepts.
+    // The values written below total more than 4 MiB, which is the client's maximum message size.
     let mut height = 0;
     for number in 10..28 {
         let value = "v".repeat(250_000);
@@ -84,8 +84,8 @@ fn a_generated_client_needs_no_settings() {
             })
             .collect();
         let mut other = client.clone();
-        // `select!` polls its branches in order. So the client sends `get_status` after all calls
-        // that wait.
+        // `select!` polls its branches in order. So the client sends `get_status` after all the
+        // calls that wait for an outcome.
         let status = tokio::select! {
             biased;
             outcome = waiting.next() => panic!("there is no such transaction: {outcome:?}"),

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 /// The time limit of every wait.
 pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(60);
 
-/// A temporary directory in which a test runs its commands. The home directory of the commands is
-/// inside it.
+/// A temporary directory in which a test runs its commands. It also contains the home directory
+/// that the commands use.
 pub(crate) struct Place {
     _turn: Turn,
     pub(crate) dir: tempfile::TempDir,
@@ -26,14 +26,14 @@ impl Place {
         Self::with(Kind::Alone, number)
     }
 
-    /// Like [`Place::new`], but for a test whose result does not depend on time. Such tests may run
-    /// at the same time, so each needs a `number` of its own.
+    /// Like [`Place::new`], but for a test whose result does not depend on timing. Such tests may
+    /// run at the same time, so each needs a `number` of its own.
     pub(crate) fn beside_others(number: u8) -> Self {
         Self::with(Kind::Busy, number)
     }
 
-    /// Like [`Place::beside_others`], but for a test that mostly waits. Such a test runs only
-    /// beside tests of the same kind.
+    /// Like [`Place::beside_others`], but for a test that mostly waits. Such a test runs
+    /// concurrently only with tests of the same kind.
     pub(crate) fn waiting(number: u8) -> Self {
         Self::with(Kind::Waiting, number)
     }
@@ -48,7 +48,7 @@ impl Place {
         self.dir.path().join(name)
     }
 
-    /// Prepares `quorate` with these arguments, in the directory of the test.
+    /// Builds a command that runs `quorate` with `arguments` in the test's directory.
     pub(crate) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
         command
@@ -89,11 +89,11 @@ impl Place {
         net
     }
 
-    /// Creates and starts a testnet that still has the first version of the rules, like a ledger
-    /// whose operators have replaced the program but not raised the rules.
+    /// Creates and starts a testnet that is still on version 1 of the rules, as if its operators
+    /// had upgraded the binary without raising the rules version.
     pub(crate) fn testnet_with_first_rules(&self, options: &[&str]) -> Net<'_> {
         let net = self.new_testnet(options);
-        // `testnet up --only` neither waits for the replicas nor raises the rules.
+        // `testnet up --only` neither waits for the replicas nor raises the rules version.
         self.succeed(&["testnet", "up", "net", "--detach", "--only", "0,1,2,3"]);
         until("all replicas vote", || net.status().0);
         net
@@ -178,8 +178,8 @@ impl Net<'_> {
     }
 
     /// Verifies the stored ledger of `node`. If the node has all blocks, also replays them. Returns
-    /// whether the node has all blocks. A node that lags at a change of members fetches a state
-    /// instead of the blocks that it lacks (T1).
+    /// whether the node has all blocks. Blocks can be missing because a node that is behind during
+    /// a membership change catches up by state transfer (T1).
     pub(crate) fn verify(&self, node: &str) -> bool {
         let has_all = !self.dir().join(node).join("data/blocks/base").exists();
         let replay: &[&str] = if has_all { &["--replay"] } else { &[] };
@@ -211,7 +211,7 @@ impl Drop for Net<'_> {
     }
 }
 
-/// Waits until a condition holds, for at most [`TIME_LIMIT`]. `what` describes the condition.
+/// Waits until `condition` holds, for at most [`TIME_LIMIT`]. `what` describes the condition.
 pub(crate) fn until(what: &str, condition: impl Fn() -> bool) {
     let start = Instant::now();
     while !condition() {
@@ -233,7 +233,7 @@ pub(crate) fn same_in_all(net: &Net<'_>, name: &str) -> Option<u64> {
     (all_vote && nodes.iter().all(|node| node[name] == first)).then_some(first)
 }
 
-/// Whether a process runs, and is not a zombie.
+/// Whether process `pid` exists and is not a zombie.
 pub(crate) fn is_alive(pid: u64) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(')').is_some_and(|(_, rest)| !rest.trim_start().starts_with('Z'))
@@ -267,7 +267,7 @@ pub(crate) fn appears(path: &Path, child: &mut Child) {
     }
 }
 
-/// Copies a directory, and replaces the target if it exists.
+/// Copies the directory `from` to `to`, replacing `to` if it exists.
 pub(crate) fn copy(from: &Path, to: &Path) {
     let _ = std::fs::remove_dir_all(to);
     std::fs::create_dir_all(to).unwrap();

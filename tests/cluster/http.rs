@@ -1,4 +1,4 @@
-//! Tests the HTTP API with JSON.
+//! Tests the JSON HTTP API.
 
 use crate::harness::{Net, Place, until};
 use serde_json::Value;
@@ -74,7 +74,7 @@ fn a_signed_transaction_is_submitted_and_its_receipt_verifies() {
     every_route_answers_as_described(&address, &failed);
 }
 
-/// The documents of all pages of a list.
+/// Fetches every page of a list, starting at `first`, and returns the JSON bodies.
 fn pages(address: &str, first: &str) -> Vec<Value> {
     let mut pages = vec![ask(address, &format!("GET {first}"), "").json()];
     while let Some(next) = pages.last().unwrap()["next"].as_str() {
@@ -124,8 +124,8 @@ fn failed_transaction(net: &Net<'_>, address: &str) -> String {
     assert!(outcome["why"].as_str().unwrap().contains("exists"), "{outcome}");
     let block = ask(address, &format!("GET /v1/blocks/{}", outcome["height"]), "").json();
     assert_eq!(block["transactions"][0]["why"], outcome["why"]);
-    // If the request names the expected outcome, the HTTP status tells `curl -f` that the
-    // transaction failed.
+    // With `expect=committed`, a failed transaction yields an HTTP error status, which `curl -f`
+    // can detect.
     let expected = ask(address, "POST /v1/tx?wait_ms=30000&expect=committed", &dry.to_string());
     assert_eq!((expected.status, &expected.json()["code"]), (409, &"Q0413".into()));
     let unknown = ask(address, &format!("GET /v1/tx/{}?expect=committed", "7".repeat(64)), "");
@@ -133,8 +133,8 @@ fn failed_transaction(net: &Net<'_>, address: &str) -> String {
     dry["txid"].as_str().unwrap().to_owned()
 }
 
-/// Calls each route in `/v1/openapi.json`. That OpenAPI description must list the status code of
-/// the response, and the response must have the described form.
+/// Calls each route in `/v1/openapi.json`. Each response must have a documented status code and
+/// match the documented schema.
 fn every_route_answers_as_described(address: &str, txid: &str) {
     let description = ask(address, "GET /v1/openapi.json", "").json();
     let mut asked = 0;
@@ -147,7 +147,7 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
             // for a key.
             .replace("/v1/clients/page%2F1", &format!("/v1/clients/{txid}"));
         for (method, operation) in methods.as_object().unwrap() {
-            // The stream of events has no end. Another test reads it.
+            // The event stream never ends, so a separate test reads it.
             let query = if path == "/v1/events" { "?from=none" } else { "" };
             let request = format!("{} {filled}{query}", method.to_uppercase());
             let answer = ask(address, &request, r#"{"hex":"00"}"#);
@@ -170,8 +170,8 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
     assert!(asked >= 15, "{asked}");
 }
 
-/// Checks the HTTP responses of the replica at `address`. That replica lacks block 1. Of the topic
-/// `log`, it lacks the first entry but has the second.
+/// Checks the HTTP responses of the replica at `address`. The replica must be missing block 1 and
+/// the first entry of the topic `log`, but have the second entry.
 pub(crate) fn old_blocks_are_missing(address: &str) {
     for path in ["/v1/topics/log", "/v1/blocks/1", "/v1/events?from=1"] {
         let answer = ask(address, &format!("GET {path}"), "");
@@ -185,8 +185,8 @@ pub(crate) fn old_blocks_are_missing(address: &str) {
     let first = ask(address, "GET /v1/topics/log", "").json();
     assert!(first["detail"].as_str().unwrap().contains("entries from 1 on"), "{first}");
     assert_eq!(ask(address, "GET /v1/topics/log?from=1", "").json()["entries"][0]["index"], 1);
-    // This replica can never serve these events. So it answers with status 204, after which an
-    // EventSource does not connect again.
+    // The replica can never serve events from the missing blocks, so it responds with status 204,
+    // which stops an EventSource from reconnecting.
     let headers = format!("Host: {address}\r\nAccept: text/event-stream\r\n");
     let mut text = String::new();
     send(address, "GET /v1/events?from=1", &headers, "").read_to_string(&mut text).unwrap();
@@ -276,8 +276,8 @@ fn errors_are_problem_documents() {
         let services = grpc(&address, &path, &[0x3a, 0]);
         assert!(services.contains("quorate.v1.Ledger"), "{services}");
     }
-    // A web page must not read the ledger by pointing its own host name to the address of a replica
-    // (DNS rebinding).
+    // A web page must not be able to read the ledger by pointing its own host name at the address
+    // of a replica (DNS rebinding).
     assert_eq!(ask_as(&address, "evil.example:80", "GET /v1/kv", "").status, 403);
     assert_eq!(ask_as(&address, "localhost", "GET /v1/kv", "").status, 200);
 }
@@ -317,7 +317,7 @@ fn a_private_ledger_asks_for_a_token() {
     assert_eq!(ask(&address, "GET /v1/kv/a", "").json()["code"], "Q0304");
     assert_eq!(with("", "GET /readyz"), 200);
     assert_eq!(with("", "GET /healthz"), 404);
-    // Requests without a valid token can read the members.
+    // The member list can be read without a valid token.
     let members = grpc(&address, "/quorate.v1.Ledger/GetMembers", &[]);
     assert!(members.contains("node3"), "{members}");
 }

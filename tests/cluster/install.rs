@@ -17,8 +17,8 @@ fn the_commands_in_install_md_work() {
     for (part, block) in pages::blocks(include_str!("../../docs/install.md")).into_iter().enumerate() {
         let folder = place.path().join(part.to_string());
         std::fs::create_dir(&folder).unwrap();
-        // Without optimisation, the program builds in a quarter of the time. Port 0 avoids the
-        // ports that other programs use.
+        // Without optimisation, the program builds in a quarter of the time. Port 0 selects a free
+        // port, which avoids conflicts with other programs.
         let block = block.replace("--locked", "--locked --debug").replace("dev --", "dev --port 0 --");
         let status = Command::new("sh")
             .args(["-eux", "-c", &block])
@@ -26,7 +26,7 @@ fn the_commands_in_install_md_work() {
             .env("URL", format!("file://{}", clone.display()))
             .env("PATH", &path)
             .env("CARGO_INSTALL_ROOT", &installed)
-            // A second run builds only what has changed.
+            // Keep the build directory, so that the next run rebuilds only what has changed.
             .env("CARGO_TARGET_DIR", root.join("target/install"))
             .status();
         assert!(status.unwrap().success(), "{block}");

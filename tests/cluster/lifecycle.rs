@@ -1,4 +1,4 @@
-//! Tests that `quorate dev` starts a ledger, and that its processes and files are gone afterwards.
+//! Tests that `quorate dev` starts a ledger, and leaves no processes or files behind.
 
 use crate::harness::{Place, appears, children, is_alive, signal, until};
 use std::process::{Child, Stdio};

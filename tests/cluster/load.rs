@@ -1,4 +1,5 @@
-//! Runs many clients, and keeps all their receipts, with which tests check the ledger afterwards.
+//! Runs many clients and keeps all their receipts. Tests later check the ledger against the
+//! receipts.
 
 use crate::harness::{Net, TIME_LIMIT};
 use quorate_client::{Client, Outcome, Receipt, Session};

@@ -1,4 +1,4 @@
-//! Revokes the rights of clients that are using all gateways at the same time.
+//! Revokes clients' permissions while those clients are using all gateways.
 
 use crate::harness::{Net, Place, all_equal, until};
 use crate::http::send;
@@ -25,8 +25,8 @@ const AT_ONCE: usize = 4;
 /// After this many refusals, a client stops using a gateway.
 const REFUSALS: usize = 10;
 
-/// A client that has several transactions in flight at every gateway, until all gateways refuse
-/// them.
+/// A client that keeps several transactions in flight at every gateway until all gateways refuse
+/// the client.
 struct Insistent {
     committed: Arc<AtomicU64>,
     writers: Vec<JoinHandle<u64>>,
@@ -47,8 +47,8 @@ impl Insistent {
         Self { committed, writers }
     }
 
-    /// Waits until every gateway has refused the client often enough. Returns the last block in
-    /// which one of its transactions committed.
+    /// Waits until every gateway has refused the client `REFUSALS` times. Returns the last block in
+    /// which one of the client's transactions committed.
     async fn end(self) -> u64 {
         let mut last = 0;
         for writer in self.writers {
@@ -82,8 +82,8 @@ fn change(net: &Net<'_>, arguments: &[&str]) -> u64 {
     changed["effective_from"].as_u64().unwrap_or_else(|| panic!("{changed}")) - 1
 }
 
-/// Creates a key file, and lets its owner send transactions. Returns the key, and the block that
-/// makes the change.
+/// Creates a key file and registers the key as a client. Returns the key and the height of the
+/// block that registered it.
 fn admit(net: &Net<'_>, name: &str) -> (Ed25519Signer, u64) {
     let file = format!("{name}.pem");
     let printed = net.run(&["key", "new", "--out", &file]).stdout;
@@ -92,7 +92,8 @@ fn admit(net: &Net<'_>, name: &str) -> (Ed25519Signer, u64) {
     (Ed25519Signer::read_file(&net.dir().join(file), None).unwrap(), added)
 }
 
-/// The blocks in which each key can write, according to the commands that changed its rights.
+/// For each key, the ranges of block heights in which it may write, as reported by the commands
+/// that changed its permissions.
 type Rights = BTreeMap<PublicKey, Vec<RangeInclusive<u64>>>;
 
 /// For each transaction in `blocks` whose sender is in `rights`, checks that the ledger executed it
@@ -152,12 +153,12 @@ async fn clients_lose_their_rights_while_they_use_them() {
     can_read(&blocks);
     let void = judge(&blocks, &rights);
     // Gateways refuse transactions that arrive after the change. So later blocks can contain only
-    // those that were in flight at the time of the change.
+    // the transactions that were in flight at the time of the change.
     assert!(void.values().all(|count| *count <= 4 * AT_ONCE), "{void:?}");
 }
 
-/// A client that reads a private ledger: with a command, with an endless HTTP request, and with
-/// single HTTP requests to each gateway.
+/// A client that reads a private ledger in three ways: through a command, a streaming HTTP request,
+/// and one-off HTTP requests to each gateway.
 struct Reader {
     watch: std::process::Child,
     events: std::thread::JoinHandle<String>,
@@ -191,7 +192,7 @@ impl Reader {
         reader
     }
 
-    /// The HTTP status of a gateway's answer.
+    /// Sends a read request to gateway `node` and returns the HTTP status.
     fn asks(&self, net: &Net<'_>, node: usize) -> u16 {
         let api = net.api(node);
         let mut text = String::new();
@@ -200,7 +201,7 @@ impl Reader {
         text.split(' ').nth(1).unwrap().parse().unwrap()
     }
 
-    /// Checks that the client can read no more, although its token is valid for an hour.
+    /// Checks that the client has lost read access, although its token is valid for an hour.
     fn ends(self, net: &Net<'_>) {
         until("every gateway refuses the token", || (0..4).all(|node| self.asks(net, node) == 401));
         until("the stream of events ends", || self.events.is_finished());

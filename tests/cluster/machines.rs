@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
-/// Creates the network of all machines. The script prints its process id, and ends when its
-/// standard input is closed.
+/// A script that creates the network shared by all machines. The script prints its process id, and
+/// ends when its standard input is closed.
 const NETWORK: &str = "
 ip link add name switch type bridge
 ip link set switch up
@@ -18,10 +18,10 @@ read -r pid rest < /proc/self/stat
 echo \"$pid\"
 exec cat > /dev/null";
 
-/// Starts the machine $1, whose root directory is mounted at $2 and whose home directory is $3. The
-/// machine has the programs of the host, and the program $4 in /usr/local/bin. The script prints
-/// its process id. When the script's standard input is closed, the machine stops as in a power
-/// failure.
+/// A script that starts a machine. $1 is the machine's name, $2 the mount point of its root
+/// directory, and $3 its home directory. The machine has the host's programs, plus the program $4
+/// in /usr/local/bin. The script prints its process id. When the script's standard input is closed,
+/// the machine stops as in a power failure.
 const MACHINE: &str = r#"
 name=$1 root=$2 home=$3 program=$4
 hostname "$name"
@@ -47,8 +47,8 @@ mount -t proc proc "$root/proc"
 echo "$pid"
 exec chroot "$root" cat > /dev/null"#;
 
-/// What a shell runs before and after the commands of a test. A variable that one call exports
-/// stays set in later calls, as if a person typed all commands into the same shell.
+/// Shell code that runs before and after a test's commands. The code restores and saves selected
+/// exported variables, so that they persist between calls as in a single interactive shell.
 const SESSION: (&str, &str) = (
     "cd\n[ ! -e /session ] || . /session\n",
     "\nexport -p | grep -E 'QUORATE|CLOCK_AHEAD|LD_PRELOAD' > /session || true",
@@ -63,8 +63,8 @@ fn enter(pid: &str, namespaces: &[&str]) -> Command {
     command
 }
 
-/// Starts the first process of new namespaces. Returns the process and the process id that it
-/// prints.
+/// Spawns `command`, which creates namespaces and runs the first process in them. Returns the child
+/// and the process id that it prints.
 fn first_process(mut command: Command) -> (Child, String) {
     let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = piped.spawn().unwrap_or_else(|error| panic!("cannot run unshare or nsenter: {error}"));
@@ -87,7 +87,7 @@ pub(crate) struct Network<'p> {
     place: &'p Place,
     switch: Child,
     pid: String,
-    /// The number of machines that were started.
+    /// How many machines have been started.
     started: Cell<usize>,
 }
 
@@ -141,7 +141,7 @@ fn end(process: &mut Child) {
     let _ = process.wait();
 }
 
-/// One machine. When this value is dropped, all of its processes are killed, and its home directory
+/// One machine. When this value is dropped, all of its processes are killed, but its home directory
 /// remains.
 pub(crate) struct Machine {
     pub(crate) home: PathBuf,
@@ -182,7 +182,7 @@ impl Machine {
         output
     }
 
-    /// Repeats a command until it succeeds. Returns its output.
+    /// Repeats `command` until it succeeds. Returns its output.
     pub(crate) fn until(&self, command: &str) -> String {
         let started = Instant::now();
         loop {
@@ -200,7 +200,7 @@ impl Machine {
         }
     }
 
-    /// Stops the node, as its operator does, and waits until it has ended.
+    /// Stops the node, as an operator would, and waits for the process to exit.
     pub(crate) fn stop_node(&self) {
         self.run("kill $(pidof quorate); while pidof quorate > /dev/null; do sleep 0.05; done");
     }
@@ -212,7 +212,8 @@ impl Machine {
 
 impl Drop for Machine {
     fn drop(&mut self) {
-        // If the network has ended, this command fails, and there is nothing to delete.
+        // If the network is already gone, the command fails. That is harmless, because nothing is
+        // left to delete.
         let _ = enter(&self.network, &["--net"]).args(["ip", "link", "delete", &self.cable]).output();
         end(&mut self.process);
     }

@@ -1,4 +1,4 @@
-//! Changes the members of ledgers with commands, while clients send transactions. No client may
+//! Uses commands to change a ledger's membership while clients send transactions. No client may
 //! fail.
 
 use crate::by_hand::{Nodes, free_port};
@@ -15,12 +15,12 @@ use std::time::{Duration, Instant};
 /// The options that select the operator's key.
 const OPERATOR: [&str; 2] = ["--key", "keys/operator.pem"];
 
-/// Runs a command that changes the members, and repeats it while another change is pending.
+/// Runs a command that changes the membership, retrying for as long as another change is pending.
 fn change(net: &crate::harness::Net<'_>, arguments: &[&str]) -> Value {
     change_at(net, &[], arguments)
 }
 
-/// Like [`change`], with options that name the gateways.
+/// Like [`change`], but also passes `gateways`, the options that select the gateways.
 fn change_at(net: &crate::harness::Net<'_>, gateways: &[&str], arguments: &[&str]) -> Value {
     let done = std::cell::RefCell::new(Value::Null);
     until("the change is executed", || {
@@ -42,7 +42,8 @@ fn change_at(net: &crate::harness::Net<'_>, gateways: &[&str], arguments: &[&str
 /// Runs a command that changes the members, while the machine of node0 is so busy that the node
 /// answers no request for some seconds.
 fn change_with_busy_node(net: &crate::harness::Net<'_>, arguments: &[&str]) -> Value {
-    /// How long the node answers nothing. The command waits only half as long for one answer.
+    /// How long the node is unresponsive. The command's timeout for a single request is half as
+    /// long.
     const BUSY: Duration = Duration::from_secs(4);
     net.succeed(&["testnet", "pause", "0"]);
     let arguments = [&["-o", "json", "--timeout", "60s"], arguments].concat();
@@ -59,7 +60,7 @@ fn epoch(net: &crate::harness::Net<'_>) -> u64 {
     net.json(&["member", "list"])["epoch"].as_u64().unwrap()
 }
 
-/// Waits until every replica votes in this epoch.
+/// Waits until every replica votes in `epoch`.
 fn all_in(net: &crate::harness::Net<'_>, epoch: u64) {
     until(&format!("every replica votes in epoch {epoch}"), || {
         let (well, status) = net.status();
@@ -134,7 +135,7 @@ fn all_keys_rotate_under_load_and_receipts_verify_with_the_genesis() {
     net.succeed(&["kv", "get", "after"]);
 }
 
-/// A proof verifies with the genesis alone. The verifier needs neither the proven blocks nor the
+/// The genesis is enough to verify a proof. The verifier needs neither the proven blocks nor the
 /// members that signed them.
 #[test]
 fn c3_proofs_outlast_pruning_a_restart_and_three_changes_of_members() {
@@ -262,8 +263,8 @@ fn a_member_leaves_once_most_operators_agree() {
     load.stop();
 }
 
-/// The restarted replica knows none of its peers' current keys. Its peers are a quorum without this
-/// replica, so they do not wait for it.
+/// The restarted replica knows none of its peers' current keys. The peers form a quorum on their
+/// own, so they do not wait for the replica.
 #[test]
 fn a_replica_that_was_down_while_the_others_changed_their_keys_comes_back() {
     let place = Place::beside_others(53);
@@ -298,9 +299,9 @@ fn a_replica_that_was_down_while_the_others_changed_their_keys_comes_back() {
     load.stop();
 }
 
-/// Four new replicas take the places of the old ones, of which node3 is down from the beginning.
-/// Then one of the new replicas is killed, and the other three change their keys. No client fails,
-/// and all receipts verify with the genesis.
+/// Four new replicas replace the old ones. The old node3 is down from the start. Then one of the
+/// new replicas is killed, and the other three change their keys. No client fails, and all receipts
+/// verify with the genesis.
 #[test]
 fn every_replica_is_replaced_and_every_key_changed_while_one_is_down() {
     const NAMES: [&str; 4] = ["alice", "bob", "carol", "dave"];
@@ -347,7 +348,8 @@ fn every_replica_is_replaced_and_every_key_changed_while_one_is_down() {
         });
     }
     replace(3);
-    // All members are new replicas. One of them is down while the others change their keys.
+    // At this point, every original member has been replaced. One of them is down while the others
+    // change their keys.
     let last = nodes.0.last_mut().unwrap();
     last.kill().unwrap();
     last.wait().unwrap();
@@ -453,7 +455,7 @@ fn members_join_and_take_the_place_of_others() {
     change(&net, &["member", "approve", id, "--ready", &ready_proof, "--key", "keys/operator3.pem"]);
     until("the second new epoch begins", || epoch(&net) == 2);
     until("frank votes", || votes(&net, &frank));
-    // A quorum is four of five members, so without node0 it needs both new ones.
+    // A quorum is four of five members, so without node0 a quorum needs both new members.
     net.succeed(&["testnet", "kill", "0"]);
     load.progress(50);
     let receipts = load.stop();

@@ -1,6 +1,6 @@
-//! Checks that an installation of commit 244d9de works with this program. The folder `installed`
-//! has that commit's systemd unit file, alerts and operator documentation. The documentation
-//! contains the configuration and the scripts.
+//! Checks that this program works in an installation that was set up for commit 244d9de. The folder
+//! `installed` holds that commit's systemd unit file, alerts and operator documentation. The test
+//! takes the configuration and the scripts from that documentation.
 
 use crate::harness::{Place, TIME_LIMIT};
 use crate::machines::{Machine, Network};
@@ -13,7 +13,7 @@ const OPERATING: &str = include_str!("installed/operating.txt");
 const RECIPES: &str = include_str!("installed/recipes.txt");
 const ALERTS: &str = include_str!("installed/alerts.yml");
 
-/// Starts a node with the command of the unit file.
+/// Starts a node with the command line from the unit file.
 fn start(machine: &Machine, name: &str, environment: &str) {
     let key = |key: &str| UNIT.lines().find_map(|line| line.strip_prefix(key)).unwrap();
     let command = key("ExecStart=").replace("%S", "/var/lib").replace("%i", name);
@@ -48,8 +48,7 @@ fn files_and_scripts_of_an_old_installation_work_unchanged() {
         ));
         start(machine, name, "");
     }
-    // The present unit file has `Type=notify`: systemd waits until the node reports that it is
-    // ready.
+    // The current unit file has `Type=notify`, so systemd waits for the node to report readiness.
     let systemd = UnixDatagram::bind(alice.home.join("notify")).unwrap();
     systemd.set_read_timeout(Some(TIME_LIMIT)).unwrap();
     alice.until(&format!("QUORATE_GENESIS=genesis.toml {ALL_VOTE}"));

@@ -18,7 +18,7 @@ const OTHER_PAGES: [&str; 6] = [
     include_str!("../../docs/troubleshooting.md"),
 ];
 
-/// The operator documentation's shell blocks that no test has run yet.
+/// The shell blocks from the operator documentation that no test has run yet.
 pub(crate) struct Blocks(Mutex<Vec<&'static str>>);
 
 impl Blocks {
@@ -36,7 +36,7 @@ impl Blocks {
 }
 
 /// A node's configuration, merged from the TOML blocks of docs/set-up.md and docs/secure.md. If
-/// `words` is true, the configuration also names the file with the passphrase of the keys.
+/// `words` is true, the configuration also names the keys' passphrase file.
 fn configuration(words: bool) -> String {
     let mut whole = toml::Table::new();
     for part in [pages::blocks_in(SET_UP, "toml"), pages::blocks_in(SECURE, "toml")].concat() {
@@ -51,7 +51,7 @@ fn configuration(words: bool) -> String {
     toml::to_string(&whole).unwrap()
 }
 
-/// Lets changes of the members take effect within seconds on an idle ledger.
+/// Edits `genesis` so that membership changes take effect within seconds on an idle ledger.
 fn with_short_epochs(genesis: &Path) {
     let text = std::fs::read_to_string(genesis).unwrap();
     let edited = text.replace("checkpoint-every = 128", "checkpoint-every = 4");
@@ -69,8 +69,8 @@ fn copied(from: &Path, to: &Path, names: &[&str]) {
 /// members, all four must therefore vote.
 pub(crate) const ALL_VOTE: &str = "quorate -q status";
 
-/// Sets up four members as one organisation does, with TLS, each on its own machine. Calls `prepare`
-/// with the machine and the name of each member before its node starts.
+/// Sets up four members with TLS, each on its own machine, as a single organisation would. Before
+/// starting each node, calls `prepare` with the member's machine and name.
 pub(crate) fn set_up(network: &Network, blocks: &Blocks, prepare: impl Fn(&Machine, &str)) -> [Machine; 4] {
     let machines =
         [0, 1, 2, 3].map(|number| network.machine(NAMES[number], &format!("10.0.0.{}", number + 1)));
@@ -115,7 +115,7 @@ fn one_organisation(blocks: &Blocks) {
         blocks.take("quorate client add shop").replacen("qpk1...", "$(quorate key show shop.pem)", 1);
     alice.run(&rights.replacen("qpk1...", "$(quorate key show ann.pem)", 1));
 
-    // The machine of carol is lost. The new machine has a copy of her directory without the data.
+    // Carol's machine is lost. The new machine has a copy of her directory without the data.
     drop(carol);
     alice.run("quorate kv put hello carol");
     let why = alice.until("quorate why | grep -A 3 'carol  down'");
@@ -133,7 +133,7 @@ fn one_organisation(blocks: &Blocks) {
     carol.until(&admitted("carol"));
     alice.until(ALL_VOTE);
 
-    // The disk of alice is lost.
+    // Alice's disk is lost.
     alice.run(blocks.take("quorate backup create /backups/trade --dir alice"));
     alice.run("quorate kv put hello backup");
     alice.stop_node();
@@ -170,8 +170,9 @@ fn one_organisation(blocks: &Blocks) {
     drop(dave);
 }
 
-/// Four organisations set up a private ledger, each with its own certificate authority for TLS and
-/// with encrypted keys. Two of three operators raise the rules and change a member.
+/// Four organisations set up a private ledger. Each organisation has its own TLS certificate
+/// authority and encrypts its keys. Two of three operators raise the rules version and change a
+/// member.
 fn four_organisations(blocks: &Blocks) {
     let place = Place::beside_others(132);
     let network = Network::new(&place);
@@ -214,7 +215,7 @@ fn four_organisations(blocks: &Blocks) {
     bob.until(ALL_VOTE);
     dave.run("quorate node status --dir dave");
 
-    // Two operators raise the rules, each on his own machine.
+    // Two operators raise the rules version, each from their own machine.
     let (approve, raise) = blocks.take("quorate rules approve --key first.pem").split_once('\n').unwrap();
     alice.run(approve);
     copied(&alice.home, &bob.home, &["first.txt"]);

@@ -48,8 +48,8 @@ fn d1_power_cuts_lose_no_acknowledged_transaction() {
 }
 
 /// The disks of all replicas sync slowly. The replicas are killed under load and started again, and
-/// a moment later the power fails. The power cut undoes every unsynced change of a file name and
-/// every unsynced write, even those of the processes that were killed before the restart.
+/// a moment later the power fails. The power cut undoes all unsynced writes and directory changes,
+/// including those made before the restart.
 #[test]
 fn d4_a_power_cut_soon_after_a_restart_loses_no_acknowledged_transaction() {
     const SYNC_MS: u64 = 20;
@@ -93,8 +93,9 @@ fn d4_a_power_cut_soon_after_a_restart_loses_no_acknowledged_transaction() {
     }
 }
 
-/// The disk of node2 is full, or its syncs fail, for one kind of files at a time. The replica ends
-/// and logs the reason, and the others go on. After the repair, node2 votes as before.
+/// Injects a full disk or failing syncs into node2, for one kind of file at a time. The replica
+/// logs the reason and exits, while the others keep running. After the repair, node2 votes as
+/// before.
 #[test]
 fn d3_a_full_or_failing_disk_ends_a_replica_until_it_is_mended() {
     let mut place = Place::beside_others(61);
@@ -112,8 +113,8 @@ fn d3_a_full_or_failing_disk_ends_a_replica_until_it_is_mended() {
         load.progress(50);
         disks.inject(fault, path);
         if (fault, path) == ("full", "node2/data/wal/") {
-            // The log allocates a whole segment at once, so only a new segment needs space. Every
-            // start begins a new segment.
+            // The log allocates a whole segment at once, so only a new segment needs space. Restart
+            // the replica to make it begin one.
             net.succeed(&["testnet", "kill", "2"]);
             net.run(&["testnet", "start", "2"]);
         }
@@ -121,8 +122,8 @@ fn d3_a_full_or_failing_disk_ends_a_replica_until_it_is_mended() {
             net.json(&["testnet", "status"])["nodes"][2]["ended"] == "exit 74"
         });
         let log = std::fs::read_to_string(net.dir().join("node2/node.log")).unwrap();
-        // A running replica logs `disk_failed` last. A replica that fails to start logs the error
-        // Q0202.
+        // A replica that fails while running ends its log with `disk_failed`. A replica that fails
+        // to start logs the error Q0202.
         let last = log
             .trim_end()
             .lines()

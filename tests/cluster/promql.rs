@@ -1,13 +1,12 @@
-//! Evaluates the PromQL expressions of `deploy/prometheus/alerts.yml` on scraped metrics. Knows the
-//! functions that these alerts use.
+//! Evaluates the PromQL expressions of `deploy/prometheus/alerts.yml` on scraped metrics. Supports
+//! only the functions that these alerts use.
 
 use std::collections::BTreeMap;
 
 type Labels = BTreeMap<String, String>;
 type Vector = Vec<(Labels, f64)>;
 
-/// All metrics at the time `at`, which is in seconds. Each sample has the name of its metric and
-/// its labels.
+/// All metrics at the time `at`, which is in seconds. Each sample carries a metric name and labels.
 pub(crate) struct Scrape {
     pub(crate) at: f64,
     pub(crate) samples: Vec<(String, Labels, f64)>,
@@ -31,7 +30,7 @@ impl Scrape {
     }
 }
 
-/// The labels in `a="b",c="d"`.
+/// Parses labels of the form `a="b",c="d"`.
 fn labels_of(text: &str) -> Labels {
     let pairs = text.split("\",").filter_map(|pair| pair.trim_end_matches('"').split_once("=\""));
     pairs.map(|(name, value)| (name.trim().to_owned(), value.to_owned())).collect()
@@ -70,7 +69,7 @@ pub(crate) fn evaluate(expression: &str, scrapes: &[Scrape]) -> Vector {
     value.vector()
 }
 
-/// Reads an expression and evaluates it at the same time.
+/// Evaluates an expression while parsing it.
 struct Parser<'t> {
     rest: &'t str,
     scrapes: &'t [Scrape],
@@ -151,7 +150,8 @@ impl<'t> Parser<'t> {
         self.called(word, &by.unwrap_or_default(), arguments)
     }
 
-    /// The samples of a metric at the last scrape, or in a range such as `[5m]` before it.
+    /// The samples of the metric `name`, either from the last scrape or from a range such as `[5m]`
+    /// that ends at the last scrape.
     fn selected(&mut self, name: &str) -> Value {
         let wanted = if self.takes("{") { labels_of(self.word(&['}'])) } else { Labels::new() };
         if !wanted.is_empty() {
@@ -226,8 +226,8 @@ fn increase(samples: &[(f64, f64)]) -> f64 {
     samples.windows(2).map(|pair| if pair[1].1 < pair[0].1 { pair[1].1 } else { pair[1].1 - pair[0].1 }).sum()
 }
 
-/// The value `ahead` seconds after the last sample, on a line through the first and the last
-/// sample.
+/// Predicts the value `ahead` seconds after the last sample, by extrapolating linearly from the
+/// first and last samples.
 fn predicted(samples: &[(f64, f64)], ahead: f64) -> f64 {
     let ((start, first), (end, last)) = (samples[0], samples[samples.len() - 1]);
     last + (last - first) / (end - start) * ahead

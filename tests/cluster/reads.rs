@@ -16,7 +16,7 @@ fn a_proven_read_needs_no_transaction() {
     let absent = net.command(&["kv", "get", "b", "--consistency", "proven"]).output().unwrap();
     assert_eq!(absent.status.code(), Some(3));
     assert!(String::from_utf8_lossy(&absent.stderr).contains("proven absent"));
-    // The proof can be saved and verified with the genesis, also for an absent key.
+    // The proof can be saved and verified against the genesis, even for an absent key.
     net.succeed(&[&read[..], &["--receipt", "state.json"]].concat());
     let verified = net.json(&["receipt", "verify", "state.json"]);
     assert_eq!((&verified["key"], &verified["value"]), (&"a".into(), &"1".into()));
@@ -25,8 +25,8 @@ fn a_proven_read_needs_no_transaction() {
     let forged = std::fs::read_to_string(net.dir().join("state.json")).unwrap();
     std::fs::write(net.dir().join("state.json"), forged.replacen("\"key\": \"", "\"key\": \"00", 1)).unwrap();
     assert_eq!(net.run(&["receipt", "verify", "state.json"]).status.code(), Some(6));
-    // The output puts names in quotes. So even for the key `posing`, the proof does not look like
-    // the proof of a lease.
+    // The key in `posing` imitates the output for a lease. The output quotes names, so the key's
+    // proof cannot be mistaken for a lease's proof.
     let posing = r#"job" fence 99"#;
     net.succeed(&["kv", "put", posing, "x"]);
     net.succeed(&["kv", "get", posing, "--consistency", "current", "--receipt", "posing.json"]);
@@ -95,8 +95,8 @@ fn a_key_with_a_ttl_is_gone_after_it() {
     net.succeed(&["kv", "put", "seen", "again", "--if-absent"]);
 }
 
-/// A private ledger refuses reads with unregistered keys, in every mode. Registered clients prove
-/// their key with each request.
+/// A private ledger refuses reads by unregistered clients, in every read mode. Registered clients
+/// authenticate each request with their key.
 #[test]
 fn a_private_ledger_is_read_by_registered_keys_only() {
     let place = Place::beside_others(94);

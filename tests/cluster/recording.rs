@@ -14,8 +14,8 @@ pub(crate) fn recordings(place: &Place) -> Vec<PathBuf> {
     paths
 }
 
-/// The offset of each frame in a recording. A frame is a length in 4 bytes, then that many bytes of
-/// content.
+/// The offset of each frame in a recording. A frame is a 4-byte length followed by that many bytes
+/// of content.
 fn frames(bytes: &[u8]) -> Vec<usize> {
     let mut starts = Vec::new();
     let mut at = 0;
@@ -85,8 +85,8 @@ fn recordings_under_load_and_a_kill_replay_byte_for_byte() {
     let mut outcome = bytes.clone();
     outcome[next - 1] ^= 1;
     refused("outcome", &outcome);
-    // Remove 20 inputs in a row, at several places. If only one input is missing, such as a PING,
-    // all other outcomes may stay the same.
+    // Remove 20 inputs in a row, at several places. Removing a single input, such as a PING, might
+    // not change any other outcome and so could go undetected.
     for from in (42..122).step_by(4) {
         let without = [&bytes[..starts[from]], &bytes[starts[from + 40]..]].concat();
         refused("without", &without);

@@ -1,4 +1,4 @@
-//! Checks that the client programs of commit 244d9de go on working while the ledger's registered
+//! Checks that the client programs of commit 244d9de keep working while the ledger's registered
 //! clients and operators change. The top of `upgrades.rs` says how to get these programs. To run
 //! the test with them:
 //!
@@ -13,8 +13,8 @@ use quorate_storage::StoredBlock;
 use std::fs::File;
 use std::process::{Child, Command, Output, Stdio};
 
-/// Checks that the released clients can read the results of all transactions. Such a client would
-/// end its stream of blocks at a result with an unknown kind or reason.
+/// Checks that the released clients can read the results of all transactions. A released client
+/// would abort its block stream on encountering an unknown result kind or reason.
 pub(crate) fn can_read(blocks: &[StoredBlock]) {
     for block in blocks {
         let transactions = block.block.batch.iter().flat_map(|batch| &batch.transactions);
@@ -115,7 +115,7 @@ fn released_clients_follow_every_change_of_clients_and_operators() {
         watchers.0.push(command.spawn().unwrap());
     }
     make_all_changes(&net);
-    // The released program writes and reads with a key that the genesis does not have.
+    // The released program writes and reads with a key that is not listed in the genesis.
     old(&net, &["kv", "put", "log/next", "1", "--key", "next.pem", "--receipt", "new.json"], 0);
     old(&net, &["receipt", "verify", "new.json"], 0);
     assert!(old(&net, &["kv", "put", "log/shop", "2", "--key", "shop.pem"], 8).contains("Q0402"));
@@ -140,7 +140,8 @@ fn released_clients_follow_every_change_of_clients_and_operators() {
     old(&net, &["verify", "compare", "node0", "node1"], 0);
 }
 
-/// Writes with a key that the genesis does not have, and with a removed one.
+/// A script that writes with two keys: one that is not listed in the genesis, and one that has been
+/// removed.
 const WRITE: &str = r#"
 from quorate_client import Client, Committed, Refused
 

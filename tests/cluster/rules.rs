@@ -1,11 +1,11 @@
-//! Tests raising the rules of a ledger: who must agree, and which programs can open a data
+//! Tests raising a ledger's rules version: who must agree, and which programs can open a data
 //! directory afterwards.
 
 use crate::harness::{Net, Place, all_equal, until};
 use serde_json::Value;
 
-/// For each replica, the active version of the ledger's rules and the newest version that its
-/// program knows.
+/// For each replica, the active version of the ledger's rules and the newest version that the
+/// replica's binary supports.
 fn versions(net: &Net<'_>) -> Vec<(u64, u64)> {
     let (_, status) = net.status();
     let of = |node: &Value| {
@@ -27,9 +27,9 @@ fn a_testnet_follows_the_newest_rules_once_it_is_ready() {
     assert!((0..4).all(|node| meta(&net, node).contains("format = 2")));
 }
 
-/// A raise fails while one member is down, and succeeds once that member is up. Then one replica
-/// restarts before the next checkpoint, and one loses its disk. Both must still follow the new
-/// rules.
+/// Raising the rules version fails while one member is down, and succeeds once that member is up.
+/// Then one replica restarts before the next checkpoint, and one loses its disk. Both must still
+/// follow the new rules.
 #[test]
 fn a_raise_needs_every_member_and_outlives_restarts_and_lost_disks() {
     let place = Place::beside_others(81);
@@ -41,8 +41,8 @@ fn a_raise_needs_every_member_and_outlives_restarts_and_lost_disks() {
     assert_eq!(refused["code"], "Q0702");
     assert!(refused["what"].as_str().unwrap().contains("node3"), "{refused}");
     assert_eq!(versions(&net)[..3], [(1, 3); 3]);
-    // Members that have declared themselves ready mark their data directories with format 2, so
-    // that the older program no longer opens them.
+    // Members that have declared themselves ready mark their data directories with format 2, which
+    // the older program refuses to open.
     assert!(meta(&net, 0).contains("format = 2") && meta(&net, 3).contains("format = 1"));
     net.succeed(&["testnet", "start", "3"]);
     until("all vote", || net.status().0);
@@ -67,7 +67,7 @@ fn a_raise_needs_every_member_and_outlives_restarts_and_lost_disks() {
     }
 }
 
-/// If two operators must approve a raise, the approval of one changes nothing.
+/// If raising the rules version requires two operators, a single approval changes nothing.
 #[test]
 fn approvals_of_several_operators_are_put_together() {
     let place = Place::beside_others(82);

@@ -1,12 +1,12 @@
-//! Creates a genesis from files that editors and Windows have saved again, and from files with
-//! mistakes.
+//! Creates a genesis from files re-saved by editors or Windows tools, and from files with mistakes.
 
 use crate::harness::Place;
 use std::os::unix::fs::PermissionsExt;
 
 const NAMES: [&str; 4] = ["alice", "bob", "carol", "dave"];
 
-/// Saves a file again as Notepad does: UTF-16 with a byte-order mark and Windows line ends.
+/// Re-saves the file `name` as Notepad would, in UTF-16 with a byte-order mark and CRLF line
+/// endings.
 fn save_as_notepad(place: &Place, name: &str) {
     let text = std::fs::read_to_string(place.path(name)).unwrap().replace('\n', "\r\n");
     let bytes: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();

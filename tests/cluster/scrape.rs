@@ -18,7 +18,7 @@ fn scrape(address: &str) -> String {
     text
 }
 
-/// The whole response to a GET request, with its head.
+/// The whole response to a GET request, including the status line and headers.
 pub(crate) fn get(address: &str, path: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     write!(stream, "GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").unwrap();

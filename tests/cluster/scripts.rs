@@ -4,7 +4,8 @@ use crate::harness::{Net, Place};
 use crate::pages;
 use serde_json::json;
 
-/// Each value is read back byte for byte, whichever options write and read it.
+/// A script that checks that each value round-trips byte for byte, whichever options are used to
+/// write and read it.
 const VALUES: &str = r#"
 head -c 200000 /dev/urandom > big
 printf 'name: trade\r\nport: 7238\n\n' > app.yaml

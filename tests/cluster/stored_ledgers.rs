@@ -1,10 +1,10 @@
-//! Opens ledgers that older versions wrote (tests/ledgers), and continues them.
+//! Opens ledgers that older versions wrote (tests/ledgers), and commits new transactions to them.
 
 use crate::harness::{Net, Place, all_equal, same_in_all, until};
 use std::path::Path;
 use std::process::Command;
 
-/// Unpacks a stored testnet. Its replicas listen on the addresses that it was created with.
+/// Unpacks a stored testnet. The replicas listen on their original addresses.
 fn unpacked<'p>(place: &'p Place, format: &str, name: &str) -> Net<'p> {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/ledgers").join(format).join(name);
     let archive = archive.with_extension("tar.gz");
@@ -25,8 +25,8 @@ fn runs_with_rules(net: &Net<'_>, version: u64) {
     assert!(nodes.iter().all(|node| node["rules"][0]["active"] == version), "{status}");
 }
 
-/// Backs up a ledger, raises its rules, and restores a replica from that backup and from one made
-/// after the raise.
+/// Backs up a ledger and raises its rules version. Then tests restoring a replica, both from the
+/// earlier backup and from a backup made after the raise.
 fn commits_new_transactions(net: &Net<'_>) {
     net.succeed(&["backup", "create", "before", "--dir", "node0"]);
     net.succeed(&["backup", "verify", "before"]);
@@ -36,8 +36,8 @@ fn commits_new_transactions(net: &Net<'_>) {
     net.succeed(&["kv", "put", "after", "1"]);
     net.succeed(&["rules", "raise"]);
     runs_with_rules(net, 2);
-    // The state in a backup is that of the last checkpoint. So commit until there is a checkpoint
-    // with the new rules. Every 8th block is a checkpoint.
+    // A backup holds the state of the last checkpoint, so keep committing until a checkpoint is
+    // taken under the new rules. Every 8th block is a checkpoint.
     let raised = executed(net);
     for number in 0..9 {
         net.succeed(&["kv", "put", "later", &number.to_string()]);
@@ -61,8 +61,8 @@ fn commits_new_transactions(net: &Net<'_>) {
     net.succeed(&["verify", "compare", "node0", "node1"]);
 }
 
-/// The ledger holds keys, topics, leases, failed transactions, an unknown operation, a raise that
-/// came too early, a key that is too long, and a change of members.
+/// The ledger holds keys, topics, leases, failed transactions, an unknown operation, a premature
+/// attempt to raise the rules version, a key that is too long, and a change of members.
 #[test]
 fn a_whole_ledger_of_format_1_replays_to_the_same_headers_and_goes_on() {
     let place = Place::beside_others(91);

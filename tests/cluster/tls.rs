@@ -5,7 +5,7 @@ use crate::by_hand::{SECRET, set_up};
 use crate::harness::{Place, until};
 use rcgen::{CertificateParams, KeyPair};
 
-/// A self-signed certificate for these hosts, and its key.
+/// A self-signed certificate for `hosts`, and its key.
 fn certificate(hosts: &[&str]) -> (String, String) {
     let key = KeyPair::generate().unwrap();
     let hosts: Vec<String> = hosts.iter().map(|host| (*host).to_owned()).collect();

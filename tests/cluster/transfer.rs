@@ -1,4 +1,4 @@
-//! Tests a replica that was down until its peers had removed the blocks that it needs.
+//! Tests a replica that was down for so long that its peers have pruned the blocks it needs.
 
 use crate::harness::{Net, Place, all_equal, until};
 use crate::http::old_blocks_are_missing;

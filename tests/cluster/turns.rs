@@ -7,7 +7,7 @@ use std::sync::{Condvar, Mutex};
 pub(crate) enum Kind {
     /// The test measures time, so no other test may run.
     Alone,
-    /// The test keeps the cores busy, and its result does not depend on time.
+    /// The test keeps the cores busy, and its result does not depend on timing.
     Busy,
     /// The test mostly waits for timeouts, which busy tests would disturb.
     Waiting,
@@ -20,7 +20,8 @@ struct Tests {
 
 impl Tests {
     /// Whether a test of `kind` may start. It may join running tests of the same kind, unless the
-    /// kind is `Alone`. If no test runs, the queued kind that comes first in `Kind` starts.
+    /// kind is `Alone`. If no test is running, the queued tests take priority in the order of the
+    /// variants of `Kind`.
     fn allow(&self, kind: Kind) -> bool {
         match self.running.first() {
             Some(running) => *running == kind && kind != Kind::Alone,
@@ -36,7 +37,7 @@ static TEST_ENDED: Condvar = Condvar::new();
 pub(crate) struct Turn(());
 
 impl Turn {
-    /// Waits until a test of this kind may run.
+    /// Waits until a test of the given `kind` may run.
     pub(crate) fn take(kind: Kind) -> Self {
         let mut tests = TESTS.lock().unwrap();
         tests.queued.push(kind);

@@ -1,6 +1,7 @@
-//! Upgrades testnets in which programs of several versions run together. `QUORATE_OLD` names the
-//! program of commit 244d9de, which knows only version 1 of the rules, and `QUORATE_NEXT` names a
-//! program that knows one more version than this program. To build them and run the tests:
+//! Upgrades testnets in which programs of several versions run together. `QUORATE_OLD` is the path
+//! of the binary built from commit 244d9de, which supports only version 1 of the rules.
+//! `QUORATE_NEXT` is the path of a binary that supports one more rules version than this build. To
+//! build both binaries and run the tests:
 //!
 //! ```sh
 //! git worktree add ../old 244d9de && (cd ../old && cargo build -p quorate)
@@ -132,8 +133,8 @@ async fn client(mixed: &Mixed<'_>) -> Client {
     builder.key_file(dir.join("keys/client.pem")).unwrap().connect().await.unwrap()
 }
 
-/// Programs of both versions treat a raise with missing or invalid signatures as malformed, so
-/// their ledgers stay equal.
+/// Both program versions treat a rules raise as malformed if its signatures are missing or invalid,
+/// so their ledgers stay equal.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of an older version: see the top of this file"]
 async fn an_early_raise_does_not_fork_the_ledger() {
@@ -184,8 +185,9 @@ async fn an_early_raise_does_not_fork_the_ledger() {
 }
 
 /// Before, during and after the upgrade, a client sends an operation and a key that only the next
-/// rules allow. Replicas that do not know the operation still put these transactions into blocks,
-/// as a Byzantine primary could. All versions must compute the same results for them.
+/// rules version allows. Replicas that do not know the operation still put these transactions into
+/// blocks, as a Byzantine primary could. All versions must compute the same results for the
+/// transactions.
 #[test]
 #[ignore = "needs the program of a newer version: see the top of this file"]
 fn operations_of_the_next_rules_fail_until_the_raise() {
@@ -223,8 +225,8 @@ fn operations_of_the_next_rules_fail_until_the_raise() {
     assert_eq!(mixed.net.fail(&["verify", "node0", "--replay"], 9)["code"], "Q0808");
 }
 
-/// The old program can open a member's store until the member declares itself ready for a raise.
-/// Once the raise has expired, the old program can open the store again.
+/// The old program can open a member's store until the member declares itself ready to raise the
+/// rules version. Once the raise has expired, the old program can open the store again.
 #[test]
 #[ignore = "needs the program of an older version: see the top of this file"]
 fn a_member_can_downgrade_until_it_has_declared_itself_ready() {

@@ -57,7 +57,7 @@ pub(crate) fn execute_again(trust: &TrustRoot, blocks: &[StoredBlock]) -> Verdic
     Ok(())
 }
 
-/// Checks that each transaction number takes effect once.
+/// Checks that no transaction number takes effect twice.
 pub(crate) fn nothing_twice(blocks: &[StoredBlock]) -> Verdict {
     let mut used = BTreeSet::new();
     for block in blocks {
@@ -90,9 +90,9 @@ pub(crate) fn nothing_lost(trust: &TrustRoot, blocks: &[StoredBlock], receipts: 
     Ok(())
 }
 
-/// Checks that `members` of a stopped testnet have equal ledgers, which replay to the same headers,
-/// execute nothing twice, and hold every transaction that has a receipt. Returns the number of
-/// blocks.
+/// Checks that `members` of a stopped testnet have equal ledgers. The ledgers must also replay to
+/// the same headers, execute nothing twice, and hold every transaction that has a receipt. Returns
+/// the number of blocks.
 pub(crate) fn verify_members(net: &Path, members: &[usize], receipts: &[Receipt]) -> Verdict<usize> {
     let trust = trust(net);
     let one = members[0];

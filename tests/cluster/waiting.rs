@@ -1,5 +1,5 @@
-//! Tests that mostly wait for timeouts, and leave the cores nearly idle. Tests start in the order of
-//! their names, so the tests of this module wait at the same time.
+//! Tests that mostly wait for timeouts, and leave the cores nearly idle. Tests start in the order
+//! of their names, so grouping them in one module lets their waits overlap.
 
 mod causes;
 mod faults;

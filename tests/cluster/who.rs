@@ -1,4 +1,5 @@
-//! Who did what: names beside keys, the history of keys and topics, and the access log.
+//! Tests the features that show who did what: client names next to their keys, the history of keys
+//! and topics, and the access log.
 
 use crate::harness::{Net, Place, until};
 use serde_json::{Value, json};
@@ -48,7 +49,7 @@ fn keys_have_histories(net: &Net<'_>) {
         ]);
     }
 
-    // The whole history has the same writes, whatever the size of its pages.
+    // Paging through the history yields the same writes for every page size.
     for limit in ["1", "2", "5"] {
         let (mut writes, mut next) = (Vec::new(), None::<String>);
         loop {
@@ -105,7 +106,8 @@ fn a_private_ledger_tells_who_did_what() {
         assert!(text.contains("  client\n"), "{arguments:?}: {text}");
     }
 
-    // These commands know only one gateway, so that its access log has a line for each command.
+    // Point the following commands at a single gateway, so that its access log has a line for each
+    // command.
     let one = net.api(0);
     let at_one = ["--genesis", "genesis.toml", "--endpoint", &one];
     let get = ["kv", "get", "secret", "--consistency", "local"];

@@ -1,5 +1,5 @@
-//! Restores an old disk image of a replica, and checks with recordings that the replica then signs
-//! nothing.
+//! Restores a replica from an old disk image, and uses recordings to check that the replica signs
+//! nothing afterwards.
 
 use crate::harness::{Net, Place, all_equal, copy, until};
 use crate::recording::recordings;
@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Stdio;
 
-/// The recordings of a member, one for each start.
+/// The recordings of `member`, one for each time it was started.
 fn starts(net: &Net<'_>, member: usize) -> Vec<PathBuf> {
     let of_member = format!("-{member}.recording");
     let is_its = |path: &PathBuf| path.to_string_lossy().ends_with(&of_member);
@@ -27,8 +27,8 @@ fn place_of(received: &Value, from: usize, what: &str) -> Option<usize> {
     inputs.iter().position(is_it)
 }
 
-/// The times at which statements of `signer` arrived from `signer` itself. Statements that other
-/// members resend do not count, because they may be older.
+/// The arrival times of the statements that came directly from `signer`. Statements relayed by
+/// other members are excluded, because they may have been signed earlier.
 fn arrivals_from(received: &Value, signer: usize) -> Vec<u64> {
     let inputs = received["inputs"].as_array().unwrap();
     let by_signer = |input: &&Value| input["from"] == signer && input["statement"]["signer"] == signer;

@@ -11,8 +11,8 @@ fn total(net: &Net<'_>, name: &str) -> f64 {
     scrape::total(&net.dir(), name, "")
 }
 
-/// The mean of the new samples in the histogram `name`. `before` is the histogram's sum and count
-/// without the new samples.
+/// The mean of the samples added to the histogram `name` since an earlier reading. `before` holds
+/// the sum and the count from that reading.
 fn mean_since(net: &Net<'_>, name: &str, before: (f64, f64)) -> f64 {
     let (sum, count) = sums(net, name);
     (sum - before.0) / (count - before.1)
@@ -69,7 +69,8 @@ fn one_client_submits_no_faster_than_its_rate() {
     place.environment.push(("QUORATE_API__CLIENT_RATE", "20".into()));
     let net = place.testnet(&[]);
     let load = Load::start_at(&net, 32, vec![net.api(0)]);
-    // The gateway accepts 20 transactions at once, then 20 per second. So 100 take about 4 seconds.
+    // The gateway accepts a burst of 20 transactions and then 20 per second, so 100 transactions
+    // take about 4 seconds.
     assert!(load.progress(100) >= Duration::from_secs(3));
     let operator = net.dir().join("keys/operator.pem").display().to_string();
     net.json(&["-k", &operator, "-e", &net.api(0), "--genesis", "genesis.toml", "kv", "put", "a", "1"]);
@@ -83,7 +84,8 @@ fn deployed(name: &str) -> String {
     std::fs::read_to_string(path).unwrap()
 }
 
-/// Finds all fields called `name` in `document`, at any depth, and adds their texts to `texts`.
+/// Finds all fields called `name` in `document`, at any depth, and adds their string values to
+/// `texts`.
 fn fields(document: &Value, name: &str, texts: &mut Vec<String>) {
     match document {
         Value::Array(values) => values.iter().for_each(|value| fields(value, name, texts)),

@@ -37,7 +37,7 @@ fn logs_of(net: &Net<'_>, event: &str) -> [usize; 4] {
     })
 }
 
-/// A running command `kv put` that gets no outcome. It is killed when this value is dropped.
+/// A running `kv put` command that receives no outcome. The process is killed on drop.
 struct Waiting(Child);
 
 impl Drop for Waiting {
@@ -89,8 +89,8 @@ fn two_results_of_one_block_are_reported_within_five_seconds() {
     assert_eq!(more.status.code(), Some(75), "{}", String::from_utf8_lossy(&more.stderr));
     assert_eq!(logs_of(&net, "two_results"), [1; 4]);
 
-    // Follow the advice of `why`: compare the ledgers, and repair the replicas with the wrong
-    // result.
+    // Follow the advice of `quorate why`: compare the ledgers, and repair the replicas with the
+    // wrong result.
     let compared = net.run(&["-o", "json", "-q", "verify", "compare", "node0", "node1"]);
     let compared = String::from_utf8_lossy(&compared.stderr).into_owned();
     assert!(compared.contains(&format!("block {}", last + 1)), "{compared}");

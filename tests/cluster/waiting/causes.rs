@@ -91,7 +91,7 @@ fn a_frozen_replica_and_one_that_may_not_vote_yet_are_named() {
     net.succeed(&["testnet", "kill", "2"]);
     net.succeed(&["testnet", "kill", "3"]);
     net.succeed(&["testnet", "start", "3"]);
-    // Node3 needs two answers to its HELLO, and receives one.
+    // Node3 needs two answers to its HELLO, but receives only one.
     until_found(&net, &[("node1", "down"), ("node2", "down"), ("node3", "starting")]);
     let (_, document) = why(&net);
     let cause = document["findings"][2]["cause"].as_str().unwrap();
@@ -114,8 +114,8 @@ fn links_that_fail_are_named() {
     assert_eq!((exit, document["present"].as_u64()), (10, Some(3)), "{document}");
     net.succeed(&["testnet", "heal"]);
     until_found(&net, &[]);
-    // Two replicas are cut off from each other, then one link fails in one direction. Commits go
-    // on.
+    // Two replicas are cut off from each other, then one link fails in one direction. The ledger
+    // keeps committing.
     net.succeed(&["testnet", "partition", "1|2"]);
     let (_, document) = until_found(&net, &[("node1", "link")]);
     assert!(document["findings"][0]["cause"].as_str().unwrap().contains("node1 and node2"), "{document}");
@@ -145,8 +145,8 @@ fn links_that_fail_are_named() {
     drop(put);
 }
 
-/// A fault of a testnet: how to cause it and how to undo it, the replicas and phases that `why`
-/// then finds, and words that the reported cause and action must contain.
+/// A testnet fault, with the steps that cause and undo it. Also lists what `why` must report: the
+/// replicas, their phases, and words expected in the cause and the suggested action.
 struct Fault {
     what: &'static str,
     done: fn(&Net<'_>),
@@ -327,8 +327,8 @@ fn twelve_faults_are_named() {
     }
 }
 
-/// The replica restarts from an old copy of its data, in which its latest votes are missing, so it
-/// must not vote.
+/// The replica restarts from an old copy of its data. The copy lacks the latest votes, so the
+/// replica must not vote.
 #[test]
 fn a_replica_that_forgot_its_votes_is_named() {
     let place = Place::waiting(39);

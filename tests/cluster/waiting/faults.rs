@@ -1,5 +1,5 @@
-//! Causes the faults that docs/troubleshooting.md lists, and checks that all tools for operators
-//! say the same about them: `quorate why`, `status` and `health`, `/readyz`, and the alerts.
+//! Causes the faults that docs/troubleshooting.md lists, and checks that all operator tools report
+//! each fault consistently: `quorate why`, `status` and `health`, `/readyz`, and the alerts.
 
 use crate::clocks::compile_shim;
 use crate::harness::Place;
@@ -17,7 +17,7 @@ const OF_THIS_MACHINE: [&str; 4] = ["DiskFillsUp", "DiskFull", "SyncSlow", "View
 /// How long the tools may take to agree on a fault. Connections to a silent machine end after 10 s.
 const ROW_LIMIT: Duration = Duration::from_secs(30);
 
-/// Alerts that say that nothing commits.
+/// The alerts that indicate that the ledger has stopped committing.
 const OUTAGES: [&str; 5] = ["NoMetrics", "NoQuorum", "NoCommits", "NoCertificates", "TwoResults"];
 
 /// What docs/troubleshooting.md says about one fault.
@@ -64,7 +64,7 @@ fn alerts() -> Vec<(&'static str, &'static str)> {
 /// What all tools say at one moment.
 #[derive(Debug, Default)]
 struct Said {
-    /// The names and phases of the findings of `why`.
+    /// The name and phase of each finding that `why` reports.
     found: BTreeSet<(String, String)>,
     /// The exit codes of `why`, `status` and `health`.
     exits: Vec<i32>,
@@ -75,7 +75,7 @@ struct Said {
     alerts: BTreeSet<String>,
 }
 
-/// Runs all tools at once on the machine of alice, as her operator does.
+/// A script that runs all the tools concurrently on Alice's machine, as her operator would.
 const ASK: &str = r#"
 for tool in why status health; do
   (quorate -o json -q $tool > $tool.json 2> /dev/null && echo 0 > $tool.exit || echo $? > $tool.exit) &
@@ -90,7 +90,7 @@ wait"#;
 struct Operator<'m> {
     machine: &'m Machine,
     table: BTreeMap<&'static str, Row>,
-    /// Each difference between what the tools say and what the page says.
+    /// The discrepancies between the tools' output and docs/troubleshooting.md.
     wrong: Vec<String>,
 }
 
@@ -141,7 +141,7 @@ impl Operator<'_> {
         self.expect_while(faults, || ());
     }
 
-    /// Like [`Operator::expect`], but calls `work` each time before it runs the tools.
+    /// Like [`Operator::expect`], but calls `work` before each run of the tools.
     fn expect_while(&mut self, faults: &[(&'static str, &str)], work: impl Fn()) {
         let started = Instant::now();
         let rows: Vec<(Row, &str)> = faults
@@ -189,7 +189,7 @@ impl Operator<'_> {
     }
 }
 
-/// Restarts the node of a member with other lines in its configuration.
+/// Restarts the node of member `name`, with `lines` added to its original configuration.
 fn restart(machine: &Machine, name: &str, lines: &str) {
     let file = machine.home.join(name).join("quorate.toml");
     let original = machine.home.join("original.toml");
@@ -201,7 +201,7 @@ fn restart(machine: &Machine, name: &str, lines: &str) {
     machine.run(&format!("quorate node run --dir {name} &"));
 }
 
-/// Writes the original configuration with these additional lines.
+/// Writes the configuration in `original` to `file`, with `lines` added.
 fn configure(original: &Path, file: &Path, lines: &str) {
     let mut whole: toml::Table = std::fs::read_to_string(original).unwrap().parse().unwrap();
     for (section, keys) in lines.parse::<toml::Table>().unwrap() {
@@ -262,7 +262,7 @@ fn all_tools_say_the_same_about_each_fault() {
     operator.expect(&[("a link is lost", "carol")]);
     carol.run("ip rule delete pref 10");
 
-    // No machine has this address.
+    // Give Carol an address for Dave that belongs to no machine.
     restart(&carol, "carol", "[peer]\naddresses = { dave = \"10.0.0.5:7238\" }");
     operator.expect(&[("a node is misconfigured (wrong `peer.addresses`)", "carol")]);
     for tool in ["why", "status"] {
@@ -296,8 +296,8 @@ fn all_tools_say_the_same_about_each_fault() {
         operator.expect(&[(fault, "dave")]);
     }
 
-    // The second machine has the keys of bob, but a new data directory, with which it never votes.
-    // So the node on bob's own machine can go on afterwards.
+    // The second machine has Bob's keys, but never votes because its data directory is new. Bob's
+    // real node can therefore carry on afterwards.
     let twin = network.machine("twin", "10.0.0.6");
     std::fs::create_dir(twin.home.join("bob")).unwrap();
     for file in std::fs::read_dir(bob.home.join("bob")).unwrap() {

@@ -17,8 +17,8 @@ fn health_checks_one_replica_and_the_whole_ledger() {
 
     // Ask one replica, as an orchestrator does.
     assert_eq!(net.json(&["-e", &endpoint, "--genesis", "genesis.toml", "health"])["healthy"], true);
-    // The client APIs of the other members may be unreachable from this machine. These members
-    // still vote.
+    // The client APIs of the other members may be unreachable from this machine. That does not stop
+    // those members from voting.
     let closed = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let mut endpoints = vec![endpoint.clone()];
     endpoints.extend(closed.iter().map(|api| api.local_addr().unwrap().to_string()));
@@ -44,8 +44,8 @@ fn health_checks_one_replica_and_the_whole_ledger() {
     until("the ledger commits again", || net.run(&["-q", "health", "--deep"]).status.success());
 }
 
-/// The data directory of node1 exceeds the operator's limit. `status`, `why` and the log report
-/// this, and the replica goes on.
+/// The data directory of node1 exceeds the operator's limit. `status`, `why` and the log report the
+/// excess, and the replica keeps running.
 #[test]
 fn a_full_disk_is_reported() {
     let place = Place::waiting(62);

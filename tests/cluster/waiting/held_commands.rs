@@ -1,4 +1,4 @@
-//! Tests that `quorate lock` and `quorate elect` do not have the faults of similar commands in
+//! Tests that `quorate lock` and `quorate elect` avoid the known faults of similar commands in
 //! other systems. Section F of docs/known-failures.md lists these faults.
 
 use crate::harness::{Net, Place, all_equal, appears, end, is_alive, signal, until};
@@ -10,15 +10,16 @@ use std::time::{Duration, Instant};
 /// the lease, it ends its command after 3 seconds.
 const TTL: [&str; 2] = ["--ttl", "5s"];
 
-/// Prepares `quorate lock` or `quorate elect` with these arguments and a shell script as its
-/// command.
+/// Builds a `quorate lock` or `quorate elect` command from `arguments`. The command runs the shell
+/// code `script`.
 pub(crate) fn hold(net: &Net<'_>, arguments: &[&str], script: &str) -> Command {
     let mut command = net.command(arguments);
     command.args(["--", "sh", "-c", script]).stderr(Stdio::null());
     command
 }
 
-/// Waits until the script of `holder` has written numbers into the file `path`, and returns them.
+/// Waits until the script of `holder` has written numbers into the file `path`, and returns the
+/// numbers.
 pub(crate) fn written_numbers(path: &Path, holder: &mut Child) -> Vec<u64> {
     appears(path, holder);
     std::fs::read_to_string(path).unwrap().split_whitespace().map(|word| word.parse().unwrap()).collect()
@@ -129,8 +130,9 @@ fn the_loss_of_any_one_replica_keeps_the_lease() {
     end(holder);
 }
 
-/// A client that gets SIGTERM while it waits for the lock must not start its command. One client
-/// here waits for the first time, the other waits again after it lost the lock.
+/// A client that gets SIGTERM while it waits for the lock must not start its command. The test
+/// covers a client that is waiting for the first time, and one that is waiting again after losing
+/// the lock.
 #[test]
 fn a_waiting_client_that_is_stopped_starts_no_command() {
     let place = Place::waiting(114);

@@ -42,7 +42,7 @@ fn a_lock_runs_one_command_at_a_time_and_returns_its_exit_code() {
     assert_eq!(refused.status.code(), Some(4), "{}", String::from_utf8_lossy(&refused.stderr));
     let shown = net.json(&["lease", "show", "job"]);
     assert_eq!(shown["fence"].as_str().unwrap(), fence.to_string());
-    // On SIGTERM the holder stops its command and releases the lock, so that the next holder need
+    // On SIGTERM, the holder stops its command and releases the lock, so that the next holder need
     // not wait for the lease to expire.
     signal(&first, "-TERM");
     assert_eq!(first.wait().unwrap().code(), Some(143));
