@@ -1,6 +1,7 @@
-//! Fuzz target for the protocol core: one member among three liars that send anything under their
-//! own signatures. The core must not panic, must keep its size limits, must send only valid
-//! messages, and must never contradict itself, even across restarts.
+//! Fuzz target for the protocol core. One honest member faces three Byzantine peers (the liars),
+//! which can send anything signed with their own keys. The core must not panic, must stay within
+//! its size limits, must send only valid messages, and must never contradict itself, even across
+//! restarts.
 
 mod inputs;
 mod statements;
@@ -21,8 +22,8 @@ use statements::SentStatements;
 const MAX_INPUTS: usize = 400;
 
 /// Runs one member with the inputs that `bytes` describe. The first byte chooses the member, and
-/// whether its peers have answered its HELLO. Then each input has a byte for its kind and more
-/// bytes for its content.
+/// whether its peers have answered its HELLO. Each input that follows consists of a kind byte and
+/// then the content.
 pub fn core(bytes: &[u8]) {
     let mut cursor = Cursor::new(bytes);
     let first = cursor.u8();
@@ -56,7 +57,8 @@ impl Harness {
     }
 
     /// Checks the messages that the member has sent since the last check. Peers must accept each of
-    /// them, and none may contradict an earlier one. The member must also keep its size limits.
+    /// them, and none may contradict an earlier one. The member must also stay within its size
+    /// limits.
     fn check(&mut self) {
         let me = self.member.me;
         while let Some((to, message)) = self.member.sent.pop_front() {
@@ -73,8 +75,8 @@ impl Harness {
         }
     }
 
-    /// Delivers a message that a peer sends. Drops it if the codec refuses it, for example because
-    /// it exceeds a size limit.
+    /// Delivers `message` from the peer `from`. Drops the message if the codec rejects it, for
+    /// example for exceeding a size limit.
     fn deliver(&mut self, from: ReplicaId, message: Message) {
         if let Ok(message) = decode_message(&encode_message(&message), &ledger().caps) {
             self.member.deliver(from, message);
@@ -174,8 +176,8 @@ impl Harness {
         self.event(Event::Deadline);
     }
 
-    /// Cuts the power and restarts the member. Unsynced data is lost, but peers keep the messages
-    /// that the member has sent, so it must not contradict them.
+    /// Cuts the power and restarts the member. Unsynced data is lost, but the member must not
+    /// contradict its earlier messages, which the peers still hold.
     fn restart(mut self) -> Self {
         self.check();
         self.starts = self.starts.wrapping_add(1);

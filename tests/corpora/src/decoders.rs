@@ -1,6 +1,6 @@
 //! Fuzz targets for the decoders of peer frames, log records, stored values and fixed layouts. Each
-//! decoder must return for every input, use memory in proportion to the input, and accept only the
-//! canonical encoding.
+//! decoder must terminate without panicking on every input, use memory in proportion to the input,
+//! and accept only the canonical encoding.
 
 use crate::member::{Ledger, ledger};
 use crate::memory::bounded;
@@ -18,8 +18,8 @@ use quorate_types::{
 };
 use std::fmt::Debug;
 
-/// A frame from a peer. As in a replica, it is decoded within size limits and verified with the
-/// members' keys. Verification must not change the message.
+/// Treats `bytes` as a frame from a peer. Like a replica, decodes the frame within the size limits
+/// and verifies it with the members' keys. Verification must not change the message.
 pub fn message(bytes: &[u8]) {
     let Ledger { members, caps, .. } = ledger();
     let Ok(message) = bounded(bytes, |bytes| decode_message(bytes, caps)) else { return };
@@ -32,8 +32,8 @@ pub fn message(bytes: &[u8]) {
     }
 }
 
-/// A record of the log. It is decoded and verified with the members' keys, as at the start of a
-/// replica.
+/// Decodes `bytes` as a log record and verifies it with the members' keys, as a replica does at
+/// startup.
 pub fn record(bytes: &[u8]) {
     let Ok(record) = bounded(bytes, decode_record) else { return };
     let again = encode_record(&record);
@@ -43,7 +43,7 @@ pub fn record(bytes: &[u8]) {
     let _ = verify_one(&ledger().members, &TestVerifier, &cache, record);
 }
 
-/// Values that the stores and messages contain. The first byte chooses the type.
+/// Fuzzes the decoders of the values found in stores and messages. The first byte chooses the type.
 pub fn vocabulary(bytes: &[u8]) {
     macro_rules! one {
         ($kind:ty, $bytes:expr) => {{
@@ -79,7 +79,7 @@ pub(crate) fn canonical<T: PartialEq + Debug>(
     }
 }
 
-/// Values whose bytes are signed or hashed. The first byte chooses the type.
+/// Fuzzes the decoders of values whose bytes are signed or hashed. The first byte chooses the type.
 pub fn layouts(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
     match kind % 16 {

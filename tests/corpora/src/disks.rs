@@ -26,8 +26,8 @@ pub(crate) fn disk_of(files: &Files) -> SimulatedDisk {
     disk
 }
 
-/// One of the files, but never the spare segment. The log removes that file when it opens, so
-/// damage to it would test nothing.
+/// Picks a name from `files`, excluding the spare segment. Opening the log deletes the spare
+/// segment, so damaging that segment would test nothing.
 fn name(files: &Files, cursor: &mut Cursor<'_>) -> Option<String> {
     let names: Vec<&String> = files.keys().filter(|name| *name != "spare.log").collect();
     (!names.is_empty()).then(|| names[cursor.below(names.len())].clone())
@@ -41,7 +41,7 @@ fn place(bytes: &[u8], cursor: &mut Cursor<'_>) -> usize {
     usize::from(cursor.u16()) % (within + 1)
 }
 
-/// Makes one change to the files. `suffix` is the end of their names, such as `.log`.
+/// Makes one change to `files`. `suffix` is the file name extension, such as `.log`.
 pub(crate) fn edit(files: &mut Files, suffix: &str, cursor: &mut Cursor<'_>) {
     let kind = cursor.below(10);
     let Some(name) = name(files, cursor) else { return };

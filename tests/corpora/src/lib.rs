@@ -1,6 +1,6 @@
-//! The fuzz targets. Each target is a function that takes any bytes, and panics if they violate a
-//! property. `fuzz/` runs them with libFuzzer. The tests of this package run the targets without a
-//! fuzzer, on the files in `fuzz/corpus` and on mutations of them.
+//! The fuzz targets. Each target is a function that takes arbitrary bytes and panics if a property
+//! is violated. `fuzz/` runs the targets with libFuzzer. The tests of this package run the targets
+//! without a fuzzer, on the files in `fuzz/corpus` and on mutations of those files.
 //!
 //! | target | input | property |
 //! |---|---|---|
@@ -35,7 +35,7 @@ pub use texts::{genesis, texts};
 #[cfg(feature = "transport")]
 pub use transport::{config, preface, wire};
 
-/// A fuzz target. It panics if a property is violated for these bytes.
+/// A fuzz target, which panics if its input causes a property violation.
 pub type Target = fn(&[u8]);
 
 /// All targets with the names of their corpora.

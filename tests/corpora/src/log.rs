@@ -1,6 +1,6 @@
 //! Fuzz target for the recovery of the log (D4). If its files are damaged, the log must refuse to
 //! open, or return a prefix of the written records. That prefix must include all records that the
-//! undamaged frames claim as synced.
+//! undamaged frames mark as synced.
 
 use crate::cursor::Cursor;
 use crate::disks::{Files, disk_of, edit, files_of};
@@ -21,8 +21,8 @@ const SEGMENT_BYTES: usize = 2_048;
 /// A position in the log: segment and offset.
 type Position = (u64, usize);
 
-/// A frame of a log file, as docs/formats.md describes it. Its mark (`claim`) says up to which position the
-/// log was synced when the frame was written.
+/// A frame of a log file, as docs/formats.md describes it. Its mark (`claim`) records how far the
+/// log had been synced when the frame was written.
 struct Frame {
     at: Position,
     end: usize,
@@ -64,8 +64,8 @@ fn write(log: &mut SegmentedLog<SimulatedDisk>, numbers: std::ops::Range<u64>, p
     log.sync().expect("the disk must work");
 }
 
-/// Logs with different histories: with a sync after each record or after several, restarted,
-/// compacted, and with a last write that a crash cut short.
+/// Disks that hold logs with different histories: synced after every record, synced after several
+/// records, restarted, compacted, or ending in a torn write.
 fn disks() -> [SimulatedDisk; 7] {
     let one_by_one = SimulatedDisk::new();
     let mut log = open(&one_by_one);
@@ -116,7 +116,8 @@ fn unpack(packed: u64) -> Position {
     (packed >> 36, usize::try_from(packed & ((1 << 36) - 1)).expect("36 bits must fit into usize"))
 }
 
-/// The frame at an offset of a segment, if it is complete: length ‖ mark ‖ payload ‖ checksum.
+/// Parses the frame at `offset`, or returns `None` if the frame is incomplete. The layout is length
+/// ‖ mark ‖ payload ‖ checksum.
 fn frame_at(bytes: &[u8], segment: u64, offset: usize) -> Option<Frame> {
     let head = bytes.get(offset..offset + 12)?;
     let length = u32::from_be_bytes(head[..4].try_into().ok()?) as usize;
@@ -155,8 +156,8 @@ impl Image {
         Self { files, frames, records }
     }
 
-    /// The number of records that the log must find, unless it refuses to open. The undamaged
-    /// frames determine it:
+    /// How many records the log must recover if it opens at all. The count follows from the
+    /// undamaged frames:
     /// - The log must find all records below the position that a frame claims as synced.
     /// - If a segment continues earlier ones, the log must find all records in the earlier ones.
     /// - If a segment begins a compacted log, the log must find all records that the compaction
@@ -185,7 +186,8 @@ impl Image {
     }
 }
 
-/// The first byte chooses one of several logs. The other bytes are edits of its files.
+/// The first byte chooses one of several logs. The remaining bytes describe edits to that log's
+/// files.
 pub fn log(bytes: &[u8]) {
     let mut cursor = Cursor::new(bytes);
     let image = &images()[cursor.below(images().len())];

@@ -1,5 +1,5 @@
-//! Runs one of the four members of a ledger, with the engine, storage and ledger code of a node and
-//! with simulated disks. Members sign with [`TestSigner`], which is fast and not secure.
+//! Runs one of the four members of a ledger on simulated disks, using a real node's engine, storage
+//! and ledger code. Members sign with [`TestSigner`], which is fast and not secure.
 
 use quorate_codec::Caps;
 use quorate_crypto::{Cache, HashedBatch, Signer, genesis_ledger_id, verify_one};
@@ -20,7 +20,7 @@ use quorate_types::{
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 
-/// The wall clock at the start in milliseconds.
+/// The initial wall-clock time, in milliseconds.
 pub(crate) const START_MS: u64 = 1_000_000_000_000;
 const SEGMENT_BYTES: usize = 16 * 1024;
 
@@ -81,8 +81,8 @@ pub(crate) fn transaction(client: u8, number: u64) -> SignedTransaction {
     SignedTransaction { transaction, signature }
 }
 
-/// Work that other threads of a real node do. Here it waits until a fuzz target calls
-/// [`Member::step`].
+/// Work that a real node hands to other threads. In this harness, the work stays queued until a
+/// fuzz target calls [`Member::step`].
 #[derive(Clone, Debug)]
 pub(crate) enum Work {
     Execute { seq: Seq, batch: Option<Arc<HashedBatch>> },
@@ -105,12 +105,12 @@ pub(crate) struct Member {
     /// The sent messages. The receiver is `None` for a broadcast.
     pub(crate) sent: VecDeque<(Option<ReplicaId>, Message)>,
     cache: Cache,
-    /// The latest durable reservation. It lets PRE-PREPAREs and PREPAREs leave before they are
-    /// durable (D7).
+    /// The latest durable reservation. It lets the member send PRE-PREPAREs and PREPAREs before
+    /// they are durable (D7).
     reserved: Option<Reservation>,
 }
 
-/// Both clocks at the start.
+/// The initial values of the monotonic clock and the wall clock.
 pub(crate) const START: Now = Now { monotonic: Monotonic(1_000_000), wall: Wall(START_MS + 1_000) };
 
 /// The records of the log, if it opens.
@@ -248,7 +248,8 @@ impl Member {
                 }
             }
             Effect::InstallState { seq } => self.event(Event::InstallState { seq }),
-            // The members never change here, so no epoch ends and no handover exists.
+            // The membership never changes in this harness, so no epoch ends and no handover
+            // exists.
             Effect::CloseEpoch { .. } | Effect::SupplyHandover { .. } | Effect::Report(_) => {}
         }
     }
@@ -284,7 +285,7 @@ impl Member {
         }
     }
 
-    /// Advances both clocks.
+    /// Advances the monotonic clock and the wall clock by `micros`.
     pub(crate) fn advance(&mut self, micros: u64) {
         self.now.monotonic = Monotonic(self.now.monotonic.0.saturating_add(micros));
         self.now.wall = Wall(self.now.wall.0.saturating_add(micros / 1_000));

@@ -8,7 +8,7 @@ static ALLOCATOR: PeakAlloc = PeakAlloc;
 /// Bytes that a decoder may allocate per byte of input. `quorate_codec::decode` promises this
 /// limit.
 const MAX_BYTES_PER_INPUT_BYTE: usize = 256;
-/// Bytes that a decoder may allocate in addition, whatever the length of the input.
+/// A fixed number of extra bytes that a decoder may allocate, regardless of the input's length.
 const BASE_ALLOWANCE: usize = 80 * 1024;
 
 /// Runs `decode` on `bytes` and checks that it allocates memory in proportion to the input, even if

@@ -1,4 +1,4 @@
-//! Mutates inputs from a seed, for runs without a fuzzer. The same seed always gives the same
+//! Mutates inputs pseudorandomly, for runs without a fuzzer. The same seed always gives the same
 //! mutations.
 
 /// A pseudorandom generator (SplitMix64).

@@ -38,8 +38,8 @@ pub(crate) fn real_genesis() -> Genesis {
 }
 
 /// The root of trust and two valid receipts of one transaction. `valid` has the certificate of the
-/// transaction's block. `linked` has the certificate of a block two heights above, and the headers
-/// that link the two blocks. All four members signed both certificates.
+/// transaction's block. `linked` has the certificate of the block after next, and the headers that
+/// link the two blocks. All four members signed both certificates.
 struct Fixture {
     trust: TrustRoot,
     valid: Receipt,
@@ -172,8 +172,8 @@ pub fn receipt(bytes: &[u8]) {
     }
 }
 
-/// If the receipt verifies, it must have the content of the valid receipt, and its signers must
-/// have signed that content.
+/// If `receipt` verifies, checks that its content matches the known-good receipt, and that its
+/// listed signers really signed that content.
 pub(crate) fn check_verified(receipt: &Receipt) {
     let Fixture { trust, valid, linked } = fixture();
     let Ok(verified) = receipt.verify(trust) else { return };

@@ -1,5 +1,5 @@
 //! The seed inputs of the corpora: messages and files of a cluster that ran the real code, and
-//! inputs that have revealed mistakes.
+//! inputs that have revealed bugs.
 
 use crate::mutate::Random;
 use crate::store::samples;
@@ -182,7 +182,7 @@ fn network_inputs(seeds: &mut Vec<Seed>) {
     seeds.push(("config", "environment".to_owned(), environment.into_bytes()));
 }
 
-/// Random edits, random inputs of a member, and files without edits.
+/// Adds seeds for random edits, for random sequences of inputs to a member, and for unedited files.
 fn sequences(seeds: &mut Vec<Seed>) {
     let mut random = Random::new(1);
     let mut some = |first: u8, count: usize| -> Vec<u8> {

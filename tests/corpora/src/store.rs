@@ -1,5 +1,5 @@
-//! Fuzz target for the start of a node from damaged log and block files. The node must refuse to
-//! start, or continue from a prefix of the written data.
+//! Fuzz target that starts a node from damaged log and block files. The node must refuse to start,
+//! or continue from a prefix of the written data.
 
 use crate::cursor::Cursor;
 use crate::disks::{disk_of, edit, files_of};
@@ -73,7 +73,7 @@ impl Cluster {
         self.settle();
     }
 
-    /// Submits a transaction to a member and waits until that member executes it.
+    /// Submits a transaction to member `at` and waits until that member executes it.
     fn order(&mut self, at: usize, number: u64) {
         let height = self.members[at].machine.height();
         self.members[at].submit(number, transaction(0, number));
@@ -88,7 +88,8 @@ impl Cluster {
     }
 }
 
-/// Runs seven blocks, a view change after the first primary stops, and four more blocks.
+/// Commits seven blocks, stops the first primary to force a view change, and commits four more
+/// blocks.
 fn run() -> (Vec<Image>, Vec<Message>) {
     let mut cluster = Cluster::new();
     cluster.settle();
@@ -168,15 +169,16 @@ fn history() -> &'static (Vec<Image>, Vec<Message>) {
     HISTORY.get_or_init(run)
 }
 
-/// Messages, log records and blocks of the run, from which the seeds are made.
+/// The messages, log records and blocks that the sample cluster produced. The seeds are built from
+/// them.
 pub(crate) fn samples() -> (&'static [Message], &'static [Record], &'static [StoredBlock]) {
     let (images, messages) = history();
     (messages, &images[0].records, &images[0].blocks)
 }
 
-/// The first byte chooses a member. The second decides whether its stored state is lost. Then
-/// follow edits of its files. Before each edit, an even byte chooses the log, and an odd byte the
-/// block files.
+/// The first byte selects a member, and the second decides whether that member loses its stored
+/// state. The remaining bytes describe edits to the member's files. Each edit starts with a byte
+/// that selects the log (even) or the block files (odd).
 pub fn store(bytes: &[u8]) {
     let mut cursor = Cursor::new(bytes);
     let image = &history().0[cursor.below(history().0.len())];

@@ -7,8 +7,8 @@ use quorate_crypto::{Ed25519Signer, Signer, check_public_key, public_key_from_te
 use quorate_ledger::{Machine, built_in_applications};
 use quorate_proof::{TrustRoot, genesis_file};
 
-/// A key. The first byte chooses between the text of a public key, its bech32m symbols without a
-/// checksum, and a PEM file.
+/// Fuzzes the key parsers. The first byte selects the format of the rest: a public key as text, a
+/// public key's bech32m symbols without a checksum, or a PEM file.
 pub fn texts(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
     match kind % 3 {
@@ -41,7 +41,8 @@ fn public_key_text(text: &str) {
     let _ = check_public_key(&key);
 }
 
-/// Skips encrypted files, because a file itself can set how long its key derivation takes.
+/// Skips encrypted files, because they specify their own key derivation cost and could stall the
+/// fuzzer.
 fn private_key_text(text: &str) {
     if text.contains("ENCRYPTED") {
         return;
@@ -52,8 +53,8 @@ fn private_key_text(text: &str) {
     assert_eq!(again.public_key(), signer.public_key());
 }
 
-/// A genesis file. If it can be parsed, the parsed genesis must survive printing and parsing again.
-/// If it is also valid, a ledger must be able to start from it.
+/// Parses `bytes` as a genesis file. Any genesis that parses must round-trip through printing and
+/// parsing. If the genesis is also valid, a ledger must be able to start from it.
 pub fn genesis(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     let Ok(genesis) = genesis_file::parse(text) else { return };

@@ -11,12 +11,12 @@ use quorate_node::FileConfig;
 use quorate_proof::Receipt;
 use std::path::Path;
 
-/// A preface without its length prefix.
+/// Decodes `bytes` as a preface without its length prefix.
 pub fn preface(bytes: &[u8]) {
     canonical(bytes, Preface::from_bytes, |preface| preface.to_bytes().split_off(4));
 }
 
-/// A receipt in the protobuf encoding of the API.
+/// Decodes `bytes` as a receipt in the API's protobuf encoding.
 pub fn wire(bytes: &[u8]) {
     let read = |bytes: &[u8]| v1::Receipt::decode(bytes).ok().and_then(|wire| receipt_from(wire).ok());
     let Some(receipt) = bounded(bytes, read) else { return };
@@ -29,7 +29,8 @@ pub(crate) fn to_wire(receipt: &Receipt) -> Vec<u8> {
     receipt_to(receipt).encode_to_vec()
 }
 
-/// A configuration file. A zero byte may follow, then environment variables as lines `NAME=value`.
+/// Parses `bytes` as a configuration file, optionally followed by a zero byte and one `NAME=value`
+/// line per environment variable.
 pub fn config(bytes: &[u8]) {
     let mut parts = bytes.splitn(2, |byte| *byte == 0);
     let mut text = || std::str::from_utf8(parts.next().unwrap_or_default());

@@ -1,5 +1,5 @@
-//! Replays each file of the committed corpora, and mutations of it from a fixed seed. Inputs that
-//! have revealed a mistake stay in the corpora.
+//! Replays each file in the committed corpora, along with mutations generated from a fixed seed.
+//! Inputs that have revealed a bug stay in the corpora.
 
 use quorate_fuzz_targets::mutate::{Random, mutate};
 use quorate_fuzz_targets::{TARGETS, seeds};
@@ -28,7 +28,7 @@ fn corpus(target: &str) -> Vec<(String, Vec<u8>)> {
     files
 }
 
-/// Runs a target and prints the input if it fails.
+/// Runs the target `name` on `bytes`, and prints the input if the target panics.
 fn run(name: &str, of: &str, bytes: &[u8]) {
     struct Input<'a>(&'a str, &'a str, &'a [u8]);
     impl Drop for Input<'_> {

@@ -1,5 +1,6 @@
-//! Makes the messages of three lying peers. They can sign anything with their own keys. They cannot
-//! sign for the member under test, but they can reuse the signatures that it has sent.
+//! Generates the messages of three Byzantine peers. The peers can sign anything with their own
+//! keys. They cannot forge signatures of the member under test, but can reuse those that the member
+//! has sent.
 
 use super::statements::SentStatements;
 use crate::cursor::Cursor;
@@ -50,7 +51,7 @@ fn link(seq: Seq) -> Option<&'static Link> {
     chain().get(usize::try_from(seq.get()).ok()?.checked_sub(1)?)
 }
 
-/// Batches that no block of [`chain`] has.
+/// Batches that appear in no block of [`chain`].
 fn other_batches() -> &'static [Arc<Batch>] {
     static BATCHES: OnceLock<Vec<Arc<Batch>>> = OnceLock::new();
     BATCHES.get_or_init(|| {
@@ -70,7 +71,8 @@ fn digest_of(batch: &Arc<Batch>) -> Digest {
     HashedBatch::new(batch.clone()).digest()
 }
 
-/// The answers to the member's HELLO from peers that have received none of its statements.
+/// The HELLO replies that the peers would send if they had never received a statement from the
+/// member.
 pub(super) fn hello_replies(me: ReplicaId, nonce: u8) -> Vec<Sent> {
     let reply = HelloReply { nonce: [nonce; 32], view: None, vote: None, commits: Vec::new() };
     let reply = Message::Notice(Notice::HelloReply(Box::new(reply)));
@@ -92,8 +94,8 @@ impl LiarContext<'_> {
         ledger().members.primary(view)
     }
 
-    /// A statement with the signature of `signer`. `None` if `signer` is the member and has not
-    /// sent this statement.
+    /// Returns `statement` signed by `signer`, or `None` if `signer` is the member under test and
+    /// has never sent `statement`.
     fn signed(&self, signer: ReplicaId, statement: Statement) -> Option<SignedStatement> {
         if signer == self.sent.me {
             return self.sent.signed(&statement);
@@ -167,8 +169,8 @@ impl LiarContext<'_> {
         }
     }
 
-    /// A proposal of the current primary for the next slot, and the PREPAREs and COMMITs of all
-    /// peers. One peer may leave out its votes.
+    /// The current primary's proposal for the next slot, and the PREPAREs and COMMITs of all peers.
+    /// One peer may leave out its votes.
     pub(super) fn slot(&self, cursor: &mut Cursor<'_>) -> Vec<Sent> {
         let view = self.status.view;
         let seq = self.status.committed.next();
@@ -203,7 +205,7 @@ impl LiarContext<'_> {
         sent
     }
 
-    /// An ATTEST or CHECKPOINT of every peer for the same block.
+    /// An ATTEST or CHECKPOINT from every peer, all for the same block.
     pub(super) fn all_vote(&self, cursor: &mut Cursor<'_>) -> Vec<Sent> {
         let seq = if cursor.flag() { self.status.certified.next() } else { self.seq(cursor) };
         let header = Self::header(seq, cursor);
@@ -217,7 +219,8 @@ impl LiarContext<'_> {
         self.others().into_iter().filter_map(vote).collect()
     }
 
-    /// VIEW-CHANGEs of every peer for one view, and usually the NEW-VIEW of its primary.
+    /// A VIEW-CHANGE from every peer for the same view, usually followed by a NEW-VIEW from that
+    /// view's primary.
     pub(super) fn all_leave(&self, cursor: &mut Cursor<'_>) -> Vec<Sent> {
         let view = self.view(cursor);
         let mut sent = Vec::new();
@@ -238,7 +241,7 @@ impl LiarContext<'_> {
         sent
     }
 
-    /// Any message of one peer.
+    /// An arbitrary message from one peer.
     pub(super) fn message(&self, cursor: &mut Cursor<'_>) -> Option<Sent> {
         let from = cursor.one_of(&self.others());
         let signer = if cursor.u8() < 200 { from } else { ReplicaId::new(u16::from(cursor.u8() % 4)) };
@@ -390,7 +393,8 @@ impl LiarContext<'_> {
         certificate
     }
 
-    /// A NEW-VIEW from at most three of these VIEW-CHANGEs (V7), sometimes with a mistake.
+    /// Builds a NEW-VIEW from at most three of `view_changes` (V7), and sometimes introduces a
+    /// deliberate mistake.
     fn new_view(
         &self,
         view: View,

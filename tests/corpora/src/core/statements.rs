@@ -15,8 +15,8 @@ pub(super) struct SentStatements {
     statements: BTreeMap<Subject, SignedStatement>,
     /// The member's VIEW-CHANGE for each view.
     pub(super) view_changes: BTreeMap<View, Arc<ViewChange>>,
-    /// The highest view of a VIEW-CHANGE or NEW-VIEW that the member sent. The member must not vote
-    /// in lower views (N10).
+    /// The highest view for which the member has sent a VIEW-CHANGE or NEW-VIEW. The member must
+    /// not vote in lower views (N10).
     left: View,
 }
 
@@ -40,11 +40,11 @@ impl SentStatements {
         self.statements.values()
     }
 
-    /// Allows the member to attest blocks above `tip` again after a restart. The log has no ATTESTs
-    /// (table D), because in a real ledger only one batch can be committed in a slot. But here
-    /// three members lie, so they can commit two batches in one slot. The member may attest a block
-    /// with the first batch, lose this block in the crash, and then attest a block with the second
-    /// batch.
+    /// Allows the member to attest blocks above `tip` again after a restart. ATTESTs are not logged
+    /// (table D), because a real ledger can commit only one batch per slot. In this fuzz target,
+    /// however, three members lie, so they can commit two batches in one slot. The member may
+    /// attest a block with the first batch, lose this block in the crash, and then attest a block
+    /// with the second batch.
     pub(super) fn restarted(&mut self, tip: Seq) {
         self.statements.retain(|(kind, _, seq), _| *kind != StatementKind::Attest || *seq <= Some(tip));
     }
@@ -78,7 +78,7 @@ impl SentStatements {
         self.record(signed);
     }
 
-    /// A NEW-VIEW also contains a PRE-PREPARE for each slot that it proposes again.
+    /// A NEW-VIEW also contains a PRE-PREPARE for each slot that it re-proposes.
     fn new_view(&mut self, new_view: &NewView) {
         self.record(&new_view.statement);
         let Statement::NewView { view, min, proposals, .. } = &new_view.statement.statement else { return };
