@@ -13,11 +13,11 @@ pub(crate) struct Envelope {
     pub(crate) from: ReplicaId,
     pub(crate) message: Message,
     pub(crate) verified: Verified<CheckedMessage>,
-    /// The statements of `from` in the message.
+    /// The statements in the message that `from` signed.
     pub(crate) statements: Vec<Statement>,
 }
 
-/// All envelopes by number, without duplicates.
+/// All distinct envelopes, indexed by id.
 #[derive(Default)]
 pub(crate) struct Envelopes {
     all: Vec<Envelope>,
@@ -33,7 +33,7 @@ impl Envelopes {
         matches!(self.get(id).statements.as_slice(), [Statement::Commit { .. }])
     }
 
-    /// Returns the envelope number of a message. Verifies the message if it is new.
+    /// Returns the envelope id for `message`. Verifies the message if it is new.
     ///
     /// # Panics
     /// If verification fails: correct replicas and the liar send only messages that verify.

@@ -1,13 +1,13 @@
-//! Stores each state of a single replica once, and finds the moves from one state to the next.
+//! Interns the states of individual replicas, and finds the moves from one state to the next.
 //!
 //! A stimulus is an event at one replica, such as the delivery of a message. The core is
-//! deterministic. It therefore runs only once for each state of a replica and each stimulus. A
-//! state of the cluster is four numbers, one for the state of each replica.
+//! deterministic, so the explorer runs it only once per pair of replica state and stimulus. A
+//! cluster state consists of four state ids, one per replica.
 //!
 //! A stimulus is silent if it changes nothing that other replicas can notice. Envelopes never
-//! vanish, so a replica can go through its silent stimuli right before its next visible one. The
-//! explorer therefore does not interleave silent stimuli with the steps of other replicas: a *move*
-//! is a sequence of silent stimuli and one visible stimulus.
+//! vanish, so a replica can defer its silent stimuli until just before its next visible one. The
+//! explorer therefore does not interleave silent stimuli with the steps of other replicas. Instead,
+//! it explores *moves*: a move is a sequence of silent stimuli followed by one visible stimulus.
 //!
 //! If several moves lead to the same state, the explorer needs only the short ones. A move is
 //! redundant if one of its silent stimuli can be left out, or put after the visible stimulus,
@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 pub(crate) type NodeId = u32;
 
-/// Fills the place of the liar, which has no state.
+/// A placeholder for the liar, which has no state.
 pub(crate) const NO_REPLICA: NodeId = NodeId::MAX;
 
 /// A state of the cluster: the state of each replica.
@@ -48,8 +48,8 @@ struct Step {
     records: u8,
 }
 
-/// The facts about one replica that the properties need. The facts also cover the states that
-/// silent stimuli lead to.
+/// The facts about one replica that are needed to check the properties. The facts also cover the
+/// states that silent stimuli lead to.
 #[derive(Clone, Default)]
 pub(crate) struct Summary {
     pub(crate) executed: BTreeSet<(Seq, Digest)>,
@@ -59,7 +59,7 @@ pub(crate) struct Summary {
     pub(crate) violations: BTreeSet<Violation>,
 }
 
-/// The possible moves and the facts of each replica of a cluster.
+/// The possible moves in a cluster state, and the `Summary` of each replica.
 #[derive(Clone)]
 pub(crate) struct Expansion {
     pub(crate) moves: Vec<(usize, Arc<[Move]>)>,
@@ -69,7 +69,7 @@ pub(crate) struct Expansion {
 struct NodeEntry {
     node: Arc<Node>,
     steps: HashMap<Stimulus, Option<Step>>,
-    /// Envelopes that have an effect on this replica only after other, silent stimuli.
+    /// Envelopes that affect this replica only once it has handled other silent stimuli.
     late: BTreeSet<EnvelopeId>,
 }
 
@@ -85,7 +85,7 @@ struct Explored {
 /// Statistics of an exploration.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Figures {
-    /// The number of different states of single replicas.
+    /// How many distinct per-replica states were found.
     pub local_states: usize,
     /// The maximum number of messages that the liar could send in one state of the cluster.
     pub envelopes: usize,
@@ -157,8 +157,8 @@ impl Explorer {
         id
     }
 
-    /// The effect of a stimulus on a replica in this state. Returns `None` if the stimulus leads
-    /// beyond the row's bounds. The core runs only at the first call for this state and stimulus.
+    /// The effect of `stimulus` on a replica in state `at`, or `None` if the result lies outside
+    /// the row's bounds. Results are memoised, so the core runs only once per state and stimulus.
     fn step(&mut self, at: NodeId, stimulus: Stimulus) -> Option<Step> {
         if let Some(step) = self.nodes[at as usize].steps.get(&stimulus) {
             return *step;
@@ -209,7 +209,7 @@ impl Explorer {
         pool
     }
 
-    /// The possible moves of a cluster and the facts for the properties.
+    /// Computes the moves possible in `cluster`, and the facts needed to check the properties.
     pub(crate) fn expand(&mut self, cluster: &Cluster) -> Expansion {
         let pool = self.pool(cluster);
         let mut expansion = Expansion { moves: Vec::new(), summaries: Vec::new() };
@@ -308,8 +308,8 @@ impl Explorer {
         stimuli
     }
 
-    /// Whether a shorter move leads to the same state. Tries to leave out each silent stimulus, and
-    /// to put it after the visible stimulus.
+    /// Whether a shorter move leads to the same state. For each silent stimulus in `word`, tries
+    /// omitting it and tries moving it after `last`, the visible stimulus.
     fn is_redundant(&mut self, from: NodeId, word: &[Stimulus], last: Stimulus, to: NodeId) -> bool {
         (0..word.len()).any(|place| {
             let others = word.iter().enumerate().filter(|(other, _)| *other != place);
@@ -349,8 +349,8 @@ fn whole(turn: Turn) -> Stimulus {
     }
 }
 
-/// Activates a deliberate mistake. Mutants are active per thread, so each thread that runs the core
-/// needs this call.
+/// Activates `mutant`, a deliberate bug. Activation is per thread, so every thread that runs the
+/// core must call this function.
 fn activate(mutant: &'static str) {
     #[cfg(feature = "mutants")]
     quorate_types::mutants::activate(quorate_types::mutants::Mutant::of_id(mutant));

@@ -1,7 +1,7 @@
 //! The Byzantine member, called the liar. It signs statements for every view and slot within the
 //! row's bounds, each with two digests, and builds certificates from the messages of others. The
-//! model treats every message that this member can sign as sent. Each replica may receive such a
-//! message or not.
+//! model assumes that the liar has sent every message it can sign. Each replica may or may not
+//! receive each message.
 
 use crate::envelopes::EnvelopeId;
 use crate::fixtures::{N, sign};
@@ -56,7 +56,7 @@ pub(crate) fn batch_messages(context: &mut Context) -> Vec<EnvelopeId> {
         .collect()
 }
 
-/// All messages that the liar can send after it received `pool`.
+/// All messages that the liar can send after receiving the envelopes in `pool`.
 pub(crate) fn lies(context: &mut Context, pool: &[EnvelopeId]) -> Vec<EnvelopeId> {
     let Some(liar) = context.row.liar.map(ReplicaId::new) else { return Vec::new() };
     let known = KnownSignatures::gather(context, liar, pool);
@@ -220,8 +220,8 @@ fn view_changes(
     choices.into_iter().map(whole).collect()
 }
 
-/// Adds a NEW-VIEW for every choice of q senders and one VIEW-CHANGE of each sender, with the
-/// proposals that follow from these VIEW-CHANGEs.
+/// Adds to `messages` a NEW-VIEW for every way of choosing q senders and one VIEW-CHANGE per
+/// sender. Each NEW-VIEW carries the proposals that follow from the chosen VIEW-CHANGEs.
 fn new_views(
     context: &Context,
     liar: ReplicaId,

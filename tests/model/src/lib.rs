@@ -8,24 +8,23 @@
 //!
 //! A row is one set of bounds (see [`Row`]). A turn is the work of one replica on one event. In
 //! addition to its bounds, every row makes these simplifications:
-//! - Replicas start after the exchange of HELLOs. After a crash, two HELLO-REPLYs arrive at once.
-//!   They hold the highest statements that the replica ever sent. After a crash between two turns,
-//!   the model also tries replies without statements. No other message arrives between the start
-//!   and these replies.
-//! - STATUS, FETCH, FORWARD, EVIDENCE, ATTEST and certificates for clients are lost. No replica
-//!   finds a reason of its own to suspect its view (V1). Instead, any replica may at any time hear
+//! - Replicas start after the exchange of HELLOs. After a crash, two HELLO-REPLYs arrive
+//!   immediately. The replies hold the highest statements that the replica ever sent. After a crash
+//!   between two turns, the model also tries replies without statements. No other message arrives
+//!   between the start and these replies.
+//! - STATUS, FETCH, FORWARD, EVIDENCE, ATTEST and certificates for clients are lost. Replicas never
+//!   suspect their view on their own initiative (V1). Instead, any replica may at any time hear
 //!   that two others suspect the view, even if they do not. Batches are always available in rows
 //!   with `batches`.
-//! - A NEW-VIEW travels with its VIEW-CHANGEs. Votes and proposals of a view that is not open at
-//!   the receiver wait in the network, not in the receiver's buffer (R2).
+//! - A NEW-VIEW travels with its VIEW-CHANGEs. If the receiver has not opened a view yet, that
+//!   view's votes and proposals wait in the network rather than in the receiver's buffer (R2).
 //! - A turn and the sync of its records are one step, unless a crash comes between them. Merging
 //!   the two loses no behaviour, because no other replica sees a turn that is lost before its sync.
 //! - In rows with `no decisions`, COMMITs do not arrive. The model then checks the properties S1
 //!   and S9 against the COMMITs that were sent. It does not explore how decisions affect a replica.
 //! - All replicas start with one proof that the liar has equivocated. If the liar contradicts
 //!   itself again as primary, they still suspect it.
-//! - The liar builds each prepared certificate for its VIEW-CHANGEs with only one choice of q−1
-//!   backups.
+//! - For each prepared certificate in its VIEW-CHANGEs, the liar tries only one set of q−1 backups.
 
 mod envelopes;
 mod explorer;

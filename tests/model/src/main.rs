@@ -36,7 +36,7 @@ fn option(arguments: &mut Vec<String>, name: &str) -> Option<String> {
     arguments.drain(place..(place + 2).min(arguments.len())).nth(1)
 }
 
-/// Runs each row in its own process, so that the peak of memory is measured per row.
+/// Runs each row in its own process, so that peak memory is measured per row.
 fn run_separately(rows: &[Row], seconds: u64, mutant: &str) -> ExitCode {
     let mut failed = false;
     let program = std::env::current_exe().expect("this program has a path");
@@ -73,7 +73,7 @@ fn print(row: &Row, outcome: &Outcome) {
     }
 }
 
-/// The peak of resident memory, as in `/proc/self/status`.
+/// The peak resident memory, as reported by `/proc/self/status`.
 fn peak_memory() -> String {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));

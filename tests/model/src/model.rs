@@ -18,8 +18,8 @@ struct Inner {
     explorer: Explorer,
     strong: usize,
     liars: usize,
-    /// The results for the cluster state that was examined last. Stateright asks for each property
-    /// of a cluster, and then for its actions, so storing the results saves work.
+    /// The results for the cluster state that was examined last. Stateright queries every property
+    /// of a state and then its actions, so caching the results avoids recomputing them.
     last: Option<(Cluster, Expansion, BTreeSet<Rule>)>,
 }
 
@@ -91,8 +91,8 @@ impl Inner {
         violations
     }
 
-    /// The slots that q members committed, assuming that the liar adds its COMMIT wherever a quorum
-    /// needs it.
+    /// The slots for which q members sent a COMMIT, assuming that the liar adds its own COMMIT
+    /// wherever that completes a quorum.
     fn committed(&self, summaries: &[Arc<Summary>]) -> Vec<(View, Seq, Digest)> {
         let mut counts: BTreeMap<(View, Seq, Digest), usize> = BTreeMap::new();
         for commit in summaries.iter().flat_map(|summary| &summary.commits) {

@@ -25,8 +25,8 @@ use std::sync::Arc;
 /// The constant wall-clock time of replicas with even ids. The clocks of the other replicas are 1
 /// ms ahead.
 const WALL_CLOCK_MS: u64 = 1_000_000;
-/// The monotonic clock advances by this much with each expiry of a timer. No timer runs for longer,
-/// so every deadline has then passed.
+/// How far the monotonic clock advances when a timer expires. No timeout is longer than this step,
+/// so the clock passes every pending deadline.
 const EXPIRY_STEP_US: u64 = 1_000_000_000;
 
 /// A view that no replica reaches.
@@ -60,7 +60,7 @@ impl Context {
         verify_one(&self.members, &TestVerifier, &self.cache, message).expect("the signatures are valid")
     }
 
-    /// The batch with one request that a primary proposes for a slot. The clocks of even and odd
+    /// The single-request batch that a primary proposes for a slot. The clocks of even and odd
     /// replicas differ, so that two primaries propose batches with different digests.
     pub(crate) fn batch(slot: u64, flavour: u64) -> Arc<Batch> {
         Arc::new(Batch { time: LedgerTime(WALL_CLOCK_MS + flavour), transactions: vec![transaction(slot)] })
@@ -91,8 +91,8 @@ pub(crate) struct History {
     pub(crate) executed: BTreeMap<Seq, Digest>,
     /// The prepared certificates that the replica built.
     pub(crate) prepared: BTreeSet<(View, Seq, Digest)>,
-    /// For each accepted NEW-VIEW: the slot `min`, and the digests that it proposes for the slots
-    /// after `min`.
+    /// For each accepted NEW-VIEW: the slot `min`, and the digests that the NEW-VIEW proposes for
+    /// the slots after `min`.
     pub(crate) accepted: BTreeMap<View, (Seq, Vec<Digest>)>,
     /// The highest view for which the replica sent a VIEW-CHANGE.
     left_for: View,
@@ -109,8 +109,8 @@ pub(crate) enum Stimulus {
     Expire,
     /// The process crashes and restarts from its durable files.
     Crash(Crash),
-    /// The process crashes during a turn, when this many of the turn's records have reached the
-    /// disk. Of the turn's messages, the replica has sent only those that need no sync (D7).
+    /// The process crashes partway through a turn. The `u8` says how many of the turn's records
+    /// reach the disk. The replica sends only the messages that need no sync (D7).
     CrashIn(Turn, u8, Crash),
 }
 
@@ -126,7 +126,7 @@ pub(crate) enum Turn {
 /// the restarted replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Crash {
-    /// Whether the crash destroys all blocks. A crash can do so, since blocks are written later
+    /// Whether the crash destroys all blocks. Blocks can be lost because they are written later
     /// than the log.
     pub(crate) blocks_lost: bool,
     /// Whether the answers to HELLO contain the highest statements that this replica ever sent. If
@@ -149,8 +149,8 @@ pub(crate) struct Node {
     crashes: u8,
     /// The complete NEW-VIEW that the replica recorded in the current turn.
     recorded_new_view: Option<Arc<NewView>>,
-    /// The highest reservation that became durable since the last start. It lets PRE-PREPAREs and
-    /// PREPAREs leave before they are durable (D7).
+    /// The highest reservation that became durable since the last start. It lets the replica send
+    /// PRE-PREPAREs and PREPAREs before they are durable (D7).
     reserved: Option<Reservation>,
 }
 
@@ -327,7 +327,8 @@ impl Node {
                     self.turn(context, Input::CheckpointDurable { seq });
                 }
                 Effect::Report(report) => self.track_report(&report),
-                // Certificates for clients and repair by blocks are not part of the model.
+                // Certificates for clients and catching up by fetching blocks are not part of the
+                // model.
                 Effect::StoreCertificate(_)
                 | Effect::StoreState { .. }
                 | Effect::SupplyBlocks { .. }
@@ -372,7 +373,7 @@ impl Node {
     fn send(&mut self, context: &mut Context, message: Message) {
         let message = match message {
             // Replicas send a NEW-VIEW without its VIEW-CHANGEs, and the receiver fetches those
-            // that it lacks (V8). In the model, the complete NEW-VIEW travels.
+            // that it lacks (V8). In the model, the NEW-VIEW is sent with all its VIEW-CHANGEs.
             Message::NewView(brief) => {
                 let whole = self.recorded_new_view.clone();
                 Message::NewView(whole.filter(|whole| whole.statement == brief.statement).unwrap_or(brief))
@@ -466,7 +467,7 @@ impl Node {
         self.turn(context, Input::Executed(execution));
     }
 
-    /// Adds this replica's history to the facts for the properties.
+    /// Adds this replica's history to `summary`, against which the properties are checked.
     pub(crate) fn summarise(&self, context: &Context, summary: &mut Summary) {
         let history = &self.history;
         let executed = history.executed.iter();
@@ -482,7 +483,7 @@ impl Node {
         }));
     }
 
-    /// Whether other replicas can notice the difference between the two states.
+    /// Whether other replicas can notice the difference between `before` and `self`.
     pub(crate) fn differs_visibly(&self, before: &Self) -> bool {
         self.sent != before.sent || self.crashes != before.crashes
     }

@@ -22,7 +22,7 @@ pub struct Row {
     pub crash: Option<u16>,
     /// The maximum number of crashes.
     pub crashes: u8,
-    /// Whether replicas can get batches without their proposals (V9).
+    /// Whether replicas can obtain a batch without receiving its proposal (V9).
     pub batches: bool,
     /// Whether COMMITs arrive, so that replicas decide and execute. If false, the model checks the
     /// properties against the COMMITs that were sent.
@@ -50,7 +50,8 @@ pub struct Outcome {
     pub discoveries: Vec<(&'static str, Vec<String>)>,
 }
 
-/// One view, one slot, no liar and no crash. The model explores every order and loss of messages.
+/// One view, one slot, no liar and no crash. The model explores every combination of message
+/// reordering and loss.
 const PLAIN: Row = Row {
     name: "1 view",
     views: 1,
@@ -75,8 +76,8 @@ const LIAR: Row = Row { name: "1 view, liar 0", liar: Some(0), lies: VOTES, batc
 pub fn rows() -> Vec<Row> {
     let crash = Row { crash: Some(1), crashes: 1, ..PLAIN };
     let no_decisions = Row { decide: false, ..LIAR };
-    // Two views are explored only to a limited depth. These rows can show mistakes, but they prove
-    // nothing.
+    // Rows with two views are explored only to a limited depth, so they can find bugs but cannot
+    // prove their absence.
     let partial =
         Row { views: 2, decide: false, batches: true, max_silent_stimuli: 3, depth: Some(7), ..PLAIN };
     vec![
@@ -101,7 +102,7 @@ pub fn rows() -> Vec<Row> {
     ]
 }
 
-/// The row of this name.
+/// Returns the row called `name`.
 ///
 /// # Panics
 /// If no row has this name.

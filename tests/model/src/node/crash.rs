@@ -31,7 +31,7 @@ impl Node {
     }
 
     /// Runs a turn during which the process crashes. `kept` of the turn's records reach the disk.
-    /// Of the turn's effects, only those that may leave early (D7) happen.
+    /// The only effects carried out are those that need not wait for the sync (D7).
     pub(super) fn crash_within(&mut self, context: &mut Context, turn: Turn, kept: usize) {
         let inputs = self.inputs(context, turn);
         let mut out = Outbox::new();
@@ -72,7 +72,7 @@ impl Node {
         self.check_durability(context);
     }
 
-    /// The replica as it would start from its disk in this moment.
+    /// The replica that would result from restarting with the disk's current contents.
     pub(super) fn restarted(&self, context: &Context, out: &mut Outbox) -> Replica<TestSigner> {
         let durable = self.disk.as_ref().map(|disk| disk.durable.clone()).unwrap_or_default();
         let records = verify_all(&context.members, &TestVerifier, &context.cache, durable);
@@ -95,8 +95,8 @@ impl Node {
         Replica::start(config, key(self.me), recovered, now(self.me, self.expiries), out)
     }
 
-    /// D6 in one step: two members answer the HELLO with the highest statements that this replica
-    /// ever sent, or with none.
+    /// Performs the HELLO exchange (D6) in one step. Two members answer the HELLO with the highest
+    /// statements that this replica ever sent, or with none.
     pub(super) fn answer_hello(&mut self, context: &mut Context, peers_know: bool) {
         let sent = self.sent.iter().flat_map(|envelope| &context.envelopes.get(*envelope).statements);
         let (votes, views): (Vec<&Statement>, Vec<&Statement>) =
@@ -135,13 +135,14 @@ impl Node {
 
     /// A replica keeps a table of its peers' highest statements. This function fills the table with
     /// votes and NEW-VIEWs of a distant view, so that no later message changes it. The replica uses
-    /// the table only to answer HELLOs, which the model leaves out. So different tables would only
-    /// distinguish states that behave alike.
+    /// the table only to answer HELLOs, which the model leaves out. If the table could vary, the
+    /// model would needlessly distinguish states that behave alike.
     pub(super) fn fill_peer_table(&mut self, context: &mut Context) {
         let me = self.me;
         for from in ReplicaId::all(N).filter(|other| *other != me) {
             let vote = Statement::Commit { view: DISTANT_VIEW, seq: Seq::new(1), digest: Digest::ZERO };
-            // The sender is not the primary of this view, so the NEW-VIEW has no other effect.
+            // Pick a view in which the sender is not the primary, so that the NEW-VIEW only fills
+            // the table.
             let view = if context.members.primary(DISTANT_VIEW) == from {
                 DISTANT_VIEW.next()
             } else {
@@ -175,7 +176,7 @@ impl Node {
     }
 }
 
-/// A statement that contradicts this one.
+/// A statement that contradicts `statement`.
 fn contradiction_of(statement: &Statement) -> Statement {
     let other = Digest([0xEE; 32]);
     match statement.clone() {
