@@ -1,8 +1,8 @@
 //! A fast signature scheme without any security, for tests and simulations.
 //!
 //! A signature is a checksum of the signer's public key and the signed bytes. Anyone who knows a
-//! public key can sign for it. Each test must therefore see to it that a Byzantine replica signs
-//! only with its own key.
+//! public key can sign for it. Each test must therefore ensure that a Byzantine replica signs only
+//! with its own key.
 
 use quorate_crypto::{Claim, Signer, Verifier, sha256};
 use quorate_types::{PublicKey, Signature};
