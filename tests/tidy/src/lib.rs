@@ -1,1 +1,1 @@
-//! This crate has only tests, in `tests/`. They check the rules of the repository.
+//! This crate has only tests, in `tests/`. They enforce the repository's conventions.

@@ -1,9 +1,9 @@
-//! Checks that every file that ARCHITECTURE.md names exists.
+//! Checks that ARCHITECTURE.md mentions only files that exist.
 
 use std::path::{Path, PathBuf};
 
-/// The paths that the text has in backquotes, such as `pbft/src/outbox.rs`. They are relative to
-/// the root of the repository or to `crates/`.
+/// The paths that appear between backticks in `text`, such as `pbft/src/outbox.rs`. They are
+/// relative to the root of the repository or to `crates/`.
 fn named_files(text: &str) -> Vec<&str> {
     let quoted = text.split('`').skip(1).step_by(2);
     quoted.filter(|name| name.contains('/') && (name.ends_with(".rs") || name.ends_with(".md"))).collect()
@@ -21,8 +21,8 @@ fn every_file_that_the_architecture_names_exists() {
     }
 }
 
-/// The folders of the node, from the top down. A folder must not import from those before it in
-/// this list.
+/// The node's source folders, from the highest layer to the lowest. A folder must not import from
+/// those before it in this list.
 const NODE_FOLDERS: [&str; 4] = ["api", "startup", "pipeline", "diagnostics"];
 
 #[test]

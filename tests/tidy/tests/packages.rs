@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The crates on which programs of users depend. All crates that these two depend on must be
-/// published too.
+/// The crates that users depend on directly. Their dependencies must be published too.
 const USED: [&str; 2] = ["quorate", "quorate-client"];
 
 fn root() -> PathBuf {
@@ -36,7 +35,7 @@ fn packages_contain_what_they_need() {
                 "{name} must be public: cargo does not package a crate that depends on a private one"
             );
             for other in package.dependencies.iter().filter(|other| other.name.starts_with("quorate")) {
-                // If a dependency for tests has no version, cargo leaves it out of the package.
+                // If a dev-dependency has no version, cargo leaves it out of the package.
                 let for_tests = other.kind == cargo_metadata::DependencyKind::Development;
                 let versioned = !other.req.comparators.is_empty();
                 assert!(versioned || for_tests, "{name}: {} has no version", other.name);

@@ -120,7 +120,8 @@ fn nothing_banned_is_in_the_sources() {
         }
         // The seed runner catches panics, to report which seed caused them.
         let runs_seeds = name.starts_with("crates/simulator/src/bin/");
-        // `panics.rs` catches panics of applications, and of redb when it reads damaged pages.
+        // `panics.rs` catches panics in applications, and those that redb raises on reading damaged
+        // pages.
         let catches = name == "crates/ledger/src/panics.rs";
         assert!(runs_seeds || catches || !text.contains("catch_unwind"), "catch_unwind in {name}");
         let crate_name = name.split('/').nth(1).unwrap_or_default();
@@ -243,8 +244,8 @@ fn simulator_texts() -> String {
     files.iter().map(|path| std::fs::read_to_string(path).unwrap()).collect()
 }
 
-/// Whether `name` exists: a file, a test in a file, a Byzantine behaviour, a mutant or a property.
-/// `docs/known-failures.md` has such names in backquotes.
+/// Whether `name` refers to an existing file, test, Byzantine behaviour, mutant or property.
+/// `docs/known-failures.md` puts such names between backticks.
 fn exists(name: &str, simulator: &str) -> bool {
     let file = |path: &str| {
         ["", "crates"].map(|top| root().join(top).join(path)).into_iter().find(|path| path.exists())
