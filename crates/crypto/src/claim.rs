@@ -6,9 +6,9 @@ use quorate_types::{Digest, PublicKey, Signature};
 /// The rule by which a verifier decides whether a signature is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Rule {
-    /// ZIP-215, for transactions and for the votes by which replicas agree. Under this rule, a
-    /// verifier accepts the same signatures whether it verifies them one by one or in a batch. So
-    /// correct replicas never disagree about a signature.
+    /// ZIP-215, used for transactions and consensus votes. Under this rule, a verifier accepts the
+    /// same signatures whether it verifies them one by one or in a batch. So correct replicas never
+    /// disagree about a signature.
     Zip215,
     /// Strict RFC 8032, for signatures that clients verify. If a signature is valid under this
     /// rule, every Ed25519 library accepts it (M8).
@@ -43,7 +43,8 @@ pub trait Verifier {
     fn verify(&self, claims: &[Claim]) -> Vec<bool>;
 
     /// Whether `key` is safe to use: a signature under a weak key proves nothing. The ledger
-    /// refuses a key if the answer is `false`, so every program must give the same answer.
+    /// refuses a key for which this method returns `false`, so the verifiers of all replicas must
+    /// give the same answer.
     fn accepts_key(&self, key: &PublicKey) -> bool {
         check_public_key(key).is_ok()
     }

@@ -1,4 +1,4 @@
-//! Digests: SHA-256 of the layouts that `quorate-types` defines.
+//! SHA-256 digests of the byte layouts that `quorate-types` defines.
 
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
@@ -13,7 +13,7 @@ pub fn sha256(bytes: &[u8]) -> Digest {
     Digest(Sha256::digest(bytes).into())
 }
 
-/// The SHA-256 of the concatenation of several parts. This function does not copy the parts.
+/// The SHA-256 of the concatenation of `parts`, computed without copying them.
 pub fn sha256_of(parts: &[&[u8]]) -> Digest {
     let mut hasher = Sha256::new();
     parts.iter().for_each(|part| hasher.update(part));
@@ -27,8 +27,8 @@ const INITIAL: [u32; 8] =
 /// The SHA-256 of the concatenation of `parts`, which together may have at most 119 bytes. That is
 /// the longest input that fits, with its padding, into two 64-byte blocks of SHA-256.
 ///
-/// Most hashes are hashes of tree nodes, which are short enough. For so few bytes, a general hasher
-/// would spend as much time on its buffer as on the hash itself.
+/// Most of the inputs that get hashed are tree nodes, which are within this limit. For so few
+/// bytes, a general hasher would spend as much time on its buffer as on the hash itself.
 ///
 /// # Panics
 /// If the parts have 120 bytes or more.
@@ -67,7 +67,7 @@ pub fn header_hash(header: &Header) -> Digest {
     sha256(&header.hashed_bytes())
 }
 
-/// The hash by which a header names the members that vote on the next block (M7).
+/// The hash of `members`. A header uses this hash to identify who votes on the next block (M7).
 pub fn members_hash(members: &Members) -> Digest {
     sha256(&members.hashed_bytes())
 }
@@ -81,7 +81,7 @@ pub fn last_linked(header: &Header, links: &[Header]) -> Option<(Seq, Digest)> {
     })
 }
 
-/// The ledger id of a genesis (M1).
+/// The id of the ledger that `genesis` defines (M1).
 pub fn genesis_ledger_id(genesis: &Genesis) -> LedgerId {
     LedgerId(sha256(&genesis.canonical_bytes()).0)
 }
@@ -105,7 +105,7 @@ pub fn prepared_set_digest(prepared: &[PreparedCertificate]) -> Digest {
     sha256(&ViewChange::prepared_bytes(prepared))
 }
 
-/// The digest by which a NEW-VIEW names a VIEW-CHANGE (V7).
+/// The digest that identifies `view_change` in a NEW-VIEW (V7).
 pub fn view_change_digest(view_change: &ViewChange, ledger: &LedgerId) -> Digest {
     sha256(&view_change.digest_bytes(ledger))
 }

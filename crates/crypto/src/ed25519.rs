@@ -10,7 +10,8 @@ use rand_core::SeedableRng;
 use std::collections::BTreeMap;
 
 /// Verifies many signatures in one batch. If the batch fails, the verifier checks each signature
-/// alone to find the invalid ones. Under ZIP-215, both ways accept the same signatures.
+/// alone to find the invalid ones. Under ZIP-215, batch verification and single verification accept
+/// the same signatures.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Ed25519Verifier;
 
@@ -20,15 +21,15 @@ impl Verifier for Ed25519Verifier {
     }
 }
 
-/// Like [`Ed25519Verifier`], but keeps the decoded vote keys of the members, who sign again and
-/// again. Decoding a key takes a fifth of the time of one verification.
+/// Like [`Ed25519Verifier`], but caches the members' vote keys in decoded form, because they are
+/// used repeatedly. Decoding a key takes a fifth of the time of one verification.
 #[derive(Clone, Debug)]
 pub struct MemberVerifier {
     known: BTreeMap<PublicKey, Decoded>,
 }
 
 impl MemberVerifier {
-    /// Decodes the vote keys of these members.
+    /// Creates a verifier that caches the decoded vote keys of `members`.
     pub fn new(members: &Members) -> Self {
         Self { known: members.iter().map(|(_, member)| (member.vote, Decoded::new(&member.vote))).collect() }
     }
@@ -40,7 +41,7 @@ impl Verifier for MemberVerifier {
     }
 }
 
-/// A key in the decoded form for each rule; `None` if the rule refuses the key.
+/// A public key, decoded once for each rule. A field is `None` if its rule refuses the key.
 #[derive(Clone, Debug)]
 struct Decoded {
     zip215: Option<VerificationKey>,
@@ -64,8 +65,8 @@ fn strict_key(key: &PublicKey) -> Option<VerifyingKey> {
 fn verify(claims: &[Claim], known: &BTreeMap<PublicKey, Decoded>) -> Vec<bool> {
     let zip215: Vec<&Claim> = claims.iter().filter(|claim| claim.rule == Rule::Zip215).collect();
     let all_valid = zip215.len() > 1 && verify_batch(&zip215);
-    // The certificates in one call often have the same signers, so the function keeps each decoded
-    // key until it returns.
+    // Certificates that are verified together often share signers, so cache the decoded keys for
+    // the rest of this call.
     let mut decoded = BTreeMap::new();
     let valid = |claim: &Claim| match (claim.rule, known.get(&claim.key)) {
         (Rule::Zip215, _) if all_valid => true,

@@ -50,7 +50,7 @@ impl HashedBatch {
         Self::with_ids(batch, ids)
     }
 
-    /// Makes a batch of transactions whose ids are known.
+    /// Creates a batch from `transactions` without recomputing their ids.
     pub fn of(time: LedgerTime, transactions: Vec<HashedTransaction>) -> Self {
         let ids = transactions.iter().map(HashedTransaction::id).collect();
         let transactions = transactions.into_iter().map(|hashed| hashed.signed).collect();

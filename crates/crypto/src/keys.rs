@@ -1,8 +1,8 @@
 //! Ed25519 keys: signing, key files, and the text form of public keys.
 //!
 //! Key files are PKCS#8 version 1 PEM, which OpenSSL and other tools can read. If there is a
-//! passphrase, the file is encrypted with PBES2. Only the owner of a key file may have permission
-//! to read it. The only exceptions are files that an orchestrator such as Kubernetes mounts.
+//! passphrase, the file is encrypted with PBES2. A key file must be readable only by its owner. The
+//! only exceptions are files that an orchestrator such as Kubernetes mounts.
 
 use crate::signer::Signer;
 use bech32::{Bech32m, Hrp};
@@ -30,7 +30,7 @@ const SCRYPT_P: u32 = 1;
 /// The label of an encrypted PEM file.
 const ENCRYPTED_LABEL: &str = "ENCRYPTED PRIVATE KEY";
 
-/// Why a key or key file cannot be used. The messages name the file or key.
+/// Why a key or key file cannot be used. Each error message names the file or key.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
     /// The operating system refused to read or write the file.
@@ -39,7 +39,7 @@ pub enum KeyError {
     /// Users other than the owner may read the file. The number is the file's mode.
     #[error("{0} can be read by users other than its owner (mode {1:o})")]
     Permissions(String, u32),
-    /// The file to write exists.
+    /// The file to be created already exists.
     #[error("{0} exists already")]
     Exists(String),
     /// The file is too large or is not UTF-8 or UTF-16 text.
@@ -73,8 +73,8 @@ pub enum KeyError {
     /// The text is not a public key.
     #[error("{0:?} is not a public key of the form qpk1…")]
     NotAPublicKey(String),
-    /// Signatures under the key would prove nothing, or different libraries could disagree about
-    /// the key.
+    /// Signatures under the key would prove nothing, or different libraries could decode the key
+    /// differently.
     #[error("the public key is malformed, not canonical, or of small order")]
     WeakPublicKey,
 }
@@ -142,8 +142,9 @@ impl Ed25519Signer {
         encrypted.to_pem(ENCRYPTED_LABEL, LineEnding::LF).expect("an encrypted key must have a PEM form")
     }
 
-    /// Reads a private key in PKCS#8 PEM, whether encrypted or not. Accepts changes of white space
-    /// that editors and mail programs make. Error messages call the file `name`.
+    /// Reads a private key in PKCS#8 PEM, whether encrypted or not. Tolerates the whitespace
+    /// changes that editors and mail programs make. `name` is the file name to show in error
+    /// messages.
     ///
     /// # Errors
     /// If the text has another format, or the passphrase is missing or wrong.
@@ -176,8 +177,8 @@ impl Ed25519Signer {
     pub fn read_file(path: &Path, passphrase: Option<&str>) -> Result<Self, KeyError> {
         let name = path.display().to_string();
         let text = read_private(path).map_err(|error| match error {
-            // A file without a private key, such as member.toml, may be readable for everybody. So
-            // the error says that it is not a key file, and does not complain about its
+            // A file without a private key, such as member.toml, may legitimately be
+            // world-readable. Report that it is not a key file instead of complaining about its
             // permissions.
             KeyError::Permissions(..) if !has_private_key(path) => KeyError::NotAKeyFile(name.clone()),
             error => error,
@@ -186,8 +187,8 @@ impl Ed25519Signer {
     }
 }
 
-/// Whether a file has a private key in PEM form. If the file cannot be read, this function assumes
-/// that it has a private key.
+/// Whether the file at `path` contains a private key in PEM form. Also returns `true` if the file
+/// cannot be read.
 fn has_private_key(path: &Path) -> bool {
     match text_file::read(path, text_file::MAX_BYTES).map(Zeroizing::new) {
         Ok(text) => text.contains("PRIVATE KEY"),
@@ -197,8 +198,8 @@ fn has_private_key(path: &Path) -> bool {
 
 /// Whether a file with `mode` and `owner` is private enough for a secret. Normally only the owner
 /// may have access. But Kubernetes and systemd mount secrets as files that root owns and that the
-/// process reads through its group. So the group may also read a file of root, if nobody may write
-/// or execute the file.
+/// process reads through its group. So a root-owned file may also be group-readable, provided that
+/// nobody can write or execute it.
 fn is_private(mode: u32, owner: u32) -> bool {
     const ROOT: u32 = 0;
     mode & 0o077 == 0 || (owner == ROOT && mode & 0o337 == 0)

@@ -4,7 +4,7 @@
 //! functions in [`verify`].
 //!
 //! Seven modules build on each other, in this order: `digest`, `claim`, `cache`, `verify`,
-//! `hashed`, `checked`, `attested`. Each module uses only modules that this list names before it.
+//! `hashed`, `checked`, `attested`. Each module uses only the ones listed before it.
 //!
 //! Names in brackets, such as M3, refer to clauses of `docs/protocol.md`.
 

@@ -19,11 +19,11 @@ fn bind(count: u32, tree: &Digest) -> Digest {
     sha256(&Writer::tagged(TAG).u32(count).fixed(&tree.0).finish())
 }
 
-/// A Merkle tree with all its levels, from which paths to its leaves can be made.
+/// A Merkle tree that keeps all its levels, so that it can produce an inclusion proof for any leaf.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MerkleTree {
     /// Level 0 has the hashes of the leaves. If a level has an odd number of nodes, its last node
-    /// is also in the next level. This gives the same tree as RFC 6962.
+    /// is carried up unchanged to the next level. This gives the same tree as RFC 6962.
     levels: Vec<Vec<Digest>>,
 }
 
@@ -39,7 +39,7 @@ pub struct MerklePath {
 }
 
 impl MerkleTree {
-    /// Makes the tree of these leaves.
+    /// Builds the Merkle tree over `leaves`.
     pub fn new<L: AsRef<[u8]>>(leaves: impl IntoIterator<Item = L>) -> Self {
         let mut levels = vec![leaves.into_iter().map(|leaf| leaf_hash(leaf.as_ref())).collect::<Vec<_>>()];
         while let Some(level) = levels.last().filter(|level| level.len() > 1) {
@@ -59,14 +59,14 @@ impl MerkleTree {
         u32::try_from(self.levels[0].len()).expect("a tree must have fewer than 2^32 leaves")
     }
 
-    /// The root: a hash of the number of leaves and the top node. The top node of an empty tree is
-    /// the hash of the empty string, as in RFC 6962.
+    /// The root: a hash over the leaf count and the top node. The top node of an empty tree is the
+    /// hash of the empty string, as in RFC 6962.
     pub fn root(&self) -> Digest {
         let top = self.levels.last().and_then(|level| level.first().copied()).unwrap_or_else(|| sha256(&[]));
         bind(self.count(), &top)
     }
 
-    /// The path of the leaf at this index, if there is one.
+    /// The inclusion proof for the leaf at `index`, or `None` if `index` is out of range.
     pub fn path(&self, index: u32) -> Option<MerklePath> {
         if index >= self.count() {
             return None;
@@ -83,7 +83,7 @@ impl MerkleTree {
     }
 }
 
-/// The root of the tree of these leaves.
+/// The root of the Merkle tree over `leaves`.
 pub fn merkle_root<L: AsRef<[u8]>>(leaves: impl IntoIterator<Item = L>) -> Digest {
     MerkleTree::new(leaves).root()
 }

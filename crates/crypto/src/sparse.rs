@@ -1,6 +1,7 @@
 //! The hashes of the state tree, and proofs that a key is present in the state or absent (X5). The
 //! tree is a sparse binary Merkle tree, in which the hash of a key determines the place of its
-//! leaf. A subtree with only one leaf consists of just this leaf. `quorate-ledger` builds the tree.
+//! leaf. A subtree with only one leaf is represented by the leaf itself. `quorate-ledger` builds
+//! the tree.
 
 pub mod parts;
 
@@ -16,13 +17,13 @@ const NODE_TAG: &str = "quorate/state-node/v1";
 /// The hash of an empty subtree.
 pub const EMPTY: Digest = Digest::ZERO;
 
-/// The hash of a tagged layout (M1): the tag, a zero byte, and both digests.
+/// Hashes the concatenation of `tag`, a zero byte, `one` and `other` (M1).
 fn tagged_hash(tag: &str, one: &Digest, other: &Digest) -> Digest {
     sha256_short(&[tag.as_bytes(), &[0], &one.0, &other.0])
 }
 
-/// The hash of a key. Its bits are the path from the root to the key's leaf, beginning with the
-/// highest bit of byte 0.
+/// The hash of `key`. The bits of the hash spell out the path from the root to the key's leaf,
+/// beginning with the highest bit of byte 0.
 pub fn key_hash(key: &[u8]) -> Digest {
     let hash = Sha256::new().chain_update(KEY_TAG).chain_update([0]).chain_update(key);
     Digest(hash.finalize().into())
@@ -57,10 +58,10 @@ pub enum Terminal {
     },
 }
 
-/// A proof that a key has a value, or is absent, in the state with a certain root.
+/// A proof, relative to a state root, that a key has a given value or is absent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SparsePath {
-    /// The hashes of the siblings of the subtrees on the path, from the root down.
+    /// The sibling hash at each level of the path, from the root down.
     pub siblings: Vec<Digest>,
     /// The subtree at the end of the path.
     pub terminal: Terminal,

@@ -11,7 +11,7 @@ use std::ops::{Deref, Range};
 pub enum Malformed {
     /// A signer is not a member of the epoch.
     NotAMember,
-    /// The item and the members against which it is checked belong to different epochs.
+    /// The item was checked against the members of a different epoch.
     OtherEpoch,
     /// The item belongs to another ledger.
     OtherLedger,
@@ -19,9 +19,9 @@ pub enum Malformed {
     TooLarge,
     /// A digest does not match the data that comes with it.
     DigestMismatch,
-    /// A list is unsorted, or has duplicates, too few or too many entries.
+    /// A list is unsorted, contains duplicates, or has the wrong number of entries.
     BadList,
-    /// A statement has the wrong kind for its place.
+    /// A statement is not of the kind that the enclosing item requires.
     WrongKind,
     /// A signature is invalid.
     BadSignature,
@@ -44,7 +44,7 @@ impl std::fmt::Display for Malformed {
 
 impl std::error::Error for Malformed {}
 
-/// An item with signatures of members or clients.
+/// An item that is signed by members or clients.
 pub trait Attested: Sized {
     /// The type that the item has once its digests have been recomputed and found to match (M3).
     type Checked;
@@ -65,7 +65,7 @@ pub struct Verified<T> {
 }
 
 impl<T> Verified<T> {
-    /// Makes a verified item from parts of another verified item.
+    /// Marks `item` as verified. The caller must have built it from parts of a verified item.
     pub(crate) fn derived(item: T) -> Self {
         Self { item }
     }
@@ -84,8 +84,8 @@ impl<T> Deref for Verified<T> {
 }
 
 /// Verifies all `items` with one call of the verifier. `members` are the members of the epoch to
-/// which the items must belong. Signatures that the cache knows are not verified again (M3).
-/// Returns one result for each item, in order.
+/// which the items must belong. Signatures found in `cache` are not verified again (M3). Returns
+/// one result for each item, in order.
 pub fn verify_all<T: Attested>(
     members: &Members,
     verifier: &dyn Verifier,
@@ -101,7 +101,7 @@ pub fn verify_all<T: Attested>(
 pub type Results<T> = Vec<Result<Verified<<T as Attested>::Checked>, Malformed>>;
 
 /// Does the same as [`verify_all`] for two lists of different types, with only one call of the
-/// verifier. The more signatures one call has, the less time each of them takes.
+/// verifier. Verifying more signatures per call lowers the cost per signature.
 pub fn verify_both<A: Attested, B: Attested>(
     members: &Members,
     verifier: &dyn Verifier,
@@ -118,7 +118,7 @@ pub fn verify_both<A: Attested, B: Attested>(
 /// Does the same as [`verify_all`] for one item.
 ///
 /// # Errors
-/// Why the item is refused.
+/// If `item` is invalid.
 pub fn verify_one<T: Attested>(
     members: &Members,
     verifier: &dyn Verifier,
@@ -128,8 +128,8 @@ pub fn verify_one<T: Attested>(
     verify_all(members, verifier, cache, vec![item]).pop().expect("there must be one result for the item")
 }
 
-/// A checked item with the range of its signatures in the list of all claims. The error says why
-/// the item is refused.
+/// A checked item and the index range that its signatures occupy in the list of all claims. The
+/// error says why the item is refused.
 type CheckedWithClaims<T> = Result<(T, Range<usize>), Malformed>;
 
 fn check_all<T: Attested>(

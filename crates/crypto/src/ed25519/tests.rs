@@ -3,8 +3,8 @@ use crate::keys::Ed25519Signer;
 use crate::signer::Signer;
 use quorate_types::{Epoch, LedgerId, Member, PublicKey, Signature};
 
-/// The eight points of small order, and six other encodings of these points, which ZIP-215 accepts
-/// too.
+/// The eight points of small order, followed by six non-canonical encodings of them. ZIP-215
+/// accepts the non-canonical encodings too.
 const SMALL_ORDER: [&str; 14] = [
     "0100000000000000000000000000000000000000000000000000000000000000",
     "ecffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f",

@@ -11,7 +11,7 @@ const LABEL: &str = "PRIVATE KEY";
 /// The number of Base64 digits in a line of PEM.
 const LINE: usize = 64;
 
-/// Reads the first private key in a text.
+/// Reads the first private key in `text`.
 pub(super) fn read(text: &str, name: &str, passphrase: Option<&str>) -> Result<KeypairBytes, KeyError> {
     let (label, digits) = find(text).ok_or_else(|| KeyError::NotAKeyFile(name.to_owned()))?;
     if label != LABEL && label != ENCRYPTED_LABEL {
@@ -36,7 +36,8 @@ pub(super) fn read(text: &str, name: &str, passphrase: Option<&str>) -> Result<K
         })?;
     match decrypt(&encrypted, passphrase, name) {
         // If a passphrase file begins with a byte-order mark, OpenSSL treats the mark as part of
-        // the passphrase. So a key that OpenSSL has encrypted may decrypt only with the mark.
+        // the passphrase. So a key that OpenSSL has encrypted may decrypt only if the mark is
+        // prepended to the passphrase.
         Err(KeyError::WrongPassphrase(_)) if !passphrase.is_empty() => {
             decrypt(&encrypted, &Zeroizing::new(format!("\u{feff}{passphrase}")), name)
         }
@@ -61,7 +62,7 @@ fn decrypt(
         Error::EncryptedPrivateKey(_) => KeyError::OtherEncryption(name.to_owned()),
         _ => wrong(),
     })?;
-    // With a wrong passphrase, the decryption of about one file in 256 seems to succeed, but gives
+    // About one time in 256, decryption with a wrong passphrase appears to succeed but yields
     // random bytes.
     PrivateKeyInfoRef::try_from(plain.as_bytes()).map_err(|_| wrong())?;
     KeypairBytes::from_pkcs8_der(plain.as_bytes()).map_err(|_| KeyError::OtherAlgorithm(name.to_owned()))
@@ -77,10 +78,11 @@ fn find(text: &str) -> Option<(&str, Option<&str>)> {
     })
 }
 
-/// Writes the PEM again in the form that the strict parser needs: lines of equal length, without
-/// white space.
+/// Rebuilds a PEM document from `label` and the Base64 `digits`. The result has lines of equal
+/// length and no stray whitespace, as the strict parser requires.
 fn strict(label: &str, digits: &str) -> Zeroizing<String> {
-    // The string has enough capacity. If it had to grow, a copy of the key would stay in memory.
+    // Reserve enough capacity up front, because a reallocation would leave a copy of the key in
+    // memory.
     let mut text = Zeroizing::new(String::with_capacity(2 * (digits.len() + label.len()) + LINE));
     text.push_str("-----BEGIN ");
     text.push_str(label);

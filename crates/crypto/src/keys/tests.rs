@@ -36,8 +36,8 @@ fn a_secret_that_an_orchestrator_mounts_is_private() {
     }
 }
 
-/// If somebody names a public file such as member.toml as a key file, the error must not advise to
-/// change its permissions.
+/// If a user passes a public file such as member.toml as a key file, the error must not suggest
+/// changing the file's permissions.
 #[test]
 fn a_public_file_is_not_a_key_file() {
     use std::os::unix::fs::PermissionsExt;
@@ -67,8 +67,8 @@ fn an_encrypted_key_file_needs_its_passphrase() {
     assert!(matches!(read(None), Err(KeyError::Encrypted(_))));
 }
 
-/// Notepad, mail programs and the clipboard can change the encoding, the line ends and the white
-/// space of a key file.
+/// A key file must stay readable after Notepad, a mail program or the clipboard has changed its
+/// encoding, line endings or whitespace.
 #[test]
 fn a_key_file_reads_however_it_was_saved() {
     let directory = tempfile::tempdir().expect("tempdir");
@@ -96,7 +96,7 @@ fn a_key_file_reads_however_it_was_saved() {
     }
 }
 
-/// OpenSSL has made each of these keys for this test.
+/// The keys in this test were generated with OpenSSL.
 #[test]
 fn a_file_that_has_no_usable_key_is_refused_for_its_cause() {
     let read =
@@ -145,7 +145,7 @@ fn a_file_that_has_no_usable_key_is_refused_for_its_cause() {
 }
 
 /// If a passphrase file begins with a byte-order mark, OpenSSL treats the mark as a part of the
-/// passphrase.
+/// passphrase. A key that was encrypted that way must still decrypt.
 #[test]
 fn a_passphrase_may_begin_with_a_byte_order_mark() {
     let key = Ed25519Signer::from_seed(&[7; 32]);
@@ -154,7 +154,8 @@ fn a_passphrase_may_begin_with_a_byte_order_mark() {
     assert_eq!(read.public_key(), key.public_key());
 }
 
-/// OpenSSL reads plain and encrypted key files. Without openssl the test prints a note and passes.
+/// OpenSSL reads plain and encrypted key files. If `openssl` is not installed, the test prints a
+/// note and passes.
 #[test]
 fn openssl_reads_the_key_files() {
     let directory = tempfile::tempdir().expect("tempdir");
@@ -186,8 +187,7 @@ fn g5_weak_and_non_canonical_keys_are_refused() {
     let mut identity = [0; 32];
     identity[0] = 1;
     assert!(check_public_key(&PublicKey(identity)).is_err(), "the identity has small order");
-    // These bytes encode y = 1 + p. This is another encoding of the identity, but not the canonical
-    // one.
+    // These bytes encode y = 1 + p, which is a non-canonical encoding of the identity point.
     let mut non_canonical = [0xff; 32];
     non_canonical[0] = 0xee;
     non_canonical[31] = 0x7f;

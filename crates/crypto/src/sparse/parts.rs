@@ -1,6 +1,6 @@
-//! Cuts a state tree into parts: its 2^depth subtrees at one depth, in order (T2). The hashes of
-//! the parts determine the root of the tree. So a replica that knows the root can check each part,
-//! whichever peer sends it.
+//! Splits a state tree into parts (T2). The parts are the 2^depth subtrees at a given depth, from
+//! left to right. The hashes of the parts determine the root of the tree. So a replica that knows
+//! the root can check each part, whichever peer sends it.
 
 use super::{EMPTY, bit, key_hash, leaf_hash, node_hash};
 use crate::digest::sha256;
@@ -52,13 +52,13 @@ pub fn root_of(parts: &[Part]) -> Option<Digest> {
     level.first().map(hash_of)
 }
 
-/// The index of the part to which a key belongs, if the tree is cut into 2^depth parts.
+/// The index of the part that covers `key_hash` when the tree is split into 2^depth parts.
 pub fn part_of_key(key_hash: &Digest, depth: usize) -> usize {
     (0..depth).fold(0, |index, at| index << 1 | usize::from(bit(key_hash, at)))
 }
 
-/// The part that has exactly these keys and values. `None` if a key belongs to another part or
-/// occurs twice.
+/// Builds part number `index` at `depth` from `leaves`, which are key-value pairs. Returns `None`
+/// if a key belongs to another part or occurs twice.
 pub fn part_with<'a>(
     depth: usize,
     index: usize,
@@ -68,7 +68,7 @@ pub fn part_with<'a>(
     part_with_hashes(depth, index, hashes.collect())
 }
 
-/// Like [`part_with`], for pairs of a key's hash and a value's hash.
+/// Like [`part_with`], but takes each leaf as a pair of key hash and value hash.
 pub fn part_with_hashes(depth: usize, index: usize, mut hashes: Vec<(Digest, Digest)>) -> Option<Part> {
     hashes.sort_unstable();
     let distinct = hashes.windows(2).all(|pair| pair[0].0 != pair[1].0);
