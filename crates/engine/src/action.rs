@@ -1,4 +1,5 @@
-//! What a host asks the node or the simulator to do, and what it answers to clients.
+//! The actions that a host requests from the node or the simulator, and the host's answers to
+//! clients.
 
 use crate::recent_blocks::Outcome;
 use quorate_ledger::{Fetched, TransferRecord};
@@ -9,8 +10,8 @@ use quorate_types::{ErrorCode, Message};
 /// large proposal does not delay them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Class {
-    /// Votes, notices, certificates and evidence. They are small. After a loss, STATUS makes peers
-    /// send votes and certificates again.
+    /// Votes, notices, certificates and evidence. These messages are small. If a vote or
+    /// certificate is lost, a STATUS prompts the peer to resend it.
     Votes,
     /// Proposals and forwarded requests.
     Proposals,
@@ -21,16 +22,16 @@ pub enum Class {
 /// Something for the node or the simulator to do.
 #[derive(Clone, Debug)]
 pub enum Action {
-    /// Perform this effect as if the replica had asked for it. The host sends its own messages with
+    /// Perform the effect as if the replica had asked for it. The host sends its own messages with
     /// this action.
     Core(Effect),
-    /// Once all earlier slots are executed, durably replace the executed state with this fetched
-    /// state. The answer is [`crate::Event::Installed`].
+    /// Once all earlier slots are executed, durably replace the executed state with the fetched
+    /// state. Then report [`crate::Event::Installed`].
     Install(Box<Fetched>),
-    /// Keep this record of a state transfer, if possible. After a restart, the host need not fetch
-    /// the kept parts of the state again.
+    /// Store the record if possible, so that the state transfer can resume after a restart without
+    /// fetching the same parts again.
     KeepTransfer(TransferRecord),
-    /// Answer the client that waits under `token`.
+    /// Send `answer` to the waiting client that `token` identifies.
     Answer { token: u64, answer: Answer },
 }
 
@@ -44,8 +45,8 @@ pub enum Answer {
     Refused(Refusal),
 }
 
-/// Why a gateway refused a transaction. The client need not believe the reason, unless the
-/// transaction's bytes prove that the reason is true (C3).
+/// Why a gateway refused a transaction. The gateway may be lying, so a client need only trust a
+/// reason that it can confirm from the transaction's bytes (C3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
     pub code: ErrorCode,
@@ -54,7 +55,7 @@ pub struct Refusal {
 }
 
 impl Class {
-    /// The stream for a message.
+    /// The stream on which `message` is sent.
     pub fn of(message: &Message) -> Self {
         match message {
             Message::Vote(_)

@@ -1,5 +1,5 @@
 //! The host of a replica: it admits requests, answers clients, measures round trips to peers, and
-//! passes inputs to the replica. This crate also calls the replica the core.
+//! passes inputs to the replica. In this crate, "the core" is another name for the replica.
 
 mod clients;
 mod state_transfer;
@@ -20,18 +20,18 @@ use quorate_types::{
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What a host needs to know at its start.
+/// The configuration that a host starts with.
 #[derive(Clone, Debug)]
 pub struct HostConfig {
     pub config: Config,
-    /// The admission rules that follow from the executed state at the start.
+    /// The initial admission rules, derived from the executed state.
     pub admission: AdmissionControl,
 }
 
 /// Something that happened outside of the host.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// A verified message of a connected peer.
+    /// A verified message from a connected peer.
     Message {
         from: ReplicaId,
         message: Verified<CheckedMessage>,
@@ -46,7 +46,7 @@ pub enum Event {
         token: u64,
         id: TransactionId,
     },
-    /// The client behind this token has gone and needs no answer.
+    /// The client that `token` identifies has left and needs no answer.
     Forget {
         token: u64,
     },
@@ -54,14 +54,14 @@ pub enum Event {
     CheckpointDurable {
         seq: Seq,
     },
-    /// The certificate of a block is stored.
+    /// A block's certificate has been stored.
     Certified(BlockCertificate),
     BlocksRead {
         to: ReplicaId,
         blocks: Vec<Arc<CertifiedBlock>>,
     },
     /// This replica has removed the blocks that a peer asked for. `first` is the first block that
-    /// it still has.
+    /// this replica still has.
     BlocksGone {
         to: ReplicaId,
         first: Seq,
@@ -77,8 +77,8 @@ pub enum Event {
         /// The admission rules that follow from the new state.
         admission: AdmissionControl,
     },
-    /// The answer to a peer that fetches the state of a checkpoint: the list of the state's parts,
-    /// or the leaves of one part.
+    /// The response for a peer that is fetching a checkpoint's state. It contains either the list
+    /// of the state's parts or the leaves of one part.
     StateRead {
         to: ReplicaId,
         message: Message,
@@ -88,7 +88,7 @@ pub enum Event {
         to: ReplicaId,
         certificate: BlockCertificate,
     },
-    /// The deadline that [`Host::next_deadline`] returned has come.
+    /// The deadline returned by [`Host::next_deadline`] has been reached.
     Deadline,
 }
 
@@ -103,25 +103,26 @@ pub struct Output {
     pub verdict: Option<Verdict>,
 }
 
-/// Records every input of the core and its result. The inputs and their times determine everything
-/// that the core does, so a recording is enough to run the core again elsewhere.
+/// Records every input to the core, along with the result of that input. The inputs and their times
+/// determine everything that the core does, so a recording is enough to run the core again
+/// elsewhere.
 pub trait Recorder: std::fmt::Debug + Send {
     /// Called before the core takes an input.
     fn input(&mut self, now: Now, input: &Input);
 
-    /// Called with the result of that input.
+    /// Called with the result of the most recent input.
     fn outcome(&mut self, verdict: &Verdict, outbox: &Outbox);
 }
 
-/// A replica with its host, without IO.
+/// A replica together with its host. Neither performs IO.
 #[derive(Debug)]
 pub struct Host<S> {
     recorder: Option<Box<dyn Recorder>>,
     replica: Replica<S>,
     /// The replica's status after its last input.
     status: ReplicaStatus,
-    /// The last view in which this host has looked for requests of unregistered senders, and
-    /// whether the replica was active in that view.
+    /// The view in which this host last checked the pool for requests from unregistered senders,
+    /// and whether the replica was active in that view.
     checked_view: (View, bool),
     admission: AdmissionControl,
     recent: RecentBlocks,
@@ -132,7 +133,7 @@ pub struct Host<S> {
     fetched: Option<Box<Fetched>>,
 }
 
-/// If a host waits for nothing, its next deadline is this far ahead.
+/// How far ahead the host sets its next deadline when nothing is pending.
 const NOTHING_DUE: Duration = Duration::from_secs(1);
 
 impl<S: Signer> Host<S> {
@@ -155,7 +156,7 @@ impl<S: Signer> Host<S> {
         (host, output)
     }
 
-    /// Records every later input of the core.
+    /// Passes all subsequent inputs of the core to `recorder`.
     pub fn record_with(&mut self, recorder: Box<dyn Recorder>) {
         self.recorder = Some(recorder);
     }
@@ -268,7 +269,7 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// Passes the view timeouts of the executed state to the core. At its start, the core knows
+    /// Tells the core which view timeouts are set in the executed state. At startup, the core knows
     /// only the timeouts of the genesis (A9).
     fn follow_timeouts(&mut self, now: Now, output: &mut Output) {
         let timeouts = self.admission.view_timeouts();
@@ -278,12 +279,11 @@ impl<S: Signer> Host<S> {
     }
 
     /// Whether the admission rules let a forwarded transaction pass. A transaction whose number is
-    /// used up, or whose sender is unregistered, could only become void in a block.
+    /// used up, or whose sender is unregistered, is not worth ordering, because it would be void.
     fn is_worth_ordering(&self, now: Now, transaction: &HashedTransaction) -> bool {
-        // A transaction that opens a session too soon becomes void in a block, and so leaves the
-        // pool of every replica. If the primary dropped the transaction here instead, the
-        // transaction would stay in the pool of the peer that forwarded it, and this peer would
-        // suspect the primary.
+        // Accept a transaction that opens a session too soon. Once ordered, it becomes void and
+        // leaves every replica's pool. If the primary dropped it instead, the peer that forwarded
+        // it would keep waiting and would suspect the primary.
         let transaction = &transaction.signed().transaction;
         match self.admission.check(transaction, now.wall) {
             Admission::Ok | Admission::NextSessionLater => true,
@@ -310,7 +310,7 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// Whether this replica is a backup and holds requests that wait for the primary.
+    /// Whether this replica is a backup that is waiting for the primary to order requests.
     fn backup_waits(&self) -> bool {
         let status = &self.status;
         status.waiting && status.active && status.primary != status.me
@@ -331,7 +331,7 @@ impl<S: Signer> Host<S> {
         self.replica.violation(statement)
     }
 
-    /// Every collection that can grow through messages from peers, with its size and its bound (S).
+    /// The name, size and bound of every collection that messages from peers can cause to grow (S).
     pub fn sizes(&self) -> impl Iterator<Item = (&'static str, usize, usize)> + use<S> {
         self.replica.sizes()
     }
@@ -361,12 +361,12 @@ impl<S: Signer> Host<S> {
         self.peers.count_connected()
     }
 
-    /// The smoothed round trip to a connected peer.
+    /// The smoothed round-trip time to a connected peer.
     pub fn rtt(&self, peer: ReplicaId) -> Option<Duration> {
         self.peers.rtt(peer)
     }
 
-    /// The outcome of a transaction, if its block is among the recent ones and certified.
+    /// The outcome of the transaction `id`, if the transaction is in a recent, certified block.
     pub fn recent_outcome(&self, id: &TransactionId) -> Option<Outcome> {
         self.recent.by_id(id).flatten()
     }

@@ -1,6 +1,6 @@
-//! The host of a replica: everything between the network and the protocol core
-//! ([`quorate_pbft::Replica`]) that needs no thread, socket, file or clock. The node and the
-//! simulator run the same host.
+//! The host of a replica, which sits between the network and the protocol core
+//! ([`quorate_pbft::Replica`]). The host uses no threads, sockets, files or clocks. The node and
+//! the simulator run the same host.
 //!
 //! Each event leads to an [`Output`]. The output's outbox goes through `quorate_pbft::release`,
 //! which returns the effects once their records are durable. The output's actions need not wait for

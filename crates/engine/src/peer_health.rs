@@ -4,35 +4,35 @@ use quorate_types::{Message, Monotonic, Notice, ReplicaId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How often a replica that watches the primary checks which peers are silent. If the primary has
-/// sent nothing for one such interval, the replica sends a PING to each peer that has been silent
-/// for a whole interval.
+/// The interval between checks for silent peers while the replica is watching the primary. If the
+/// primary has sent nothing for one such interval, the replica sends a PING to each peer that has
+/// been silent for a whole interval.
 const PING_INTERVAL: Duration = Duration::from_millis(25);
-/// How often each peer gets a PING even if nobody watches the primary. These PINGs measure the
-/// round trip.
+/// How often each peer is pinged even when this replica is not watching the primary. These PINGs
+/// measure the round-trip time.
 const IDLE_PING_INTERVAL: Duration = Duration::from_secs(1);
-/// The shortest silence that is suspicious. On a busy machine, a working primary can wait nearly
-/// this long for the CPU.
+/// The minimum time that the primary must be silent before it is suspected. On a busy machine, a
+/// working primary can wait nearly this long for the CPU.
 const MIN_SILENCE: Duration = Duration::from_millis(200);
-/// The shortest suspicious silence if another member suspects the primary too. This is shorter than
-/// [`MIN_SILENCE`], because two members are rarely wrong at once, and because clients wait at least
-/// this long when the primary is dead.
+/// The minimum time that the primary must be silent if another member already suspects it. The
+/// limit is shorter than [`MIN_SILENCE`], because two members are rarely wrong at once, and because
+/// clients wait at least this long when the primary is dead.
 const MIN_SECONDED_SILENCE: Duration = Duration::from_millis(100);
 /// If the time between two checks is longer than this many [`PING_INTERVAL`]s, this process may
 /// have been suspended, or may not have been watching a primary. Silence in such a gap proves
 /// nothing about peers.
 const MAX_INTERVALS_BETWEEN_LOOKS: u32 = 2;
 /// A peer counts as able to take part in a view change only if this replica has heard from it
-/// within this time, or within two round trips if they take longer. While the primary is silent,
+/// within this duration or two round trips, whichever is longer. While the primary is silent,
 /// silent peers get a PING every [`PING_INTERVAL`], so a working peer is heard in time.
 const HEARD_RECENTLY: Duration = Duration::from_millis(75);
-/// How many PINGs to a peer may wait for their PONG.
+/// How many unanswered PINGs the replica tracks per peer.
 const MAX_UNANSWERED_PINGS: usize = 64;
 /// How long a replica keeps watching the primary once no requests are waiting. If the primary dies
 /// in this time, its silence counts from its last message and not from the next request.
 const WATCH_AFTER_WORK: Duration = Duration::from_secs(1);
-/// The age at which measurements expire. Any new sample replaces a worst round trip of this age,
-/// and the replica forgets an unanswered PING of this age.
+/// The age at which measurements expire. Once the worst round-trip time is this old, the next
+/// sample replaces it. Once an unanswered PING is this old, the replica forgets it.
 const SAMPLE_LIFETIME: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, Default)]
@@ -44,21 +44,21 @@ struct Link {
     smoothed: Option<Duration>,
     worst: Duration,
     worst_at: Monotonic,
-    /// When the last PING left.
+    /// When the last PING was sent.
     pinged: Option<Monotonic>,
-    /// The PINGs without a PONG, by number, and when they left.
+    /// The send time of each unanswered PING, keyed by the PING's number.
     waiting: BTreeMap<u64, Monotonic>,
 }
 
-/// What this replica measures of its peers.
+/// This replica's measurements of its peers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PeerHealth {
     peers: BTreeMap<ReplicaId, Link>,
     next_number: u64,
     /// When this replica last checked which peers are silent.
     looked: Monotonic,
-    /// The total time in which silence proved nothing: this replica checked its peers too rarely,
-    /// or it heard too few other members for a view change.
+    /// The total time during which silence did not count, because this replica either checked its
+    /// peers too rarely or heard from too few members to complete a view change.
     blind: Duration,
     silent: bool,
     /// The watched primary, the time at which this replica began to watch it, and the value of
@@ -66,7 +66,7 @@ pub(crate) struct PeerHealth {
     watched: Option<(ReplicaId, Monotonic, Duration)>,
     /// How many members a view change needs besides this replica.
     others: usize,
-    /// When requests last waited for the primary.
+    /// The last time at which requests were waiting for the primary.
     waited: Option<Monotonic>,
 }
 
@@ -107,8 +107,8 @@ impl PeerHealth {
         self.peers.get(&peer).filter(|link| link.connected).and_then(|link| link.smoothed)
     }
 
-    /// Notes that this replica checks its peers at the time `now`. Adds the time since the last
-    /// check to `blind`, if silence in that time proves nothing.
+    /// Records a check of the peers at `now`. If silence since the previous check proves nothing
+    /// about the peers, adds that interval to `blind`.
     fn look(&mut self, now: Monotonic) {
         let gap = now.since(self.looked);
         if gap > PING_INTERVAL * MAX_INTERVALS_BETWEEN_LOOKS || self.hears_too_few(now) {
@@ -117,7 +117,7 @@ impl PeerHealth {
         self.looked = now;
     }
 
-    /// Whether this replica hears too few other backups for a view change.
+    /// Whether this replica is hearing from too few other backups to complete a view change.
     fn hears_too_few(&self, now: Monotonic) -> bool {
         let Some((primary, ..)) = self.watched else { return false };
         let lately = |link: &Link| {
@@ -127,7 +127,7 @@ impl PeerHealth {
         self.peers.iter().filter(|(peer, link)| **peer != primary && lately(link)).count() < self.others
     }
 
-    /// Notes a message of a peer. Any message is a sign of life.
+    /// Records that a message arrived from `peer`. Any message is a sign of life.
     pub(crate) fn heard(&mut self, peer: ReplicaId, now: Monotonic) {
         self.look(now);
         let link = self.peers.entry(peer).or_default();
@@ -163,8 +163,8 @@ impl PeerHealth {
             self.next_number += 1;
             link.pinged = Some(now);
             link.waiting.retain(|_, sent| now.since(*sent) <= SAMPLE_LIFETIME);
-            // Keeps the oldest PINGs. If a peer takes very long to answer, only the oldest PINGs
-            // can measure the delay.
+            // At the limit, keep tracking the oldest PINGs rather than the new one. If a peer takes
+            // very long to answer, only the oldest PINGs can measure the delay.
             if link.waiting.len() < MAX_UNANSWERED_PINGS {
                 link.waiting.insert(number, now);
             }
@@ -199,12 +199,12 @@ impl PeerHealth {
     /// V1: `Some(true)` if the primary has fallen silent, `Some(false)` if the primary does not
     /// count as silent any more, and `None` if nothing has changed.
     ///
-    /// The primary is silent if requests wait and the primary has sent nothing for longer than a
-    /// limit. The limit is the longest of [`MIN_SILENCE`], 8 times the smoothed round trip and 4
-    /// times the worst recent one. If another member suspects the primary too (`doubted`), the
-    /// limit is instead the longest of [`MIN_SECONDED_SILENCE`], 4 times the smoothed round trip
-    /// and the worst recent one. Silence counts only while this process runs and hears enough other
-    /// members for a view change.
+    /// The primary is silent if requests are waiting and the primary has sent nothing for longer
+    /// than a limit. The limit is the longest of [`MIN_SILENCE`], 8 times the smoothed round trip
+    /// and 4 times the worst recent one. If another member suspects the primary too (`doubted`),
+    /// the limit is instead the longest of [`MIN_SECONDED_SILENCE`], 4 times the smoothed round
+    /// trip and the worst recent one. Silence counts only while this process runs and hears from
+    /// enough other members for a view change.
     pub(crate) fn silence_changed(
         &mut self,
         primary: ReplicaId,

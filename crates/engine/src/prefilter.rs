@@ -5,7 +5,7 @@ use quorate_pbft::ReplicaStatus;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Message, StatementKind};
 
-/// Whether a message may still help a replica with this status.
+/// Whether `message` may still be useful to a replica whose status is `status`.
 pub fn is_useful(status: &ReplicaStatus, message: &Message) -> bool {
     match message {
         Message::Proposal(proposal) => {

@@ -12,12 +12,13 @@ pub struct Outcome {
     pub id: TransactionId,
     pub block: Arc<SealedBlock>,
     pub index: u32,
-    /// The headers above the block, up to the one that the certificate names (M8).
+    /// The headers that link the transaction's block to the block that `certificate` certifies
+    /// (M8).
     pub links: Vec<Header>,
     pub certificate: BlockCertificate,
 }
 
-/// The last [`limits::RECENT_BLOCKS`] blocks, and the places of the outcomes in them.
+/// The last [`limits::RECENT_BLOCKS`] blocks, with an index of the outcomes that they contain.
 #[derive(Debug, Default)]
 pub(crate) struct RecentBlocks {
     blocks: BTreeMap<Seq, Arc<SealedBlock>>,
@@ -64,8 +65,8 @@ impl RecentBlocks {
     }
 
     /// M8: the proof of the block at `height`. The proof is the block's own certificate, if there
-    /// is one. If not, it is the certificate of the next certified block, with the headers that
-    /// link the two blocks.
+    /// is one. If not, the proof is the certificate of the next certified block, with the headers
+    /// that link the two blocks.
     fn proof(&self, height: Seq) -> Option<(Vec<Header>, BlockCertificate)> {
         let (at, certificate) = self.certificates.range(height..).next()?;
         let links: Vec<Header> =

@@ -1,6 +1,6 @@
 //! Fetches a certified state from peers, part by part. A replica needs such a transfer when its
 //! peers have removed the blocks that led to the state (T1, T2). This file decides which peer to
-//! ask for which part, and takes the answers.
+//! ask for which part, and processes the answers.
 
 use quorate_crypto::CheckedMessage;
 use quorate_ledger::{Assembly, Fetched, PartLeaves, TransferRecord};
@@ -24,7 +24,8 @@ pub(crate) enum Taken {
     Used,
     /// The replica did not ask for this answer, or the answer came too late.
     Unasked,
-    /// The answer contradicts the certified header. The replica asks this peer for nothing more.
+    /// The answer contradicts the certified header. The replica sends no further requests to the
+    /// peer that answered.
     Lie,
 }
 
@@ -35,7 +36,7 @@ struct Target {
     assembly: Assembly,
     /// The peer that sent the list of parts. `None` if the list came before a restart.
     source: Option<ReplicaId>,
-    /// The peers, apart from `source`, that sent leaves that contradict the list of parts.
+    /// The peers other than `source` whose leaves contradicted the list of parts.
     others: BTreeSet<ReplicaId>,
 }
 
@@ -57,14 +58,15 @@ pub(crate) struct Transfer {
     /// number of peers. The two numbers determine the timeout for answers.
     overdue: usize,
     peers: usize,
-    /// f + 1: of this many members at least one is correct.
+    /// f + 1, the smallest number of members that is sure to include a correct one.
     weak: usize,
-    /// New records that the host should keep and has not taken yet.
+    /// New records that are waiting for the host to collect and store them.
     records: Vec<TransferRecord>,
 }
 
 impl Transfer {
-    /// The requests to send now, each with its peer, in order to get a state above `committed`.
+    /// Returns the requests that are due, each with its destination peer. The requests fetch a
+    /// state whose height is above `committed`.
     pub(crate) fn ask(
         &mut self,
         now: Monotonic,
@@ -79,9 +81,9 @@ impl Transfer {
             self.ask_for_leaves(now, peers, &mut asking);
         }
         // Asks for a new list of parts if no request for leaves is outstanding, or if most peers
-        // did not answer requests for parts of the present state. A single silent peer is no reason
-        // to ask for a new list. If it were, one faulty peer could make the transfer start again
-        // and again.
+        // did not answer requests for parts of the state being fetched. A single silent peer is no
+        // reason to ask for a new list. If it were, one faulty peer could make the transfer start
+        // again and again.
         if (self.leaves_asked.is_empty() || 2 * self.silent.len() > peers.len())
             && self.parts_asked.is_none()
             && let Some(peer) = self.next_peer(peers, &BTreeSet::new())
@@ -137,7 +139,8 @@ impl Transfer {
         self.overdue += late_peers.len();
         if self.parts_asked.is_some_and(|(_, asked)| late(asked)) {
             self.parts_asked = None;
-            // Perhaps no peer could answer for a while. So silent peers get another chance.
+            // The peers may have been unreachable only temporarily, so give the silent ones another
+            // chance.
             self.silent.clear();
         }
         let overdue = self.leaves_asked.values().filter(|(_, asked)| late(*asked)).map(|(peer, _)| *peer);
@@ -145,8 +148,8 @@ impl Transfer {
         self.leaves_asked.retain(|_, (_, asked)| !late(*asked));
     }
 
-    /// Takes a list of parts. The caller has checked the certificate, and that the parts lead to
-    /// the certified root.
+    /// Handles a list of parts sent by `from`. The caller has already verified the certificate and
+    /// checked that the parts hash to the certified root.
     pub(crate) fn take_parts(&mut self, from: ReplicaId, parts: StateParts) -> Taken {
         if self.parts_asked.is_none_or(|(peer, _)| peer != from) {
             return Taken::Unasked;
@@ -180,7 +183,7 @@ impl Transfer {
         Taken::Used
     }
 
-    /// Takes the leaves of one part.
+    /// Handles the leaves of one part, sent by `from`.
     pub(crate) fn take_leaves(&mut self, from: ReplicaId, leaves: StateLeaves) -> Taken {
         let StateLeaves { height, index, leaves } = leaves;
         let index = usize::try_from(index).unwrap_or(usize::MAX);
@@ -209,7 +212,7 @@ impl Transfer {
     }
 
     /// Drops the list of parts after f + 1 peers have contradicted it. At least one of these peers
-    /// is correct. So the sender of the list lied: the parts lead to the right root, but no correct
+    /// is correct. So the sender of the list lied: the parts hash to the right root, but no correct
     /// member divides the state like that.
     fn reject_source(&mut self) {
         let Some(Target { source, others, .. }) = self.target.take() else { return };
@@ -220,7 +223,7 @@ impl Transfer {
         self.records.push(TransferRecord::End);
     }
 
-    /// The whole state, if no part is missing. The transfer then ends.
+    /// If all parts have arrived, ends the transfer and returns the complete state.
     pub(crate) fn finish(&mut self) -> Option<Fetched> {
         let target = self.target.take()?;
         match target.assembly.finish() {
@@ -236,8 +239,8 @@ impl Transfer {
         }
     }
 
-    /// Continues a transfer from the records that a host kept before a restart. Leaves without a
-    /// list of parts are useless.
+    /// Continues a transfer from the records that a host kept before a restart. Stored leaves can
+    /// be used only if the list of parts was stored too.
     pub(crate) fn resume(&mut self, kept: Vec<CheckedMessage>) {
         let mut leaves = Vec::new();
         for message in kept {
@@ -276,7 +279,7 @@ impl Transfer {
         std::mem::take(&mut self.records).into_iter()
     }
 
-    /// When the next answer is overdue.
+    /// The time at which the next outstanding request times out.
     pub(crate) fn next_deadline(&self) -> Option<Monotonic> {
         let asked = self.leaves_asked.values().chain(&self.parts_asked).map(|(_, asked)| *asked);
         asked.min().map(|asked| asked.plus(self.answer_timeout()))

@@ -3,7 +3,7 @@
 use quorate_types::{Number, PublicKey, SessionId, TransactionId, TransactionNonce};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many API calls of clients may wait for an outcome at the same time. Each has a token.
+/// How many client API calls may wait for an outcome at once. Each call is identified by a token.
 const MAX_WAITING: usize = 65_536;
 
 /// The tokens of the clients that wait for each transaction.
@@ -16,13 +16,13 @@ pub(crate) struct WaitingClients {
 }
 
 impl WaitingClients {
-    /// Whether another client that submits a transaction may wait.
+    /// Whether there is room for one more client to submit a transaction and wait for its outcome.
     pub(crate) fn has_room(&self) -> bool {
         self.by_token.len() < MAX_WAITING
     }
 
-    /// Whether another client that only asks for an outcome may wait. Half of the places are
-    /// reserved for clients that submit.
+    /// Whether there is room for one more client that waits for an outcome without submitting. Half
+    /// of the capacity is reserved for clients that submit.
     pub(crate) fn has_room_to_spare(&self) -> bool {
         self.by_token.len() < MAX_WAITING / 2
     }
@@ -36,12 +36,12 @@ impl WaitingClients {
         }
     }
 
-    /// Whether a client waits for this transaction.
+    /// Whether any client is waiting for the transaction `id`.
     pub(crate) fn waits_for(&self, id: &TransactionId) -> bool {
         self.by_id.contains_key(id)
     }
 
-    /// Removes and returns the tokens that wait for this transaction.
+    /// Removes and returns the tokens of the clients that are waiting for the transaction `id`.
     pub(crate) fn take(&mut self, id: &TransactionId) -> BTreeSet<u64> {
         let tokens = self.by_id.remove(id).unwrap_or_default();
         for token in &tokens {
@@ -58,12 +58,12 @@ impl WaitingClients {
         tokens
     }
 
-    /// The transactions that have the nonce `number` and for which clients wait.
+    /// The ids of the awaited transactions whose nonce is `number`.
     pub(crate) fn waiting_for_nonce(&self, number: &TransactionNonce) -> Vec<TransactionId> {
         self.by_nonce.get(number).into_iter().flatten().copied().collect()
     }
 
-    /// This sender's transactions that clients wait for, each with its nonce.
+    /// The nonce and id of each awaited transaction from `sender`.
     pub(crate) fn waiting_for_sender(&self, sender: &PublicKey) -> Vec<(TransactionNonce, TransactionId)> {
         let first = TransactionNonce { sender: *sender, session: SessionId::new(0), number: Number::new(0) };
         let own = self.by_nonce.range(first..).take_while(|(nonce, _)| nonce.sender == *sender);

@@ -39,7 +39,8 @@ impl<S: Signer> Host<S> {
         self.request(now, requests, output);
     }
 
-    /// C5: hands requests to the core: together while the pool has few requests, else one by one.
+    /// C5: passes `requests` to the core. They form a single input if the pool holds few requests,
+    /// and separate inputs otherwise.
     fn request(&mut self, now: Now, requests: Vec<Verified<HashedTransaction>>, output: &mut Output) {
         let roomy = self.status.pool_bytes < limits::POOL_BYTES / 2
             && self.status.pool_requests + requests.len() < limits::POOL_REQUESTS_PER_SENDER;
@@ -50,8 +51,8 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// Passes `requests` to the core as one input. If a request exceeds a quota of the pool, its
-    /// client gets `Busy`, and tries again later.
+    /// Passes `requests` to the core as one input. If a request exceeds a quota of the pool, the
+    /// request's client gets `Busy`, and tries again later.
     fn offer(&mut self, now: Now, requests: Vec<Verified<HashedTransaction>>, output: &mut Output) {
         let ids: Vec<TransactionId> = requests.iter().map(|request| request.id()).collect();
         self.input(now, Input::Requests(requests), output);
@@ -66,7 +67,7 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// The answer, if the host can give one at once: a refusal, or an outcome that it already has.
+    /// The immediate answer to `transaction`, which is either a refusal or a known outcome. Returns
     /// `None` if the core should order the transaction.
     fn refuse(&self, now: Now, transaction: &HashedTransaction) -> Option<Answer> {
         let refused = |code, retry_after_ms| Some(Answer::Refused(Refusal { code, retry_after_ms }));
@@ -84,7 +85,7 @@ impl<S: Signer> Host<S> {
         };
         // If a recent block has used up the transaction's number, that block contains either this
         // transaction or another one with the same number. The receipt in the answer shows which of
-        // the two it contains.
+        // the two was executed.
         if let Some(found) = self.recent.by_nonce(&transaction.signed().transaction.nonce()) {
             hit("an answer comes from what was executed before");
             return match found {
@@ -139,8 +140,8 @@ impl<S: Signer> Host<S> {
         self.replica.senders().filter(|sender| !self.admission.may_send(sender)).copied().collect()
     }
 
-    /// Drops the requests of senders that have no right to send transactions, and answers the
-    /// clients that wait for these requests (A2).
+    /// Drops the pooled requests of `senders`, who have no right to send transactions, and answers
+    /// the clients that are waiting for those requests (A2).
     fn drop_requests(&mut self, now: Now, senders: Vec<PublicKey>, output: &mut Output) {
         if !senders.is_empty() {
             self.refuse_waiting(&senders, output);
@@ -148,9 +149,9 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// After a change of view, drops the requests of unregistered senders. The old primary may have
-    /// proposed such requests, and this replica then added them to its pool. This replica must not
-    /// wait for them, since no honest primary orders them.
+    /// After a view change, drops the requests of unregistered senders. Such requests may have
+    /// entered this replica's pool through the old primary's proposals. No honest primary will
+    /// order them, so this replica must not wait for them.
     pub(super) fn forget_proposed(&mut self, now: Now, output: &mut Output) {
         let view = (self.status.view, self.status.active);
         if std::mem::replace(&mut self.checked_view, view) != view && self.status.active {
@@ -159,8 +160,8 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// Refuses the waiting transactions of senders that have no right to send any. Transactions
-    /// that the ledger has executed already keep their outcome.
+    /// Refuses the pending transactions of `senders`, who have no right to send transactions.
+    /// Transactions that the ledger has executed already keep their outcome.
     fn refuse_waiting(&mut self, senders: &[PublicKey], output: &mut Output) {
         let refusal = Refusal { code: ErrorCode::Unregistered, retry_after_ms: 0 };
         let waiting: Vec<_> =
@@ -180,7 +181,7 @@ impl<S: Signer> Host<S> {
         self.recent.certify(certificate);
         // If the ATTESTs of a block below a checkpoint were lost, the block may never get a
         // certificate of its own (M8). The certificate of the checkpoint also proves such a block,
-        // so the clients that wait for the block get their answers here.
+        // so answer the clients that are waiting for that block too.
         let at_checkpoint = height.is_checkpoint(self.replica.parameters().checkpoint_every);
         let below = if at_checkpoint { self.recent.uncertified_below(height) } else { Vec::new() };
         for height in below.into_iter().rev().chain([height]) {
@@ -192,7 +193,8 @@ impl<S: Signer> Host<S> {
         for (index, id, number) in self.recent.places_in(height) {
             let mut superseded = self.waiting.waiting_for_nonce(&number);
             superseded.retain(|other| *other != id);
-            // Most transactions come from other gateways, so no client waits for them here.
+            // Most transactions come from other gateways, so no client waits for them at this
+            // gateway.
             if superseded.is_empty() && !self.waiting.waits_for(&id) {
                 continue;
             }

@@ -10,11 +10,12 @@ use quorate_types::probes::hit;
 use quorate_types::{CertificateKind, ErrorCode, Now, ReplicaId, StateParts};
 
 impl<S: Signer> Host<S> {
-    /// Continues to fetch a state after a restart, from the records that an earlier run kept
-    /// ([`Action::KeepTransfer`]).
+    /// Resumes a state transfer after a restart. `kept` holds the records that an earlier run
+    /// stored ([`Action::KeepTransfer`]).
     pub fn resume_transfer(&mut self, kept: Vec<Verified<CheckedMessage>>) {
-        // If the kept state is above the stable checkpoint, the log has lost the record that proves
-        // the state's checkpoint. The core would refuse the state, so the transfer begins anew.
+        // If the partly fetched state is above the stable checkpoint, the log has lost the record
+        // that proves the state's checkpoint. The core would refuse the state, so the transfer
+        // begins anew.
         if kept.iter().all(|message| self.above_stable_checkpoint(message).is_none()) {
             self.transfer.resume(kept.into_iter().map(Verified::into_inner).collect());
         }
@@ -70,17 +71,17 @@ impl<S: Signer> Host<S> {
         self.recent = RecentBlocks::default();
         self.transfer.over();
         self.input(now, Input::Installed(Box::new(installed)), output);
-        // This replica skipped blocks and does not know their outcomes. `Busy` makes clients try
-        // again at another member.
+        // This replica skipped blocks, so it does not know the outcomes of their transactions.
+        // Answer `Busy` so that the clients retry at another member.
         for token in self.waiting.take_all() {
             let answer = Answer::Refused(Refusal { code: ErrorCode::Busy, retry_after_ms: 100 });
             output.actions.push(Action::Answer { token, answer });
         }
     }
 
-    /// T1: passes to the core the certificate that comes with a list of parts. The core accepts no
-    /// state above its stable checkpoint, and perhaps no other peer can prove the checkpoint of
-    /// this state.
+    /// T1: takes the certificate from the list of parts in `message` and passes it to the core, so
+    /// that the checkpoint becomes stable. The core accepts no state above its stable checkpoint,
+    /// and `from` may be the only peer that can prove this checkpoint.
     pub(super) fn prove_checkpoint(
         &mut self,
         now: Now,

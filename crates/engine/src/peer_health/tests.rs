@@ -6,7 +6,7 @@ fn at(millis: u64) -> Monotonic {
 
 const PRIMARY: ReplicaId = ReplicaId::new(0);
 
-/// The health of a connected primary whose PONGs take `rtt` milliseconds.
+/// Creates a `PeerHealth` with a connected primary that answers PINGs in `rtt` milliseconds.
 fn links(rtt: u64) -> PeerHealth {
     let mut links = PeerHealth::default();
     links.connected(PRIMARY, true, at(0));
@@ -142,7 +142,8 @@ fn v1_a_paused_process_does_not_count_as_silence_of_the_primary() {
     );
 }
 
-/// V1: if another member suspects the primary too, the primary may be silent for only half as long.
+/// V1: if another member suspects the primary too, this replica tolerates only half as much
+/// silence.
 #[test]
 fn v1_a_second_suspicion_halves_the_silence_limit() {
     let mut links = PeerHealth::default();
@@ -157,15 +158,14 @@ fn v1_a_second_suspicion_halves_the_silence_limit() {
     );
 }
 
-/// V1: while this replica hears too few other members, no new view can begin. The primary may be
-/// silent for the same reason as these members, for example a pause of their machine. So this
-/// replica does not count this time as silence of the primary.
+/// V1: no new view can begin while this replica hears from too few other members. The primary and
+/// the unresponsive members may also be silent for a common reason, such as a paused machine. So
+/// such a period does not count against the primary.
 #[test]
 fn silence_of_the_primary_counts_only_while_a_quorum_is_heard_without_it() {
     let (mut links, others) = (links(1), [ReplicaId::new(2), ReplicaId::new(3)]);
     links.need_others(others.len());
-    // For 400 ms one other member is silent together with the primary. This member comes back
-    // first.
+    // For 400 ms, the primary and one backup are both silent. The backup recovers first.
     let mut run = |from, until, heard: &[ReplicaId]| {
         let mut noticed = None;
         for now in (from..until).step_by(25).map(at) {
@@ -183,7 +183,8 @@ fn silence_of_the_primary_counts_only_while_a_quorum_is_heard_without_it() {
     assert_eq!(run(1_700, 1_900, &others), Some(true));
 }
 
-/// PONGs of distant peers arrive late and in bursts. The replica must not take that for silence.
+/// PONGs from distant peers arrive late and in bursts. The replica must not mistake the gaps for
+/// silence.
 #[test]
 fn late_answers_of_distant_members_are_no_silence() {
     let (mut links, others) = (links(150), [ReplicaId::new(1), ReplicaId::new(2)]);
@@ -191,7 +192,7 @@ fn late_answers_of_distant_members_are_no_silence() {
     for peer in others {
         links.connected(peer, true, at(150));
     }
-    // The primary is dead from here on. The others answer each PING after 150 ms.
+    // The primary is dead for the rest of the test. The other peers answer each PING after 150 ms.
     let (mut under_way, mut noticed): (Vec<(u64, ReplicaId, u64)>, _) = (Vec::new(), None);
     for millis in (150..4_000).step_by(5) {
         let now = at(millis);

@@ -14,7 +14,7 @@ fn at(millis: u64) -> Monotonic {
 }
 
 /// A peer with the state after block `height`. The state has 2,000 keys. The first `changed` keys
-/// have one value, and all others have a second one.
+/// have one value, and all others have a different value.
 struct Source {
     parts: StateParts,
     state: PartedState,
@@ -36,7 +36,7 @@ impl Source {
         Self { parts: StateParts { header, certificate, parts: state.parts().to_vec() }, state }
     }
 
-    /// The answer of this peer.
+    /// This peer's answer to `message`.
     fn answer(&self, message: &Message) -> Option<Message> {
         match message {
             Message::Notice(Notice::Fetch(Fetch::StateParts { above })) => {
@@ -106,8 +106,8 @@ fn t2_a_state_comes_from_several_peers_each_part_once() {
     assert_eq!((fetched.state.height, sorted(fetched).len()), (Seq::new(9), 2_000));
 }
 
-/// One peer divides the state wrongly, although its parts lead to the right root. The replica must
-/// not take the honest peers for liars.
+/// One peer divides the state wrongly, although its parts hash to the right root. The replica must
+/// not mistake the honest peers for liars.
 #[test]
 fn t2_a_peer_that_divides_the_state_wrongly_is_found_out() {
     let source = Source::of(9, 0);
@@ -123,8 +123,8 @@ fn t2_a_peer_that_divides_the_state_wrongly_is_found_out() {
     assert_eq!(sorted(fetched).len(), 2_000);
 }
 
-/// One peer sends false leaves. The replica notices the first false leaves, and asks that peer for
-/// nothing more.
+/// One peer sends false leaves. The replica detects the first lie and sends that peer no further
+/// requests.
 #[test]
 fn t2_a_source_that_lies_is_dropped_at_its_first_lie() {
     let source = Source::of(9, 0);
@@ -221,7 +221,7 @@ fn an_older_state_than_requested_is_ignored() {
     assert_eq!(transfer.progress().map(|(height, ..)| height), Some(Seq::new(9)));
 }
 
-/// Keeps the records of a transfer, as a file does.
+/// An in-memory stand-in for the file that stores a transfer's records.
 #[derive(Default)]
 struct Kept(Vec<CheckedMessage>);
 
@@ -288,7 +288,7 @@ fn kept_leaves_without_their_parts_are_useless() {
     assert_eq!(transfer.progress(), None);
 }
 
-/// At first the network is slower than the timeout for answers.
+/// Answers take longer than the initial timeout, so the timeout must grow.
 #[test]
 fn t2_the_timeout_grows_until_slow_answers_arrive() {
     let source = Source::of(9, 0);
