@@ -1,8 +1,8 @@
 //! Executes requests that change clients, operators and settings (section A of `docs/protocol.md`).
 //!
-//! The ledger checks whether a sender may send transactions against the state before the block. So
-//! a change of that right applies from the next block on. In contrast, an operator's request sees
-//! the changes that earlier requests in the same block have made.
+//! The state before a block determines who may send transactions in that block. So granting or
+//! revoking the right to send takes effect in the next block. In contrast, an operator's request
+//! sees the changes that earlier requests in the same block have made.
 
 mod draft;
 
@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl GovernanceCall<'_> {
-    /// How many operators must approve a change, in this state (A4).
+    /// How many operators must approve a change, according to `state` (A4).
     pub(crate) fn needed_approvals(&self, state: &BlockState<'_>) -> usize {
         approvals(state.get(&StateKey::Approvals.to_bytes()).as_deref(), self.config).into()
     }
@@ -38,15 +38,15 @@ impl GovernanceCall<'_> {
         present.map(|key| self.person(*key, state)).collect::<BTreeSet<_>>().len()
     }
 
-    /// Whether a change with these approvals must wait for more.
+    /// Whether a change needs further approvals beyond `approvals`.
     pub(crate) fn needs_more(&self, approvals: &[PublicKey], state: &BlockState<'_>) -> bool {
         let needed = self.needed_approvals(state);
         approvals.len() < needed || self.counted_approvals(approvals, state) < needed
     }
 
-    /// A4: refuses the sender's approval if the same person has already approved, with this key or
-    /// another one. An approval by a key that has since been removed does not count, so the person
-    /// can approve again with another key.
+    /// A4: refuses the sender's approval if the same person has already approved, with the sender's
+    /// key or another one. An approval by a key that has since been removed does not count, so the
+    /// person can approve again with another key.
     pub(crate) fn need_new_approval(
         &self,
         approvals: &[PublicKey],
@@ -80,7 +80,7 @@ impl GovernanceCall<'_> {
         if own + members >= rules.max_proposals_each { Err(Refusal::TooManyOwnProposals) } else { Ok(()) }
     }
 
-    /// Executes a request about clients, operators and settings.
+    /// Executes `asked`, a request to change clients, operators or settings.
     pub(crate) fn change_access(&self, asked: AccessRequest, state: &mut BlockState<'_>) -> Execution {
         let failed = |reason, output| Execution::Failed { reason, operation: 0, output };
         // Under rules that do not define access requests, the request fails as malformed. Older
@@ -94,8 +94,8 @@ impl GovernanceCall<'_> {
                 self.need_operator(state).and_then(|()| self.propose_access(changes, rules, state))
             }
             AccessRequest::Rotate { new, proof, at_once } => {
-                // The verification of the new key's signature takes longer than the rest of this
-                // request. So each client can replace its key only once in a block.
+                // Verifying the new key's signature is the most expensive part of this request, so
+                // each client is limited to one key rotation per block.
                 match state.begins_rotation(self.sender) {
                     true => self.rotate(new, (&proof, at_once), rules, state),
                     false => Err(Refusal::RotatedTooOften),
@@ -132,7 +132,8 @@ impl GovernanceCall<'_> {
         Ok(self.keep_proposal(&pending, state))
     }
 
-    /// Stores a proposal that must wait, and removes the ended proposals of the same person.
+    /// Stores `pending`, a proposal that needs more approvals. Also removes any of the proposer's
+    /// earlier proposals that have ended.
     fn keep_proposal(&self, pending: &PendingAccess, state: &BlockState<'_>) -> Changes {
         let person = self.person(self.sender, state);
         let (mut own, ended): (Vec<_>, Vec<_>) = own_proposals(person, |key| state.get(key))
@@ -197,7 +198,7 @@ impl GovernanceCall<'_> {
         draft.finish()
     }
 
-    /// A7: replaces the sender's key by a new one.
+    /// A7: replaces the sender's key with `new`.
     fn rotate(
         &self,
         new: PublicKey,
@@ -262,7 +263,8 @@ fn is_operator(key: &PublicKey, state: &BlockState<'_>) -> bool {
     state.get(&StateKey::Operator(*key).to_bytes()).is_some()
 }
 
-/// The ids of a person's proposals about clients and operators. Some may have ended.
+/// The ids of the access proposals that `person` has made. The list may include proposals that have
+/// ended.
 fn own_proposals(person: PublicKey, get: impl Fn(&[u8]) -> Option<Arc<[u8]>>) -> Vec<TransactionId> {
     let leaf = get(&StateKey::OwnProposals(person).to_bytes()).unwrap_or_default();
     leaf.as_chunks::<32>().0.iter().map(|id| TransactionId(*id)).collect()

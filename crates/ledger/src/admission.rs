@@ -1,5 +1,5 @@
-//! Admission control: before a gateway accepts a transaction, it predicts whether the transaction
-//! could take effect.
+//! Admission control: before a gateway accepts a transaction, the gateway predicts whether the
+//! transaction could take effect.
 
 mod own_leaves;
 
@@ -25,8 +25,8 @@ use std::sync::Arc;
 pub enum Admission {
     /// The next block would execute the transaction.
     Ok,
-    /// The number is in the window of numbers that the session accepts, but an earlier transaction
-    /// has used it.
+    /// The transaction's number is within the session's window, but an earlier transaction has used
+    /// that number.
     AlreadyUsed,
     /// The number is below the session's window. All numbers below the window are used.
     BelowLow,
@@ -34,7 +34,7 @@ pub enum Admission {
     AboveWindow,
     /// The sender already has as many sessions as the rules allow.
     TooManySessions,
-    /// The sender has opened many sessions, and may open another one after a short time.
+    /// The sender is opening sessions too quickly, and must wait briefly before opening another.
     NextSessionLater,
     /// The sender is not registered.
     Unregistered,
@@ -77,8 +77,8 @@ impl From<Result<(), VoidReason>> for Admission {
 }
 
 /// A copy of the ledger's own part of the state, such as sessions and clients. The program that
-/// runs the protocol core owns this copy, and updates it with [`AdmissionControl::executed`]. So a
-/// prediction is not affected while another thread executes blocks.
+/// runs the protocol core owns this copy, and updates it with [`AdmissionControl::executed`].
+/// Predictions are therefore independent of the thread that executes blocks.
 #[derive(Clone, Debug)]
 pub struct AdmissionControl {
     config: Arc<LedgerConfig>,
@@ -104,10 +104,9 @@ impl AdmissionControl {
         }
     }
 
-    /// Applies the changes of the next block. Returns each sender whose registry entry `block`
-    /// changed, if that sender may not send transactions afterwards. A change of the registry's
-    /// mode can exclude further senders, which are not in the list: see
-    /// [`AdmissionControl::changes_mode`].
+    /// Applies the changes of the next block. Returns the senders whose registry entries changed in
+    /// `block` and who may not send transactions after it. A change of the registry's mode can
+    /// exclude further senders, which are not in the list: see [`AdmissionControl::changes_mode`].
     pub fn executed(&mut self, block: &ExecutedBlock) -> Vec<PublicKey> {
         self.time = block.header.time;
         let mut concerned = BTreeSet::new();
@@ -119,7 +118,7 @@ impl AdmissionControl {
         concerned.into_iter().filter(|sender| !self.may_send(sender)).collect()
     }
 
-    /// Whether a block has written the registry's mode, on which the rights of all senders depend.
+    /// Whether `block` sets the registry's mode, on which the rights of all senders depend.
     pub fn changes_mode(block: &ExecutedBlock) -> bool {
         block.own_changes.contains_key(&StateKey::Registry.to_bytes())
     }
@@ -130,12 +129,12 @@ impl AdmissionControl {
         is_registered(&self.leaves, &self.config, sender, self.time)
     }
 
-    /// How long replicas wait for a primary from the next block on (V6).
+    /// The view timeouts that apply from the next block on (V6).
     pub fn view_timeouts(&self) -> ViewTimeouts {
         self.view_timeouts
     }
 
-    /// Predicts the result of this transaction if a block included it now. Ledger time stands still
+    /// Predicts the result of `transaction` if a block included it now. Ledger time stands still
     /// while the ledger is idle, so the prediction assumes that the block's time is `now` or the
     /// ledger time, whichever is later.
     pub fn check(&self, transaction: &Transaction, now: Wall) -> Admission {
@@ -148,17 +147,16 @@ impl AdmissionControl {
         }
     }
 
-    /// The rules that the next block follows. If this program does not know them, the newest rules
-    /// that it knows.
+    /// The rules that the next block follows. If this program does not know those rules, returns
+    /// the newest rules that it knows.
     fn active(&self) -> &'static RuleSet {
         rules::rules(version_in(&self.leaves, raise::LEDGER)).unwrap_or_else(rules::newest)
     }
 
-    /// Whether the transaction needs newer rules than those that the ledger follows. A gateway then
-    /// refuses the transaction, which would otherwise fail and use up the client's number. But
-    /// replicas must accept such transactions from each other. The reason is that a replica with an
-    /// older program cannot recognize such a transaction. That replica forwards the transaction,
-    /// and suspects the primary if the transaction is not ordered.
+    /// Whether `transaction` needs newer rules than the ledger follows. A gateway refuses such a
+    /// transaction, because it would fail and use up its transaction number. Replicas must still
+    /// accept it from their peers: a peer running an older release cannot detect the problem, so it
+    /// forwards the transaction and suspects the primary unless the transaction is ordered.
     pub fn needs_later_rules(&self, transaction: &Transaction) -> bool {
         let (active, newest) = (self.active(), rules::newest());
         if transaction.app == governance::APP {

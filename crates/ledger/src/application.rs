@@ -9,7 +9,7 @@ use quorate_types::{FailReason, LedgerTime, PublicKey, Seq, TransactionId};
 pub struct TransactionContext {
     /// The height of the transaction's block.
     pub height: Seq,
-    /// The transaction's index in the block, from zero on.
+    /// The transaction's zero-based index in the block.
     pub index: u32,
     /// The block's time, which is the only clock that execution may use (N11).
     pub time: LedgerTime,
@@ -17,7 +17,7 @@ pub struct TransactionContext {
     pub sender: PublicKey,
     /// The transaction's id.
     pub id: TransactionId,
-    /// The most bytes of output that the transaction may have. A transaction with a longer output
+    /// The maximum size of the transaction's output, in bytes. A transaction with a longer output
     /// fails.
     pub output_limit: usize,
 }
@@ -32,9 +32,9 @@ pub enum Execution {
     },
     /// The transaction fails. The ledger discards the writes of the transaction.
     Failed {
-        /// Why it fails.
+        /// Why the transaction fails.
         reason: FailReason,
-        /// The index of the operation that failed, from zero on.
+        /// The zero-based index of the operation that failed.
         operation: u32,
         /// The application's output.
         output: Vec<u8>,
@@ -42,20 +42,19 @@ pub enum Execution {
 }
 
 impl Execution {
-    /// The result of a transaction that takes effect, with this output.
+    /// Creates the result of a transaction that takes effect and returns `output`.
     pub fn committed(output: impl Into<Vec<u8>>) -> Self {
         Self::Committed { output: output.into() }
     }
 
-    /// The result of a transaction that the application refuses. The output says why, and the
-    /// client's receipt proves this output.
+    /// The result of a transaction that the application refuses. `why` becomes the transaction's
+    /// output, which the client's receipt proves.
     pub fn failed(why: impl Into<Vec<u8>>) -> Self {
         Self::Failed { reason: FailReason::Application, operation: 0, output: why.into() }
     }
 
-    /// The result after the ledger has applied its limit on the output. A committed transaction
-    /// with more than `limit` bytes of output fails. A failed transaction loses its output if the
-    /// output exceeds `limit`.
+    /// Enforces the output limit on this result. A committed transaction with more than `limit`
+    /// bytes of output fails. A failed transaction loses its output if the output exceeds `limit`.
     pub(crate) fn within(self, limit: usize) -> Self {
         match self {
             Self::Committed { output } if output.len() > limit => {
@@ -77,10 +76,10 @@ impl Execution {
 ///   variables, no fields that change during execution;
 /// - iterate in an order that the state defines (no hash maps with a random seed), and use no
 ///   floating point;
-/// - handle every payload. For a malformed payload it returns [`Execution::Failed`]. The length of
-///   the payload must bound the running time. If the application panics, the transaction fails,
-///   with the same result on every replica. An endless loop, a stack overflow or a lack of memory
-///   stops every replica;
+/// - handle every payload. For a malformed payload it returns [`Execution::Failed`]. The running
+///   time must be bounded in terms of the payload's length. If the application panics, the
+///   transaction fails, with the same result on every replica. An endless loop, a stack overflow or
+///   a lack of memory stops every replica;
 /// - change its behaviour only with the version of its rules: see [`Application::newest_rules`].
 pub trait Application: Send + Sync {
     /// The name of the application in the genesis and in transactions: 1 to
@@ -91,7 +90,7 @@ pub trait Application: Send + Sync {
     /// [`Execution::Committed`].
     fn execute(&self, context: &TransactionContext, payload: &[u8], state: &mut Namespace<'_>) -> Execution;
 
-    /// The newest version of the application's rules that this program knows, from 1 on.
+    /// The newest version of the application's rules that this program knows. Versions start at 1.
     ///
     /// Each change of the application's behaviour needs a new version. The ledger follows version 1
     /// until its operators raise the version (`quorate rules raise`). During execution,
@@ -103,8 +102,8 @@ pub trait Application: Send + Sync {
 
     /// The earliest ledger time at which the application needs a block even if no client sends a
     /// transaction (K6). The arguments are the time of the last block and the state after it. The
-    /// returned time must be later than the time of the last block. If it is not later, the ledger
-    /// makes empty blocks without pause.
+    /// returned time must be later than the time of the last block. Returning any other time makes
+    /// the ledger produce empty blocks continuously.
     fn obligation(&self, _time: LedgerTime, _state: &Namespace<'_>) -> Option<LedgerTime> {
         None
     }

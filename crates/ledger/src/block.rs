@@ -25,7 +25,7 @@ pub struct SealedBlock {
     pub consumed: Vec<TransactionNonce>,
     /// Whether and why the ledger needs more blocks even if no client sends a transaction.
     pub pending_work: PendingWork,
-    /// The Merkle tree of the transactions, and that of the results.
+    /// The Merkle tree of the transactions and the Merkle tree of the results.
     pub(crate) trees: (MerkleTree, MerkleTree),
 }
 
@@ -41,18 +41,18 @@ pub struct ExecutedBlock {
     pub panics: Vec<ApplicationPanic>,
 }
 
-/// A panic of the application. It has made a transaction fail on every replica.
+/// A panic in the application, which caused a transaction to fail on every replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApplicationPanic {
     /// The transaction that failed.
     pub transaction: TransactionId,
-    /// The message of the panic. The message includes the place in the source if the program's
-    /// panic hook calls [`crate::panics::keep_if_caught`].
+    /// The message of the panic. The message includes the source location if the program's panic
+    /// hook calls [`crate::panics::keep_if_caught`].
     pub message: String,
 }
 
-/// The output of a transaction that failed because the application panicked. The reason of this
-/// failure is [`quorate_types::FailReason::Application`].
+/// The output of a transaction that failed because the application panicked. The failure reason is
+/// [`quorate_types::FailReason::Application`].
 pub const PANIC_OUTPUT: &[u8] = b"the application panicked";
 
 impl Deref for ExecutedBlock {
@@ -90,12 +90,13 @@ impl SealedBlock {
         transactions.zip(&self.results).map(|((id, signed), result)| (id, signed, result))
     }
 
-    /// The proof that the header's transactions root covers the transaction at `index`.
+    /// The inclusion proof for the transaction at `index`, relative to the transactions root in the
+    /// header.
     pub fn transaction_path(&self, index: u32) -> Option<MerklePath> {
         self.trees.0.path(index)
     }
 
-    /// The proof that the header's results root covers the result at `index`.
+    /// The inclusion proof for the result at `index`, relative to the results root in the header.
     pub fn result_path(&self, index: u32) -> Option<MerklePath> {
         self.trees.1.path(index)
     }

@@ -12,7 +12,7 @@ pub(crate) struct LedgerConfig {
     pub(crate) ledger: LedgerId,
     /// The hash of the members of epoch 0.
     pub(crate) members_hash: Digest,
-    /// How many operators must approve a change of the members (G0).
+    /// How many operators must approve a membership change (G0).
     pub(crate) approvals: u16,
     pub(crate) allow_crash_only: bool,
     pub(crate) parameters: Parameters,

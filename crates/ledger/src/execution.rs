@@ -16,7 +16,7 @@ use quorate_types::{
     TransactionResult, VoidReason, governance,
 };
 
-/// The results of a block's execution, and its changes to the state.
+/// The transaction results and state changes that executing a block produces.
 #[derive(Debug)]
 pub(crate) struct BlockEffects {
     /// The result of each transaction, in order.
@@ -41,14 +41,13 @@ pub(crate) struct BlockExecution<'a> {
     sessions: Sessions,
     results: Vec<TransactionResult>,
     consumed: Vec<TransactionNonce>,
-    /// The most bytes of output that the remaining transactions of the block may have together.
+    /// How many bytes remain of the block's output budget.
     output_left: usize,
     panics: Vec<ApplicationPanic>,
 }
 
 impl<'a> BlockExecution<'a> {
-    /// Begins a block. First evicts the sessions that have been idle for too long at the block's
-    /// time.
+    /// Begins a block by evicting the sessions that have been idle for too long as of `time`.
     pub(crate) fn new(
         (config, active): (&'a LedgerConfig, ActiveRules),
         program: &'a Chosen,
@@ -94,7 +93,7 @@ impl<'a> BlockExecution<'a> {
     /// C1: uses up the transaction's number.
     ///
     /// # Errors
-    /// The reason why the inclusion is void. The transaction then stays in the block, but is not
+    /// If the transaction is void in this block. A void transaction stays in the block, but is not
     /// executed.
     fn consume(&mut self, signed: &SignedTransaction) -> Result<(), VoidReason> {
         let transaction = &signed.transaction;

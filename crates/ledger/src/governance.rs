@@ -1,9 +1,9 @@
 //! Executes membership changes (G0, G1, G3, G5).
 //!
-//! For each epoch, the state has the members and the height of the last block before the epoch.
+//! For each epoch, the state stores the member set and the height after which the epoch begins.
 //! Executing a membership change adds the members of the next epoch to the state. The change also
 //! determines the last block of the current epoch. Replicas verify the signatures of joining
-//! members before they order the transaction, so this file does not verify them.
+//! members before they order the transaction, so this file does not check those signatures again.
 
 use crate::application::Execution;
 use crate::config::LedgerConfig;
@@ -29,13 +29,13 @@ pub(crate) fn member_set(leaves: &Leaves, epoch: Epoch) -> Option<MemberSet> {
     leaves.get(&StateKey::MemberSet(epoch).to_bytes()).map(|leaf| read(leaf))
 }
 
-/// Reads a leaf with members. Only execution writes these leaves, and a quorum certifies the state.
-/// So an invalid leaf is a bug of this program.
+/// Decodes a leaf that stores a member set. Only execution writes these leaves, and a quorum
+/// certifies the state, so an invalid leaf indicates a bug.
 pub(crate) fn read(leaf: &[u8]) -> MemberSet {
     MemberSet::from_bytes(leaf).expect("execution must have written a valid member set")
 }
 
-/// The proposed changes of the members in this state.
+/// The membership proposals stored in `leaves`.
 pub(crate) fn proposals(leaves: &Leaves) -> impl Iterator<Item = (TransactionId, Pending)> {
     prefixed(leaves, &StateKey::PROPOSALS, &[]).filter_map(|(key, leaf)| {
         let id = key.strip_prefix(&StateKey::PROPOSALS)?.try_into().ok()?;
@@ -50,12 +50,12 @@ pub(crate) struct Epochs {
     pub(crate) members: Members,
     /// The hash of `members`, for headers.
     pub(crate) hash: quorate_types::Digest,
-    /// The last block of the epoch to which the last executed block belongs. `None` as long as no
-    /// change of the members has ended this epoch (G1).
+    /// The height at which the epoch of the most recently executed block ends. `None` until a
+    /// membership change sets that height (G1).
     pub(crate) closes: Option<Seq>,
     /// The keys of all members so far, in any epoch (G5).
     pub(crate) keys: BTreeSet<PublicKey>,
-    /// The data directories that the member set of any epoch names.
+    /// The ids of all data directories that members have used, in any epoch.
     stores: BTreeSet<StoreId>,
 }
 
@@ -63,7 +63,7 @@ impl Epochs {
     /// The epoch in the state after block `height`.
     ///
     /// # Panics
-    /// If the state has no members. The state of every ledger has some.
+    /// If the state has no members. A valid state always has members.
     pub(crate) fn after(config: &LedgerConfig, leaves: &Leaves, height: Seq) -> Self {
         let sets = prefixed(leaves, &StateKey::MEMBER_SETS, &[]).map(|(_, leaf)| read(leaf));
         let sets: Vec<MemberSet> = sets.collect();
@@ -92,7 +92,7 @@ pub(crate) struct GovernanceCall<'a> {
     pub(crate) config: &'a LedgerConfig,
     /// The version of the rules that this block follows.
     pub(crate) active: &'static RuleSet,
-    /// The name of the application that the genesis names. A raise, that is, an upgrade to newer
+    /// The application's name, as given in the genesis. A raise, that is, an upgrade to newer
     /// rules, applies either to this application or to the ledger itself.
     pub(crate) application: &'a str,
     pub(crate) verifier: &'a dyn Verifier,
@@ -118,8 +118,9 @@ impl GovernanceCall<'_> {
         if let Ok(asked) = AccessRequest::from_payload(payload) {
             return self.change_access(asked, state);
         }
-        // A raise (an upgrade to newer rules) whose conditions do not hold fails here as malformed.
-        // Older programs, which do not know raises, record the same result.
+        // If the payload is a raise (an upgrade to newer rules) whose conditions were not met,
+        // decoding fails and the transaction is reported as malformed. Older programs, which do not
+        // know raises, record the same result.
         let Ok(asked) = Governance::from_payload(payload) else {
             return failed(FailReason::Malformed, Vec::new());
         };
@@ -209,8 +210,8 @@ impl GovernanceCall<'_> {
         (waiting, expired)
     }
 
-    /// Makes the change if the proposal has enough approvals. Otherwise stores the proposal with
-    /// its approvals so far.
+    /// Applies the proposed change if `pending` has enough approvals. If it needs more, stores
+    /// `pending` in the state.
     fn advance(
         &self,
         id: TransactionId,
@@ -249,9 +250,10 @@ impl GovernanceCall<'_> {
         Ok(changes)
     }
 
-    /// Checks and counts a recovery of a member, that is, the replacement of its data directory.
-    /// The rules allow each member a small burst of recoveries, and then one per interval. The
-    /// member's `Recovery` leaf stores the ledger time from which a full burst is allowed again.
+    /// Rate-limits the recoveries of the member whose vote key is `vote`. A recovery replaces the
+    /// member's data directory. The rules allow each member a small burst of recoveries, and then
+    /// one per interval. The member's `Recovery` leaf stores the ledger time from which a full
+    /// burst is allowed again.
     fn count_recovery(&self, vote: &PublicKey, state: &BlockState<'_>) -> Result<Changes, Refusal> {
         let key = StateKey::Recovery(*vote).to_bytes();
         let counts_until = state.get(&key).map_or(0, |leaf| {
@@ -266,9 +268,9 @@ impl GovernanceCall<'_> {
         Ok([(key, Some(Arc::from(until.to_be_bytes())))].into())
     }
 
-    /// G3: checks a READY, in which a member states up to which height it has followed the ledger.
-    /// The READY must name the key `vote` and the data directory `store`, and its height must be at
-    /// most two checkpoint intervals below this block.
+    /// G3: checks a READY, in which a member reports the height that it has caught up to. The READY
+    /// must name the key `vote` and the data directory `store`, and its height must be at most two
+    /// checkpoint intervals below this block.
     fn check_ready(
         &self,
         ready: &Ready,
@@ -286,8 +288,8 @@ impl GovernanceCall<'_> {
         state.get(&key).map_or(Ok(()), |_| Err(Refusal::ChangePending))
     }
 
-    /// G1: ends the epoch with the next checkpoint, or with this block if this block is a
-    /// checkpoint. `seats` has the members of the next epoch.
+    /// G1: ends the epoch at the first checkpoint at or after this block. `seats` lists the members
+    /// of the next epoch.
     fn close_with(&self, faults: u16, seats: Vec<Seat>, state: &BlockState<'_>) -> Result<Changes, Refusal> {
         self.need_no_change(state)?;
         let key = StateKey::MemberSet(self.epoch.next()).to_bytes();
@@ -310,7 +312,8 @@ impl GovernanceCall<'_> {
         seats.flat_map(|seat| [seat.member.vote, seat.member.transport]).collect()
     }
 
-    /// The members after a change. The error says why the change is impossible.
+    /// The members that the ledger would have after `change`, or the reason why `change` is
+    /// impossible.
     fn seats_after(&self, change: &Change, state: &BlockState<'_>) -> Result<Vec<Seat>, Refusal> {
         let mut set = self.current(state);
         if change.remove.is_none() && change.add.is_none() {

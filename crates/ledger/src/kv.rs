@@ -15,8 +15,8 @@ use quorate_types::{
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kv;
 
-/// Why an operation failed. If the operation expected another value or lease, `found` is the actual
-/// one.
+/// Why an operation failed. If a value or lease was not as the operation expected, `found` holds
+/// the actual value or lease.
 struct Failure {
     reason: FailReason,
     found: Option<OperationOutput>,
@@ -81,16 +81,16 @@ impl Application for Kv {
     }
 }
 
-/// The operations of a payload. `None` if the payload is malformed, or if `rules` does not allow
-/// the kind of an operation or the number of operations.
+/// Decodes the operations in `payload`. Returns `None` if `payload` is malformed, has too many
+/// operations, or uses a kind of operation that `rules` does not allow.
 fn operations_in(payload: &[u8], rules: &RuleSet) -> Option<Operations> {
     let (operations, kind) = Operations::from_payload_with_kind(payload).ok()?;
     let known = kind <= rules.last_operation_kind && operations.0.len() <= rules.max_operations;
     known.then_some(operations)
 }
 
-/// Whether the newest rules accept this payload, but the `active` rules, which the ledger follows,
-/// refuse it. Rules can refuse a payload because of the kinds, the number or the sizes of its
+/// Whether `payload` is valid under the `newest` rules but not under the `active` rules that the
+/// ledger follows. Rules can refuse a payload because of the kinds, the number or the sizes of its
 /// operations.
 pub(crate) fn needs_later_rules(payload: &[u8], active: &RuleSet, newest: &RuleSet) -> bool {
     let accepts = |rules: &RuleSet| {
@@ -149,9 +149,9 @@ fn run(
                 return Err(Failure::lease(FailReason::LeaseHeld, held));
             }
             remove_ended_leases(context, state);
-            // A renewal keeps the fencing token and never shortens the lease. After the lease has
-            // ended, its former holder gets a new token like any other client, because the former
-            // holder may have stopped the work that the lease protects.
+            // A renewal keeps the fencing token and never shortens the lease. A client that
+            // reacquires a lease after the lease has ended gets a new token, like any other client.
+            // In the meantime, it may have stopped the work that the lease protects.
             let asked = LedgerTime(context.time.0.saturating_add(lasts_ms));
             let (fence, expires) = match held {
                 Some(lease) => (lease.fence, lease.expires.max(asked)),
@@ -182,8 +182,8 @@ fn lease_key(name: &[u8]) -> Vec<u8> {
     [&[KV_LEASE], name].concat()
 }
 
-/// The valid lease with this name, if there is one. The state can still have the leaf of a lease
-/// that has ended. This function ignores such a lease.
+/// The lease called `name`, if that lease is still valid. An ended lease is ignored even if its
+/// leaf is still in the state.
 fn lease(context: &TransactionContext, state: &Namespace<'_>, name: &[u8]) -> Option<Lease> {
     let leaf = state.get(&lease_key(name))?;
     Lease::from_bytes(&leaf).ok().filter(|lease| lease.holds_at(context.time))
@@ -222,9 +222,8 @@ fn entry_key(key: &[u8]) -> Vec<u8> {
     [&[KV_ENTRY], key].concat()
 }
 
-/// The current value of a key. The state can still have the leaf of a value that has expired. This
-/// function ignores such a value. The result has no expiry, since the outputs of operations do not
-/// show it.
+/// The current value of `key`. An expired value is ignored even if its leaf is still in the state.
+/// The result omits the expiry time, which operations do not include in their output.
 fn read(context: &TransactionContext, state: &Namespace<'_>, key: &[u8]) -> Option<StoredValue> {
     let stored = StoredValue::from_bytes(&state.get(&entry_key(key))?).ok()?;
     stored.holds_at(context.time).then_some(StoredValue { expires: None, ..stored })
@@ -261,21 +260,21 @@ fn expire(
     let Some(stored) = read(context, state, key) else { return OperationOutput::Done { existed: false } };
     let expires = LedgerTime(context.time.0.saturating_add(lasts_ms));
     state.put(&entry_key(key), StoredValue { expires: Some(expires), ..stored }.to_bytes());
-    // Round up the time in the key of the expiry leaf. If a client postpones an expiry again and
-    // again, many of its requests then write the same leaf.
+    // Round up the time that goes into the expiry leaf's key, so that a client that keeps
+    // postponing an expiry mostly overwrites one leaf instead of adding new ones.
     let step = (lasts_ms / 8).next_power_of_two();
     let due = LedgerTime(expires.0.div_ceil(step).saturating_mul(step));
     state.put(&expiry_key(due, key), Vec::new());
     OperationOutput::Done { existed: true }
 }
 
-/// Examines the earliest expiry. If its time has come, this function removes the expired key,
-/// unless the key was set again. The leaf whose key is only the byte [`KV_EXPIRY`] stores the last
-/// examined expiry. The next search starts after that expiry, so it does not have to step over the
-/// leaves that this block has removed. New expiries always sort after the last examined one.
+/// Examines the earliest expiry. If that expiry is due, this function removes the expired key,
+/// unless the key was set again. A cursor, stored under the one-byte key [`KV_EXPIRY`], records the
+/// last expiry examined. The next search starts after that expiry, so it does not have to step over
+/// the leaves that this block has removed. New expiries always sort after the last examined one.
 fn remove_expired(context: &TransactionContext, state: &mut Namespace<'_>) {
     const LAST: [u8; 1] = [KV_EXPIRY];
-    // On a ledger without expiries, the function ends here.
+    // Return early if the ledger has no expiries.
     let Some((mut due, last)) = state.next(&LAST) else { return };
     if due == LAST {
         let Some((next, _)) = state.next(&[&last[..], &[0]].concat()) else { return };
@@ -289,17 +288,17 @@ fn remove_expired(context: &TransactionContext, state: &mut Namespace<'_>) {
     state.put(&LAST, due);
 }
 
-/// Examines the next few leases in the order of their names, and removes those that have ended. The
-/// leaf under [`KV_LEASE_REVIEW`] stores the last examined name, so that the next write continues
-/// there. The state has no index of leases by time, since such an index would lack the leases that
-/// were granted under version 1 of the rules.
+/// Examines the next few leases in the order of their names, and removes those that have ended. A
+/// cursor, stored under [`KV_LEASE_REVIEW`], records the last name examined, and the next write
+/// resumes after that name. The state has no index of leases by time, since such an index would
+/// lack the leases that were granted under version 1 of the rules.
 fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) {
     const POSITION: [u8; 1] = [KV_LEASE_REVIEW];
     let reviews = state.ledger_rules().lease_reviews_per_write;
     let position = if reviews > 0 { state.get(&POSITION) } else { return };
     let begin = position.as_deref().map_or(Review::Begin, Review::from_bytes);
-    // Earlier writes of this block have already examined the last lease. If this write began with
-    // the first lease again, it would have to step over all leaves that this block has removed.
+    // Earlier writes in this block have already reached the last lease. Do not start over, because
+    // that would mean stepping over every leaf that this block has removed.
     if begin == Review::Ended(context.height.get()) {
         return;
     }
@@ -311,8 +310,7 @@ fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) 
         };
         let next = state.next(&from).filter(|(key, _)| key.starts_with(&[KV_LEASE]));
         let Some((key, leaf)) = next else {
-            // As long as a ledger has never had a lease, the state has no leaf under
-            // [`KV_LEASE_REVIEW`].
+            // Do not create the [`KV_LEASE_REVIEW`] leaf on a ledger that has never had a lease.
             if review != Review::Begin {
                 review = Review::Ended(context.height.get());
             }
@@ -328,14 +326,14 @@ fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) 
     }
 }
 
-/// How far earlier writes have examined the leases.
+/// The cursor of the scan for ended leases. Each write continues the scan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Review {
     /// No write has examined a lease yet.
     Begin,
-    /// Writes have examined the leases up to this name.
+    /// The scan has reached the lease with the given name.
     After(Vec<u8>),
-    /// Writes have examined all leases, the last one in the block of this height.
+    /// The scan finished in the block at the given height.
     Ended(u64),
 }
 
@@ -361,14 +359,14 @@ impl Review {
     }
 }
 
-/// The time and the key of an [`expiry_key`].
+/// Splits an [`expiry_key`] into the due time and the key that expires.
 fn due_of(expiry_key: &[u8]) -> Option<(LedgerTime, &[u8])> {
     let (time, key) = expiry_key.strip_prefix(&[KV_EXPIRY])?.split_first_chunk()?;
     Some((LedgerTime(u64::from_be_bytes(*time)), key))
 }
 
-/// Appends to a topic. The state has only the length and the running hash of the topic. The entry
-/// itself is in the block.
+/// Appends `entry` to `topic`. The state stores only the length and the running hash of the topic.
+/// The entry itself is in the block.
 fn append(state: &mut Namespace<'_>, topic: &[u8], entry: &[u8]) -> OperationOutput {
     let key = [&[KV_TOPIC], topic].concat();
     let topic =

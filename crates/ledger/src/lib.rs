@@ -6,8 +6,8 @@
 //! - [`AdmissionControl`] predicts for a gateway whether a new transaction could take effect.
 //! - [`Application`] is the trait for applications, which execute the payloads of transactions.
 //!   [`kv::Kv`] is built in. With [`TestLedger`], a unit test can execute single payloads.
-//! - [`tree`] has the data structure of the state. [`StateStore`] is the trait for storage of the
-//!   state.
+//! - [`tree`] implements the data structure that holds the state. [`StateStore`] is the trait for
+//!   storage of the state.
 //! - [`transfer`] cuts a state into parts, from which another replica assembles the state again.
 //!
 //! Names in brackets in the comments, such as C1, refer to clauses of `docs/protocol.md`.

@@ -1,5 +1,4 @@
-//! The state machine of the ledger. It executes one batch after the other, and makes a block from
-//! each of them.
+//! The state machine of the ledger. It executes batches in order and produces one block per batch.
 
 use crate::admission::own_changes;
 use crate::application::Application;
@@ -32,7 +31,8 @@ pub enum LedgerError {
     /// The members of the genesis cannot form a cluster.
     #[error("the genesis cannot be used: {0}")]
     Members(#[from] QuorumError),
-    /// The program has no application with the name in the genesis, or more than one.
+    /// The application name in the genesis matches none of the program's applications, or more than
+    /// one.
     #[error("the genesis names application {0:?}, but this program has none or several with this name")]
     Application(String),
     /// The stored state does not match the header of its last block.
@@ -54,7 +54,8 @@ pub struct Machine {
     config: Arc<LedgerConfig>,
     program: Chosen,
     state: SharedState,
-    /// Who decides the next block, and at which height the current epoch ends, if that is known.
+    /// The members who decide the next block and, if known, the height at which the current epoch
+    /// ends.
     epochs: Epochs,
     pending_work: PendingWork,
     uncommitted: Uncommitted,
@@ -74,8 +75,8 @@ pub fn built_in_applications() -> Vec<Arc<dyn Application>> {
 /// The applications that the program has added.
 static ADDED_APPLICATIONS: RwLock<Vec<Arc<dyn Application>>> = RwLock::new(Vec::new());
 
-/// Adds applications that a genesis may name. Leaves out an application if the program already has
-/// one with the same name.
+/// Registers `applications` so that a genesis can name them. Skips any application whose name is
+/// already registered.
 pub fn add_applications(applications: Vec<Arc<dyn Application>>) {
     let mut added = ADDED_APPLICATIONS.write().unwrap_or_else(PoisonError::into_inner);
     for application in applications {
@@ -93,7 +94,7 @@ pub fn applications() -> Vec<Arc<dyn Application>> {
 }
 
 impl Machine {
-    /// The machine after block 0.
+    /// Creates a machine in the genesis state, that is, after block 0.
     ///
     /// # Errors
     /// If the genesis is invalid, or `program` does not have the application that the genesis
@@ -130,9 +131,9 @@ impl Machine {
         Ok(Self::at(config, program, state, Uncommitted::default()))
     }
 
-    /// Replaces the state by one that another replica has computed (T3). `header` is the header of
-    /// the last block applied to the new state. Every [`SharedState`] of this machine then shows
-    /// the new state.
+    /// Replaces the state with `stored`, which another replica has computed (T3). `header` is the
+    /// header of the last block applied to the new state. Every [`SharedState`] of this machine
+    /// then shows the new state.
     ///
     /// # Errors
     /// As [`Machine::restore`]. The machine is then unchanged.
@@ -162,12 +163,12 @@ impl Machine {
         self.state.read()
     }
 
-    /// A handle on the state, with which other threads can read it.
+    /// A handle through which other threads can read the state.
     pub fn shared_state(&self) -> SharedState {
         self.state.clone()
     }
 
-    /// Why the ledger needs more blocks after the last one, even if no client sends a transaction.
+    /// Whether and why the ledger needs more blocks even if no client sends a transaction.
     pub fn pending_work(&self) -> PendingWork {
         self.pending_work
     }
@@ -281,8 +282,8 @@ impl Machine {
         self.state.write().corrupt(key)
     }
 
-    /// The changes since the last commit to the state store, up to and including block `upto`, with
-    /// the hash of this block's header. Leaves out the changes of later blocks (K1). `None` if the
+    /// Returns the header hash of block `upto`, and the changes up to and including that block that
+    /// are not yet in the state store. Leaves out the changes of later blocks (K1). `None` if the
     /// state after block `upto` is stored already, or the block is not executed yet.
     pub fn changes_since_commit(&self, upto: Seq) -> Option<(Digest, StateChanges)> {
         self.uncommitted.merged(upto)
@@ -298,7 +299,7 @@ impl Machine {
     /// or the block is not executed yet.
     ///
     /// # Errors
-    /// The errors of the store. The machine then keeps the changes, but the process must stop (D3).
+    /// If `store` fails. The machine then keeps the changes, but the process must stop (D3).
     pub fn commit_to<S: StateStore>(
         &mut self,
         store: &mut S,
@@ -334,9 +335,9 @@ fn stored_state(
     Ok(State::new(config.clone(), height, header.time, hash, tree))
 }
 
-/// Why the ledger needs more blocks after this state, even if no client sends a transaction: an
-/// epoch is about to end, a replaced key will expire, or the application needs a block at some time
-/// (K6).
+/// Why the ledger needs more blocks after `state` even if no client sends a transaction. The
+/// possible reasons are that an epoch is about to end, a replaced key will expire, or the
+/// application needs a block at some time (K6).
 fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> PendingWork {
     let unchanged = BlockState::new(state.leaves());
     let closing = epochs.closes.filter(|last| *last > state.height()).map(|_| state.time());
@@ -346,7 +347,7 @@ fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> PendingWork
         let application = &*program.application;
         let namespace = Namespace::new(&unchanged, application.name(), rules);
         // If the application panics here, it panics on every replica. So all replicas agree that
-        // there is no obligation.
+        // the application needs no block.
         panics::catch(|| application.obligation(state.time(), &namespace)).unwrap_or(None)
     });
     let key_end = next_key_end(state.leaves()).filter(|_| !mutant(Mutant::EndKeysWithoutBlock));

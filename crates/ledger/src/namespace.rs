@@ -15,11 +15,12 @@ use std::sync::Arc;
 pub(crate) struct BlockState<'a> {
     leaves: &'a Leaves,
     changes: Changes,
-    /// See [`BlockState::persons`]; empty until a request needs it.
+    /// The cached result of [`BlockState::persons`], computed on first use.
     persons: OnceCell<BTreeMap<PublicKey, i64>>,
     /// The clients that have asked for a new key in this block.
     rotations: BTreeSet<PublicKey>,
-    /// The proposals that have enough approvals, but whose changes are impossible in this state.
+    /// The cached refusals of proposals that have enough approvals but cannot be applied to this
+    /// state.
     refused: RefCell<BTreeMap<TransactionId, Refusal>>,
 }
 
@@ -83,7 +84,7 @@ impl<'a> BlockState<'a> {
         }
     }
 
-    /// How many operator keys each person has, by the person's first key.
+    /// How many operator keys each person has, indexed by the person's first key.
     pub(crate) fn persons(&self) -> &BTreeMap<PublicKey, i64> {
         self.persons.get_or_init(|| {
             let mut persons = BTreeMap::new();
@@ -97,10 +98,10 @@ impl<'a> BlockState<'a> {
         })
     }
 
-    /// Makes the changes of an approved proposal. If the changes are impossible, this function
-    /// caches the refusal, and later approvals in this block get the same refusal at once. Without
-    /// the cache, an operator could send many small approvals, and each one would make all replicas
-    /// try the changes again.
+    /// Calls `make` to compute the changes of the approved `proposal`. If the changes are
+    /// impossible, this function caches the refusal, and later approvals in this block get the same
+    /// refusal at once. Without the cache, an operator could send many small approvals, and each
+    /// one would make all replicas try the changes again.
     pub(crate) fn make_approved(
         &self,
         proposal: TransactionId,
@@ -128,7 +129,7 @@ impl<'a> BlockState<'a> {
 }
 
 /// The keys of one application during one transaction. The application sees its own writes at once.
-/// The state gets these writes only if the transaction commits.
+/// The writes are applied to the state only if the transaction commits.
 #[derive(Debug)]
 pub struct Namespace<'a> {
     block: &'a BlockState<'a>,
@@ -194,8 +195,8 @@ impl<'a> Namespace<'a> {
             if let Some(value) = self.get_full(key) {
                 return Some((own.to_vec(), value));
             }
-            // The block or the transaction has removed this key. The smallest greater key is this
-            // one with a zero byte appended.
+            // The block or the transaction has removed this key. Continue from its successor, which
+            // is `key` with a zero byte appended.
             from = [key, &[0]].concat();
         }
     }

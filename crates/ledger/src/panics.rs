@@ -1,5 +1,5 @@
-//! Catches panics of applications. So if an application panics, only one transaction fails, and the
-//! replica goes on.
+//! Catches application panics, so that a panic fails a single transaction and the replica keeps
+//! running.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -12,14 +12,14 @@ thread_local! {
     static DESCRIPTION: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// Whether [`catch`] would catch a panic of this thread. Panic hooks that end the process must call
+/// Whether [`catch`] would catch a panic on this thread. Panic hooks that end the process must call
 /// this function first.
 pub fn is_caught() -> bool {
     CATCHES.get()
 }
 
-/// For panic hooks: returns whether [`catch`] will catch this panic. If so, this function also
-/// keeps the panic's message and its place in the source, and [`catch`] returns them.
+/// Returns whether [`catch`] will catch `panic`. If so, also saves the panic's message and source
+/// location for [`catch`] to return. Call this function from a panic hook.
 pub fn keep_if_caught(panic: &PanicHookInfo<'_>) -> bool {
     if is_caught() {
         DESCRIPTION.set(Some(panic.to_string()));
@@ -27,7 +27,7 @@ pub fn keep_if_caught(panic: &PanicHookInfo<'_>) -> bool {
     is_caught()
 }
 
-/// Calls `work` and catches its panic. After a panic the caller must not use anything that `work`
+/// Calls `work` and catches any panic. After a panic the caller must not use anything that `work`
 /// has changed.
 ///
 /// # Errors

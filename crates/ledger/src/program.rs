@@ -1,4 +1,4 @@
-//! What a program knows: applications, and versions of the rules.
+//! The applications and rule versions that a program supports.
 
 use crate::application::Application;
 use crate::machine::LedgerError;
@@ -25,7 +25,7 @@ impl From<Vec<Arc<dyn Application>>> for Program {
     }
 }
 
-/// A [`Program`] with only the application that one ledger uses.
+/// A [`Program`] narrowed down to the one application that the ledger uses.
 #[derive(Clone)]
 pub(crate) struct Chosen {
     pub(crate) application: Arc<dyn Application>,
@@ -53,8 +53,8 @@ pub struct UnknownRules {
 pub struct Versions {
     /// The version of the ledger's own rules.
     pub ledger: u32,
-    /// The version of the rules of the ledger's application. The built-in application follows the
-    /// ledger's own rules, so its version is always 1.
+    /// The version of the application's rules. The built-in application follows the ledger's own
+    /// rules, so its version is always 1.
     pub application: u32,
 }
 
@@ -66,13 +66,14 @@ pub(crate) struct ActiveRules {
     pub(crate) application: u32,
 }
 
-/// The version of an application's rules in a state. The name [`raise::LEDGER`] stands for the
-/// ledger's own rules.
+/// The rules version that `leaves` records for `application`. The name [`raise::LEDGER`] stands for
+/// the ledger's own rules.
 pub(crate) fn version_in(leaves: &impl Lookup, application: &str) -> u32 {
     leaves.leaf(&StateKey::RulesVersion(application)).map_or(rules::FIRST, read_version)
 }
 
-/// Reads a leaf with a version. Only execution writes these leaves, so they are always valid.
+/// Decodes a leaf that stores a version. Only execution writes these leaves, so they are always
+/// valid.
 pub(crate) fn read_version(leaf: &[u8]) -> u32 {
     leaf.try_into().map_or(rules::FIRST, u32::from_be_bytes)
 }

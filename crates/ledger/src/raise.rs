@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl GovernanceCall<'_> {
-    /// The changes that a raise makes to the state, so that the next block follows the new rules.
+    /// The state changes with which the raise `asked` activates the new rules for the next block.
     /// `None` if a condition of the raise does not hold.
     ///
     /// These conditions are the same in every version of the rules. Replicas with older programs
@@ -69,7 +69,7 @@ impl GovernanceCall<'_> {
 
 /// Whether each member has exactly one declaration, which states that the member's program knows
 /// the new rules. If the current epoch names a data directory for the member, the declaration must
-/// name the same one.
+/// name the same directory.
 fn declares_everyone(members: &MemberSet, declarations: &[Declaration]) -> bool {
     let declares = |seat: &quorate_types::Seat| {
         let mut own = declarations.iter().filter(|declaration| declaration.vote == seat.member.vote);

@@ -1,5 +1,5 @@
 //! The registry of keys that may send transactions: clients and operators. These keys are leaves of
-//! the state. The first keys come from the genesis; `crate::access` adds and removes keys.
+//! the state. The initial keys come from the genesis; `crate::access` adds and removes keys.
 
 use crate::config::LedgerConfig;
 use crate::governance;
@@ -19,25 +19,25 @@ pub(crate) fn genesis_leaves(genesis: &Genesis) -> Changes {
 }
 
 /// Reads the record of a client's key. Only execution writes these leaves, and members certify
-/// them. So an invalid leaf is a bug of this program.
+/// them. So an invalid leaf indicates a bug.
 pub(crate) fn read_record(leaf: &[u8]) -> KeyRecord {
     KeyRecord::from_bytes(leaf).expect("execution must have written a valid key record")
 }
 
-/// Who may send transactions and read: the mode in `leaf`, or that of the genesis if there is no
-/// leaf.
+/// The registry mode, which determines who may read and who may send transactions. Decodes `leaf`,
+/// or falls back to the genesis setting if `leaf` is `None`.
 pub(crate) fn registry_mode(leaf: Option<&[u8]>, config: &LedgerConfig) -> RegistryMode {
     leaf.and_then(|leaf| RegistryMode::from_byte(*leaf.first()?)).unwrap_or(config.registry)
 }
 
-/// How long replicas wait for a primary, in this state.
+/// The view timeouts that are in force in the state `leaves`.
 pub(crate) fn view_timeouts(leaves: &impl Lookup, config: &LedgerConfig) -> ViewTimeouts {
     let changed = leaves.leaf(&StateKey::ViewTimeouts).and_then(|leaf| ViewTimeouts::from_bytes(leaf).ok());
     changed.unwrap_or(config.parameters.view_timeouts())
 }
 
-/// How many operators must approve a change: the number in `leaf`, or that of the genesis if there
-/// is no leaf.
+/// How many operators must approve a change. Decodes `leaf`, or falls back to the genesis setting
+/// if `leaf` is `None`.
 pub(crate) fn approvals(leaf: Option<&[u8]>, config: &LedgerConfig) -> u16 {
     let changed = leaf.and_then(|leaf| leaf.try_into().ok()).map(u16::from_be_bytes);
     changed.unwrap_or(config.approvals.max(1))
@@ -51,8 +51,8 @@ pub(crate) fn person(record: Option<&[u8]>, operator: PublicKey) -> PublicKey {
     })
 }
 
-/// Whether a key may send transactions in the next block. `leaves` is the state before that block,
-/// and `time` is the block's time.
+/// Whether `sender` may send transactions in the next block. `leaves` is the state before that
+/// block, and `time` is the block's time.
 pub(crate) fn is_registered(
     leaves: &impl Lookup,
     config: &LedgerConfig,
@@ -80,8 +80,8 @@ fn ended_keys(leaves: &Leaves, time: LedgerTime) -> impl Iterator<Item = (Ledger
         .take_while(move |(ends, _)| *ends <= time)
 }
 
-/// The time at which the next replaced key expires. The ledger then needs a block, so that the
-/// state shows that the key is not registered any more.
+/// The time at which the next replaced key expires. The ledger needs a block at that time to remove
+/// the key from the registry.
 pub(crate) fn next_key_end(leaves: &Leaves) -> Option<LedgerTime> {
     ended_keys(leaves, LedgerTime(u64::MAX)).next().map(|(ends, _)| ends)
 }
@@ -95,7 +95,7 @@ pub(crate) fn remove_ended_keys(state: &mut BlockState<'_>, time: LedgerTime, mo
     }
 }
 
-/// The sender whose rights depend on the leaf under `key`, if any.
+/// The sender, if any, whose rights depend on the leaf stored under `key`.
 pub(crate) fn concerned_sender(key: &[u8]) -> Option<PublicKey> {
     let kinds = [StateKey::CLIENTS, StateKey::OPERATORS, StateKey::KEY_RECORDS];
     let rest = kinds.iter().find_map(|kind| key.strip_prefix(kind))?;

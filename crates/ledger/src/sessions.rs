@@ -4,8 +4,8 @@
 //! A session is a leaf with a window of transaction numbers. Each session also has one *review*: a
 //! leaf whose key begins with a time. The first block at or after this time evicts the session if
 //! the session has been idle for `evict-after`. If the session was active more recently, the block
-//! replaces the review by a later one, at the time of the last activity plus `evict-after`. So
-//! transactions need not update the review of their session.
+//! reschedules the review for the time of the last activity plus `evict-after`. So transactions
+//! need not update the review of their session.
 
 use crate::namespace::BlockState;
 use crate::tree::{Leaves, Lookup, prefixed};
@@ -18,9 +18,8 @@ use quorate_types::{
 };
 use std::collections::BTreeMap;
 
-/// Reads a session. Only [`Sessions`] writes these leaves, and a quorum certifies the state. So
-/// only a bug of this program can cause an invalid leaf. For an invalid leaf, this function returns
-/// a session without used numbers.
+/// Reads a session. Only [`Sessions`] writes these leaves, and a quorum certifies the state. So an
+/// invalid leaf indicates a bug. Such a leaf is treated as a session with no used numbers.
 fn read_session(leaf: &[u8]) -> SessionLeaf {
     SessionLeaf::from_bytes(leaf).unwrap_or_default()
 }
@@ -29,12 +28,12 @@ fn read_count(leaf: &[u8]) -> u32 {
     leaf.try_into().map_or(0, u32::from_be_bytes)
 }
 
-/// A session, if the state has it.
+/// Looks up the session of `sender` whose id is `session`.
 pub(crate) fn session(leaves: &impl Lookup, sender: PublicKey, session: SessionId) -> Option<SessionLeaf> {
     leaves.leaf(&StateKey::Session(sender, session)).map(read_session)
 }
 
-/// The number of a sender's sessions.
+/// How many sessions `sender` has.
 pub(crate) fn session_count(leaves: &impl Lookup, sender: PublicKey) -> u32 {
     leaves.leaf(&StateKey::SessionCount(sender)).map_or(0, read_count)
 }
@@ -69,8 +68,8 @@ pub(crate) fn check_validity(
     }
 }
 
-/// Checks that the number is in the session's window and unused. In a session that does not exist
-/// yet, all numbers are unused.
+/// Checks that `number` is unused and lies within the window of `session`. In a session that does
+/// not exist yet, all numbers are unused.
 pub(crate) fn check_number(
     session: Option<&SessionLeaf>,
     number: Number,
@@ -95,8 +94,8 @@ fn burst_again_at(leaves: &impl Lookup, sender: PublicKey) -> LedgerTime {
     LedgerTime(leaf.and_then(|leaf| leaf.try_into().ok()).map_or(0, u64::from_be_bytes))
 }
 
-/// Counts one more session beyond the sender's limit (`sessions-per-client`). The rules allow a
-/// burst of such extra sessions, and then one in each interval. Returns the new value of
+/// Accounts for a new session that exceeds the sender's limit (`sessions-per-client`). The rules
+/// allow a burst of such extra sessions, and then one in each interval. Returns the new value of
 /// [`burst_again_at`].
 fn count_extra(
     burst_again_at: LedgerTime,
@@ -177,7 +176,7 @@ impl Sessions {
     /// Marks a transaction's number as used. Opens the session if it does not exist yet.
     ///
     /// # Errors
-    /// Says why the transaction cannot use its number.
+    /// If the transaction cannot use its number.
     pub(crate) fn consume(
         &mut self,
         leaves: &Leaves,
@@ -230,11 +229,12 @@ impl Sessions {
     }
 }
 
-/// Marks a number in the window as used, and moves `low` to the lowest unused number.
+/// Marks `number`, which must be in the window, as used, and moves `low` to the lowest unused
+/// number.
 fn use_number(leaf: &mut SessionLeaf, number: Number) {
     if mutant(Mutant::RememberLastNumberOnly) {
-        // A mutant is a deliberate mistake, which the tests must find. Here the session keeps only
-        // the last number, so that skipped numbers can never be used.
+        // A mutant is a deliberate bug that the tests must catch. This mutant remembers only the
+        // last number, so skipped numbers can never be used.
         (leaf.low, leaf.used) = (number.next(), Vec::new());
         return;
     }

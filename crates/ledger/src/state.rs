@@ -96,7 +96,7 @@ impl State {
         Versions::in_state(self.leaves(), &self.config.application)
     }
 
-    /// The admission control after the last executed block.
+    /// Builds an `AdmissionControl` from this state.
     pub fn admission_control(&self) -> AdmissionControl {
         AdmissionControl::of(self)
     }
@@ -153,7 +153,7 @@ impl State {
         sessions::session_count(self.leaves(), sender)
     }
 
-    /// Whether a key may send transactions.
+    /// Whether `sender` may send transactions.
     pub fn is_registered(&self, sender: &PublicKey) -> bool {
         is_registered(self.leaves(), &self.config, sender, self.time())
     }
@@ -177,8 +177,8 @@ impl State {
         registry::person(self.get(&StateKey::OperatorRecord(operator)), operator)
     }
 
-    /// The proposed changes of clients and operators that wait for approvals, including expired
-    /// ones (A).
+    /// The proposals to change clients and operators that still need approvals, including expired
+    /// proposals (A).
     pub fn access_proposals(&self) -> impl Iterator<Item = (TransactionId, PendingAccess)> {
         prefixed(self.leaves(), &StateKey::ACCESS_PROPOSALS, &[]).filter_map(|(key, leaf)| {
             let id = key.strip_prefix(&StateKey::ACCESS_PROPOSALS)?.try_into().ok()?;
@@ -187,8 +187,8 @@ impl State {
     }
 
     /// The ledger's own leaves of one kind, such as [`StateKey::CLIENTS`], in order. Each item is a
-    /// key without the prefix `kind`, and its value. The list starts after the key `after`, which
-    /// also has no prefix.
+    /// key-value pair, with the prefix `kind` stripped from the key. Iteration starts after the key
+    /// `after`, which must also be given without the prefix.
     pub fn of_kind<'a>(
         &'a self,
         kind: &'a [u8; 2],
@@ -198,7 +198,7 @@ impl State {
         self.list(kind, after.as_deref())
     }
 
-    /// Who may send transactions and read.
+    /// The registry mode, which determines who may read and who may send transactions.
     pub fn registry_mode(&self) -> RegistryMode {
         registry_mode(self.get(&StateKey::Registry), &self.config)
     }
@@ -208,8 +208,8 @@ impl State {
         registry::view_timeouts(self.leaves(), &self.config)
     }
 
-    /// The registered clients whose keys are greater than `after`, with their names, sorted by key.
-    /// The list has at most `limit` and at most [`limits::MAX_LIST_ENTRIES`] clients.
+    /// The key and name of each registered client whose key is greater than `after`, sorted by key.
+    /// Returns up to `limit` clients, but never more than [`limits::MAX_LIST_ENTRIES`].
     pub fn clients(&self, after: Option<&PublicKey>, limit: usize) -> Vec<(PublicKey, String)> {
         let after = after.map(|key| StateKey::Client(*key).to_bytes());
         self.list(&StateKey::CLIENTS, after.as_deref())
@@ -220,15 +220,15 @@ impl State {
             .collect()
     }
 
-    /// The value of a key of the built-in application.
+    /// The value that the built-in application stores under `key`.
     pub fn kv_get(&self, key: &[u8]) -> Option<StoredValue> {
         let stored = StoredValue::from_bytes(self.get(&StateKey::Kv(key))?).ok()?;
         stored.holds_at(self.time()).then_some(stored)
     }
 
-    /// The keys of the built-in application that begin with `prefix` and are greater than `after`,
-    /// with their values, in order. The list has at most `limit` and at most
-    /// [`limits::MAX_LIST_ENTRIES`] keys.
+    /// Lists the built-in application's key-value pairs in key order. Includes only keys that begin
+    /// with `prefix` and are greater than `after`. Returns up to `limit` pairs, but never more than
+    /// [`limits::MAX_LIST_ENTRIES`].
     pub fn kv_list(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Vec<(Vec<u8>, StoredValue)> {
         let mut page = self.kv_page(prefix, after, limit);
         while let Some(after) = page.rest {
@@ -239,8 +239,8 @@ impl State {
         page.entries
     }
 
-    /// One page of [`State::kv_list`]. This function examines at most a few thousand leaves, since
-    /// execution waits meanwhile. The page also ends when its size exceeds
+    /// One page of [`State::kv_list`]. This function examines at most a few thousand leaves,
+    /// because it blocks execution while it runs. The page also ends when its size exceeds
     /// [`limits::MAX_PAGE_BYTES`].
     pub fn kv_page(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> KvPage {
         const MAX_LEAVES: usize = 4_096;
@@ -269,8 +269,8 @@ impl State {
         self.get(&StateKey::Topic(topic)).and_then(|leaf| TopicLeaf::from_bytes(leaf).ok())
     }
 
-    /// The topics whose names begin with `prefix` and are greater than `after`, in order. The list
-    /// has at most `limit` and at most [`limits::MAX_LIST_ENTRIES`] topics.
+    /// The topics whose names begin with `prefix` and are greater than `after`, in order. Returns
+    /// up to `limit` topics, but never more than [`limits::MAX_LIST_ENTRIES`].
     pub fn topics(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Vec<(Vec<u8>, TopicLeaf)> {
         let begin = StateKey::Topic(prefix).to_bytes();
         let after = after.map(|topic| StateKey::Topic(topic).to_bytes());
@@ -280,13 +280,14 @@ impl State {
             .collect()
     }
 
-    /// The bytes of the leaf with this key, if there is one.
+    /// The bytes of the leaf stored under `key`, if there is one.
     pub fn get(&self, key: &StateKey<'_>) -> Option<&[u8]> {
         self.tree.get(&key.to_bytes()).map(AsRef::as_ref)
     }
 
-    /// The proof of the leaf with this key, or of its absence (X5). [`SparsePath::verify`] checks
-    /// the proof against [`State::root`], the bytes of the key and the result of [`State::get`].
+    /// A proof of the value stored under `key`, or a proof that `key` is absent (X5).
+    /// [`SparsePath::verify`] checks the proof against [`State::root`], the bytes of the key and
+    /// the result of [`State::get`].
     pub fn prove(&self, key: &StateKey<'_>) -> SparsePath {
         self.tree.prove(&key.to_bytes())
     }
@@ -298,7 +299,7 @@ impl State {
         begin: &'a [u8],
         after: Option<&[u8]>,
     ) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + use<'a> {
-        // The next key after `after` is `after` with a zero byte appended.
+        // Appending a zero byte to `after` gives the smallest key that is greater than `after`.
         let from = after.map(|key| [key, &[0]].concat()).unwrap_or_default();
         prefixed(self.leaves(), begin, &from).map(|(key, leaf)| (&key[begin.len()..], leaf.as_ref()))
     }

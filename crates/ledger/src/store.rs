@@ -1,4 +1,4 @@
-//! The trait for storage of the state, and its implementation in memory.
+//! The trait for state storage, and an in-memory implementation of that trait.
 
 use quorate_types::{BlockCertificate, Digest, Header, Seq};
 use std::collections::BTreeMap;
@@ -18,14 +18,14 @@ pub struct StoredState {
     pub leaves: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
-/// The block up to which a commit advances the stored state.
+/// Identifies the last block that a commit covers.
 #[derive(Clone, Copy, Debug)]
 pub struct Checkpointed<'a> {
     /// The block's height.
     pub height: Seq,
     /// The hash of the block's header.
     pub header_hash: Digest,
-    /// The proof of the state, with which anybody can verify the stored state without the blocks.
+    /// A proof that lets anyone verify the stored state without having the blocks.
     pub proof: Option<&'a StateProof>,
 }
 
@@ -55,8 +55,8 @@ pub trait StateStore {
     /// If the store cannot be read or is damaged.
     fn position(&self) -> Result<Option<Seq>, Self::Error>;
 
-    /// Replaces the stored state by another one, atomically and durably. Also stores the proof of
-    /// the new state, since the replica may lack the blocks that led to it (T3).
+    /// Replaces the stored state with `state`, atomically and durably. Also stores the proof of the
+    /// new state, since the replica may lack the blocks that led to that state (T3).
     ///
     /// # Errors
     /// As [`StateStore::commit`].
@@ -68,8 +68,8 @@ pub trait StateStore {
     /// If the store cannot be read or is damaged.
     fn proof(&self) -> Result<Option<StateProof>, Self::Error>;
 
-    /// Applies changes to the stored state, atomically and durably. The stored state is then the
-    /// one after the block that `after` describes.
+    /// Applies `changes` to the stored state, atomically and durably. `after` identifies the last
+    /// block whose changes are included.
     ///
     /// # Errors
     /// If the store cannot be written. The store may then have the old or the new state, and the

@@ -43,10 +43,10 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub struct TestLedger<A> {
     /// The context of the next payload. After each payload, [`TestLedger::execute`] increases the
-    /// height by one, and sets a new id. It does not change the other fields.
+    /// height by one, and sets a new id. The other fields stay unchanged.
     pub context: TransactionContext,
-    /// The version of the application's rules that the next payload follows. A new test ledger has
-    /// the newest version.
+    /// The version of the application's rules that the next payload follows. A new test ledger
+    /// starts with the newest version.
     pub rules_version: u32,
     application: A,
     leaves: Leaves,
@@ -94,12 +94,12 @@ impl<A: Application> TestLedger<A> {
         self.application.obligation(self.context.time, &state)
     }
 
-    /// The value of a key of the application.
+    /// The value that the application's state holds under `key`.
     pub fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
         self.leaves.get(&self.full_key(key)).cloned()
     }
 
-    /// Sets a key of the application.
+    /// Sets `key` to `value` in the application's state.
     pub fn put(&mut self, key: &[u8], value: impl Into<Vec<u8>>) {
         self.leaves.insert(self.full_key(key), Arc::from(value.into()));
     }

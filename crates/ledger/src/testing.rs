@@ -19,7 +19,7 @@ pub(crate) const EVICT: u64 = 2_500;
 /// The `session_window` of the test genesis.
 pub(crate) const WINDOW: u64 = 16;
 
-/// A made-up key. Execution verifies no signatures of transactions, so the key need not be valid.
+/// A made-up key. Execution does not verify transaction signatures, so the key need not be valid.
 pub(crate) fn key(id: u8) -> PublicKey {
     PublicKey([id; 32])
 }
@@ -44,13 +44,14 @@ impl Verifier for TestVerifier {
     }
 }
 
-/// A program with only this application.
+/// A program whose only application is `application`.
 pub(crate) fn program_of(application: impl Application + 'static) -> Program {
     let applications: Vec<Arc<dyn Application>> = vec![Arc::new(application)];
     applications.into()
 }
 
-/// Four members, clients 1 to 9, operator 10, three sessions for each client.
+/// A genesis with four members, clients 1 to 9 and operator 10. Each client may have three
+/// sessions.
 pub(crate) fn genesis() -> Genesis {
     let member = |id: u8| GenesisMember::new(format!("r{id}"), key(100 + id), key(200 + id));
     let named = |id: u8| NamedKey { name: format!("c{id}"), key: key(id) };

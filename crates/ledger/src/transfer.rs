@@ -18,7 +18,7 @@ pub type PartLeaves = Vec<(Vec<u8>, Vec<u8>)>;
 pub struct Fetched {
     /// The header of the last block applied to the state.
     pub header: Header,
-    /// The certificate of this block.
+    /// The certificate for `header`.
     pub certificate: BlockCertificate,
     /// The state.
     pub state: StoredState,
@@ -28,9 +28,9 @@ pub struct Fetched {
 /// after a restart. The records need not be durable, since the replica can fetch lost parts again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransferRecord {
-    /// A transfer begins, or continues with a later state. The messages list the parts of that
-    /// state, and contain the leaves that the replica already has. This record replaces all earlier
-    /// ones.
+    /// A transfer has begun or has switched to a later state. The record holds that state's list of
+    /// parts and the leaves that the replica already has, all encoded as messages. It replaces all
+    /// earlier records.
     Begin(Vec<Message>),
     /// The leaves of one more part.
     Add(Message),
@@ -87,9 +87,9 @@ impl PartedState {
     }
 }
 
-/// The depth at which a state of `bytes` bytes is cut into parts: the smallest depth at which the
-/// parts have at most [`limits::STATE_PART_BYTES`] on average. A cut at depth `d` makes `2^d`
-/// parts.
+/// The depth at which a state of `bytes` bytes is cut into parts. This is the smallest depth at
+/// which the average part is no larger than [`limits::STATE_PART_BYTES`]. A cut at depth `d` makes
+/// `2^d` parts.
 pub fn depth_for(bytes: usize) -> usize {
     (0..MAX_DEPTH).find(|depth| bytes >> depth <= limits::STATE_PART_BYTES).unwrap_or(MAX_DEPTH)
 }
@@ -110,13 +110,13 @@ fn by_part(depth: usize, leaves: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -
 /// Why a replica refuses parts or leaves of a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
-    /// The hashes of the parts do not lead to the certified state root, so the sender lied.
+    /// The parts do not hash to the certified state root, so the sender lied.
     #[error("the parts do not lead to the state root in the header")]
     OtherRoot,
-    /// The state has no part with this index.
+    /// The state has no part with the given index.
     #[error("there is no part {0}")]
     NoSuchPart(usize),
-    /// These are not the leaves of this part, so the sender lied.
+    /// The leaves do not match the part with the given index, so the sender lied.
     #[error("part {0} does not consist of these leaves")]
     OtherPart(usize),
 }
@@ -131,11 +131,11 @@ pub struct Assembly {
 }
 
 impl Assembly {
-    /// Begins the assembly of the state after the block of `header`. `parts` has the hashes of all
-    /// parts. The caller must have verified the certificate of `header`.
+    /// Starts assembling the state whose root is in `header`. `parts` has the hashes of all parts.
+    /// The caller must have verified the certificate of `header`.
     ///
     /// # Errors
-    /// If the parts do not lead to the state root in the header.
+    /// If `parts` does not hash to the state root in `header`.
     pub fn new(header: &Header, parts: Vec<StatePart>) -> Result<Self, TransferError> {
         if root_of(&parts) != Some(header.state_root) {
             return Err(TransferError::OtherRoot);
@@ -160,20 +160,19 @@ impl Assembly {
         self.parts.iter().enumerate().filter(wanted).map(|(index, _)| index)
     }
 
-    /// The number of parts that this replica has, and the number of parts of the state. Empty parts
-    /// do not count.
+    /// How many parts this replica has, and how many there are in total. Empty parts do not count.
     pub fn progress(&self) -> (usize, usize) {
         (self.held.len(), self.parts.iter().filter(|part| **part != StatePart::Empty).count())
     }
 
-    /// Adds the leaves of one part.
+    /// Adds `leaves` as the contents of part `index`.
     ///
     /// # Errors
-    /// If these are not the leaves of the part.
+    /// If `leaves` does not match part `index`.
     pub fn accept(&mut self, index: usize, leaves: PartLeaves) -> Result<(), TransferError> {
         let expected = self.parts.get(index).ok_or(TransferError::NoSuchPart(index))?;
         let found = part_with(self.depth(), index, borrowed(&leaves));
-        // Only the hashes are compared, since a peer may have listed a part with one leaf as
+        // Only the hashes are compared, since a peer may have listed a single-leaf part as
         // [`StatePart::Many`].
         if found.as_ref().map(hash_of) != Some(hash_of(expected)) && !mutant(Mutant::AcceptOtherStatePart) {
             return Err(TransferError::OtherPart(index));
@@ -184,7 +183,8 @@ impl Assembly {
         Ok(())
     }
 
-    /// Continues with the state after a later block. Keeps the parts that have not changed.
+    /// Switches the assembly to the later state that `header` and `parts` describe. Keeps the parts
+    /// that have not changed.
     ///
     /// # Errors
     /// As [`Assembly::new`]. The assembly is then unchanged.
@@ -195,8 +195,8 @@ impl Assembly {
         Ok(())
     }
 
-    /// Adds each part of this state whose leaves are all in `held`. These leaves come from an
-    /// earlier state, or the replica fetched them before a restart.
+    /// Fills in every part for which `held` supplies all the leaves. The leaves in `held` come from
+    /// an earlier state or were fetched before a restart.
     pub fn accept_all(&mut self, held: impl IntoIterator<Item = PartLeaves>) {
         for (index, leaves) in by_part(self.depth(), held.into_iter().flatten()).into_iter().enumerate() {
             // An error means that the part has changed, or that some of its leaves are missing. The
@@ -215,8 +215,8 @@ impl Assembly {
         &self.parts
     }
 
-    /// Whether all parts have the expected hashes. This check is needed only under the deliberate
-    /// mistake [`Mutant::AcceptOtherStatePart`], which skips the check of each arriving part.
+    /// Whether all parts have the expected hashes. This check is needed only with the deliberately
+    /// injected bug [`Mutant::AcceptOtherStatePart`], which skips the check of each arriving part.
     fn is_whole(&self) -> bool {
         let hash = |(index, leaves): (&usize, &PartLeaves)| {
             part_with(self.depth(), *index, borrowed(leaves)).as_ref().map(hash_of)

@@ -1,8 +1,9 @@
 //! The data structure of the state: a map from keys to values in memory, with a Merkle root.
 //!
-//! A [`Tree`] keeps its entries in two forms: sorted by key, for lookups and lists, and as a sparse
-//! Merkle tree by hashed key, for the root and the proofs (`quorate_crypto::sparse` defines its
-//! shape). A block changes both forms in place and copies nothing.
+//! A [`Tree`] keeps its entries in two forms. A map sorted by key serves lookups and listings. A
+//! sparse Merkle tree, indexed by key hash, provides the root and the proofs
+//! (`quorate_crypto::sparse` defines that tree's shape). A block changes both forms in place and
+//! copies nothing.
 //!
 //! The whole state is in memory. [`crate::StateStore`] stores the changes of the blocks.
 
@@ -21,7 +22,7 @@ pub type Changes = BTreeMap<Vec<u8>, Option<Arc<[u8]>>>;
 /// Keys with their values, sorted.
 pub type Leaves = BTreeMap<Vec<u8>, Arc<[u8]>>;
 
-/// Leaves that can be found by their keys.
+/// A collection of leaves that supports lookup by key.
 pub(crate) trait Lookup {
     /// The value of a leaf, if there is one.
     fn leaf(&self, key: &StateKey<'_>) -> Option<&[u8]>;
@@ -68,7 +69,7 @@ pub struct Tree {
 }
 
 impl Tree {
-    /// The tree with these leaves. If a key occurs twice, the last value counts.
+    /// Builds a tree from `leaves`. If a key occurs twice, the last value wins.
     pub fn from_leaves(leaves: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> Self {
         let changes = leaves.into_iter().map(|(key, value)| (key, Some(Arc::from(value)))).collect();
         let mut tree = Self::default();
@@ -76,8 +77,7 @@ impl Tree {
         tree
     }
 
-    /// Applies these changes. Each inner node is hashed only once, even if many leaves below it
-    /// change.
+    /// Applies `changes`. Each inner node is hashed only once, even if many leaves below it change.
     pub fn apply(&mut self, changes: &Changes) {
         let mut hashed = Vec::with_capacity(changes.len());
         for (key, value) in changes {

@@ -23,12 +23,14 @@ impl Uncommitted {
         self.blocks.push_back(BlockChanges { height, header_hash, changes });
     }
 
-    /// The changes up to and including `upto` as one set, with the last change of each key.
+    /// Merges the changes of all blocks up to and including `upto`, keeping the last change to each
+    /// key.
     pub(crate) fn merged(&self, upto: Seq) -> Option<(Digest, StateChanges)> {
         let header_hash = self.blocks.iter().find(|block| block.height == upto)?.header_hash;
         let blocks = self.blocks.iter().take_while(|block| block.height <= upto);
         let mut changes: Vec<_> = blocks.flat_map(|block| &block.changes).collect();
-        // The latest changes come first, since `dedup_by_key` keeps the first of equal keys.
+        // Put the latest changes first, because `dedup_by_key` keeps only the first entry for each
+        // key.
         changes.reverse();
         changes.sort_by_key(|(key, _)| *key);
         changes.dedup_by_key(|(key, _)| *key);

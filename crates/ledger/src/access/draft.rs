@@ -22,14 +22,14 @@ pub(super) struct Draft<'s, 'b> {
     rules: AccessRules,
     state: &'s BlockState<'b>,
     changes: Changes,
-    /// The sets of members of this epoch and, if it is known, of the next one. `None` until a
-    /// change needs these sets.
+    /// The member sets of the current epoch and, if known, the next epoch. `None` until a change
+    /// needs them.
     members: Option<[Option<MemberSet>; 2]>,
     /// The keys of the members of the next epoch. Computed on first use.
     next_keys: OnceCell<BTreeSet<PublicKey>>,
     /// The operators that have left.
     left: BTreeSet<PublicKey>,
-    /// Whether the operators or the number of approvals have changed.
+    /// Whether the set of operators or the required number of approvals has changed.
     is_council_changed: bool,
 }
 
@@ -59,8 +59,8 @@ impl<'s, 'b> Draft<'s, 'b> {
         self.changes.insert(key.to_bytes(), value.map(Arc::from));
     }
 
-    /// The record of a client's key. A key that has never changed has no stored record, and gets
-    /// the initial one.
+    /// The record for the client key `key`. A key that has never changed has no stored record, so
+    /// this method returns the initial record for it.
     pub(super) fn record(&self, key: PublicKey) -> KeyRecord {
         if let Some(leaf) = self.get(&StateKey::KeyRecord(key)) {
             return read_record(&leaf);
@@ -73,7 +73,7 @@ impl<'s, 'b> Draft<'s, 'b> {
         self.set(&StateKey::KeyRecord(key), Some(record.to_bytes()));
     }
 
-    /// Makes one change.
+    /// Applies `change` to the draft.
     pub(super) fn make(&mut self, change: &AccessChange) -> Result<(), Refusal> {
         match change {
             AccessChange::AddClient(client) => self.add_client(client),
@@ -126,7 +126,7 @@ impl<'s, 'b> Draft<'s, 'b> {
         Ok(self.changes)
     }
 
-    /// A3: refuses a key that a client, an operator or a member has or had.
+    /// A3: refuses `key` if it belongs, or ever belonged, to a client, an operator or a member.
     pub(super) fn need_new_key(&self, key: &PublicKey) -> Result<(), Refusal> {
         if self.get(&StateKey::KeyRecord(*key)).is_some() {
             return Err(Refusal::KeyInUse);
@@ -239,7 +239,8 @@ impl<'s, 'b> Draft<'s, 'b> {
                     i64::from(has) - i64::from(had);
             }
         }
-        // Spare keys count towards `max_operators` too, since each key slows later changes down.
+        // Spare keys count towards `max_operators` too, since each key makes later changes slower
+        // to execute.
         let (operators, joined) = (before.values().sum::<i64>(), changed.values().sum::<i64>());
         let mut persons = before.len();
         for (person, more) in changed {
@@ -335,14 +336,15 @@ impl<'s, 'b> Draft<'s, 'b> {
 }
 
 /// Whether a name or address has control characters, which could hide other text on a terminal.
-/// Execution must refuse the same characters in all programs, and Unicode never changes which
-/// characters are control characters. The program that signs a request is stricter, and refuses
+/// Execution must refuse the same characters in every release. This check does, because Unicode's
+/// set of control characters is fixed. The program that signs a request is stricter, and refuses
 /// some other characters too.
 fn has_controls(text: &str) -> bool {
     text.chars().any(char::is_control)
 }
 
-/// The name in a leaf. Execution wrote the leaf, so the bytes are valid text.
+/// Decodes `name`, which was read from a leaf. Only execution writes leaves, so the bytes are valid
+/// UTF-8.
 fn text(name: &[u8]) -> String {
     String::from_utf8_lossy(name).into_owned()
 }

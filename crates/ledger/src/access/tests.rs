@@ -113,7 +113,7 @@ impl Council {
         self.ask(from, payload).1
     }
 
-    /// Whether a write of this sender takes effect in the next block.
+    /// Whether a write by `sender` takes effect in the next block.
     fn writes(&mut self, sender: u8) -> bool {
         let time = self.ledger.time();
         self.writes_at(sender, time)
@@ -135,7 +135,7 @@ impl Council {
         Self::of(Genesis { allow_crash_only: true, ..genesis() }, approvals, 3)
     }
 
-    /// The block in which an operator left.
+    /// The height of the block in which operator `id` left.
     fn left(&self, id: u8) -> Option<Seq> {
         let state = self.machine().state();
         let record = OperatorRecord::from_bytes(state.get(&StateKey::OperatorRecord(key(id)))?);
@@ -147,7 +147,7 @@ impl Council {
         state.get(&StateKey::KeyRecord(key(id))).map(|leaf| KeyRecord::from_bytes(leaf).expect("a record"))
     }
 
-    /// What a gateway says about a transaction of this sender.
+    /// The error with which a gateway would refuse a transaction from `sender`, if any.
     fn admitted(&self, admission: &AdmissionControl, sender: u8) -> Option<ErrorCode> {
         let signed = self.ledger.transaction((sender, 7, 0), vec![put("k", "v")]);
         admission.check(&signed.transaction, Wall(self.ledger.time())).error_code()
@@ -315,7 +315,7 @@ fn spare_keys_of_one_person_count_once() {
         council.decide_by([11, 12], vec![AccessChange::SetApprovals(4)]),
         Err(Refusal::TooFewOperators)
     );
-    // The person goes on with the spare key.
+    // After the first key is removed, its owner can still act with the spare key.
     assert_eq!(council.decide_by([11, 12], vec![AccessChange::RemoveOperator(key(10))]), Ok(()));
     assert_eq!(council.decide_by([15, 11], vec![add_client(20)]), Ok(()));
     assert!(council.writes(20));
@@ -379,7 +379,7 @@ fn a_removed_client_writes_with_none_of_its_keys() {
     for registry in [RegistryMode::Closed, RegistryMode::Open] {
         let mut council = Council::new(1);
         assert_eq!(council.decide(vec![AccessChange::SetRegistry(registry)]), Ok(()));
-        // A thief replaces the stolen key, and an hour later also the new key.
+        // A thief rotates the stolen key, then rotates the new key an hour later.
         assert_eq!(council.rotate(1, 21, true), Ok(()));
         let _ = council.ledger.block(council.ledger.time() + HOUR, vec![]);
         assert_eq!(council.rotate(21, 22, false), Ok(()));
@@ -429,7 +429,8 @@ fn gateways_learn_with_the_block_who_may_write() {
     assert!(block.header.height > Seq::ZERO);
 }
 
-/// The genesis can name one key as client and operator.
+/// The genesis can list the same key as both a client and an operator. Rotating the client key must
+/// not disable the operator.
 #[test]
 fn an_operator_cannot_end_its_own_key_by_replacing_it_as_a_client() {
     let mut council = Council::of(Genesis { clients: vec![named(9), named(10)], ..genesis() }, 1, 3);
@@ -440,7 +441,7 @@ fn an_operator_cannot_end_its_own_key_by_replacing_it_as_a_client() {
     assert!(!council.writes(10) && council.writes(21));
 }
 
-/// The genesis can also have clients without names.
+/// The genesis can list clients without names. Their replaced keys must stay retired too.
 #[test]
 fn a_replaced_key_of_a_client_without_name_never_returns() {
     let nobody = NamedKey { name: String::new(), key: key(1) };
@@ -450,8 +451,8 @@ fn a_replaced_key_of_a_client_without_name_never_returns() {
     assert!(!council.writes(1) && council.writes(21));
 }
 
-/// If the ledger accepted a malformed key for an operator, the last operator could be one who can
-/// sign nothing.
+/// If the ledger accepted a malformed key for an operator, the only remaining operator might be
+/// unable to sign anything.
 #[test]
 fn the_ledger_refuses_keys_whose_signatures_prove_nothing() {
     let mut council = Council::new(1);
@@ -485,7 +486,8 @@ fn a_spare_key_approves_in_place_of_a_removed_key() {
     assert_eq!(council.approve(12, proposal), Ok(()));
     assert_eq!(council.approve(10, removal), Ok(()));
     assert_eq!(council.approve(15, removal), Ok(()), "a person may approve that its other key leaves");
-    // The approval of the removed key does not count, and does not keep the person from approving.
+    // The approval made with the removed key does not count, so the key's owner can approve again
+    // with another key.
     assert_eq!(council.approve(11, proposal), Ok(()));
     assert!(!council.writes(20));
     assert_eq!(council.approve(15, proposal), Ok(()));

@@ -7,8 +7,8 @@ use std::sync::Arc;
 #[expect(clippy::disallowed_types, reason = "nothing iterates over this map")]
 type ByKey = std::collections::HashMap<Box<[u8]>, Arc<[u8]>>;
 
-/// The ledger's own leaves, such as sessions and clients. A lookup takes the same time with any
-/// number of clients.
+/// The ledger's own leaves, such as sessions and clients. A lookup takes the same time regardless
+/// of the number of clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct OwnLeaves {
     by_key: ByKey,

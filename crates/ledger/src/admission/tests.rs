@@ -60,8 +60,8 @@ fn c1_a_full_sender_is_admitted_when_the_next_block_evicts() {
     assert!(ledger.block(idle, vec![signed]).results[0].is_outcome());
 }
 
-/// Measures the shortest time to admit a transaction, and the shortest time to check it again in a
-/// block. The ledger has `clients` additional clients.
+/// Measures the shortest time to admit a transaction, and the shortest time to recheck the
+/// transaction during execution. The ledger has `clients` additional clients.
 #[allow(clippy::disallowed_types, reason = "the test measures, admission does not")]
 fn shortest_checks(clients: u32) -> [std::time::Duration; 2] {
     const CHECKS: usize = 500;

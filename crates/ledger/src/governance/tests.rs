@@ -78,7 +78,7 @@ impl Council {
         Some((members.after().get(), names))
     }
 
-    /// Executes empty blocks up to and including this height.
+    /// Executes empty blocks up to and including height `to`.
     fn fill(&mut self, to: u64) {
         while self.height() < Seq::new(to) {
             let _ = self.ledger.block(self.ledger.time(), Vec::new());
@@ -121,7 +121,7 @@ fn g1_a_change_closes_the_epoch_with_the_next_checkpoint() {
     let first = council.ledger.block(council.ledger.time(), Vec::new());
     let epochs = [&before, &last, &first].map(|block| block.header.epoch.get());
     assert_eq!(epochs, [0, 0, 1], "slots above the last one belong to the next epoch");
-    // M7: the `members_hash` of a header is that of the members who decide the next block.
+    // M7: a header's `members_hash` identifies the members who decide the next block.
     assert_eq!(last.header.members_hash, first.header.members_hash);
     assert_ne!(before.header.members_hash, last.header.members_hash);
     assert_eq!(council.names(1).expect("the epoch has begun").1, ["r0", "r1", "r2", "r3", "eve"]);

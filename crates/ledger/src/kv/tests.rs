@@ -299,8 +299,8 @@ fn a_key_is_absent_from_its_expiry_on() {
     assert_eq!((owes(&ledger), ledger.machine.state().kv_get(b"d")), (None, None));
     let listed = ledger.machine.state().kv_list(b"", None, 2);
     assert_eq!(listed.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), [b"b", b"c"]);
-    // Each write and each `expire` examines one expiry whose time has come. The expired key `d`
-    // leaves the state, and the keys that were set again stay.
+    // Each write and each `expire` examines one expiry that is due. The expired key `d` leaves the
+    // state, and the keys that were set again stay.
     let leaf = |ledger: &Ledger| ledger.machine.state().get(&StateKey::Kv(b"d")).is_some();
     assert!(leaf(&ledger));
     assert_eq!(outputs(&at(&mut ledger, 20, 3, vec![expire("none", 1); 3])), [DONE_NEW; 3]);
@@ -328,7 +328,8 @@ fn postponed_expiries_leave_few_leaves() {
     }
 }
 
-/// Listing one page examines at most a few thousand leaves, so that execution does not wait long.
+/// Listing one page examines at most a few thousand leaves, so that a listing cannot block
+/// execution for long.
 #[test]
 fn expired_keys_are_examined_in_pages() {
     let mut ledger = Ledger::new();

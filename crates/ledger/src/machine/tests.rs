@@ -18,8 +18,8 @@ fn history(ledger: &Ledger, blocks: u64) -> Vec<Option<Arc<HashedBatch>>> {
     let mut all = Vec::new();
     for block in 0..blocks {
         let time = CREATED + block * 7;
-        // In each group of five blocks, one block has the null batch, and in another one sender 3
-        // repeats a number.
+        // In every group of five blocks, one block has the null batch and another has a transaction
+        // in which sender 3 reuses a number.
         let number = block - block / 5;
         let transactions: Vec<SignedTransaction> = (1..5)
             .map(|sender: u8| {
@@ -250,7 +250,7 @@ fn a_restored_machine_continues_like_the_original() {
     assert_eq!(rebuilt.root(), ledger.machine.state().root());
 }
 
-/// The installed state replaces the changes of executed blocks that are not stored yet.
+/// Installing a state discards the changes of any blocks that were executed but not yet stored.
 #[test]
 fn t3_a_machine_continues_from_an_installed_state() {
     let mut ledger = Ledger::new();
@@ -373,8 +373,8 @@ impl Application for Counter {
         }
     }
 
-    /// If a counter has a value of 100 or more, the application needs a block at the ledger time
-    /// that equals this value.
+    /// A counter value of 100 or more is interpreted as a ledger time at which the application
+    /// needs a block.
     fn obligation(&self, _: LedgerTime, state: &crate::Namespace<'_>) -> Option<LedgerTime> {
         let mut from = Vec::new();
         while let Some((key, value)) = state.next(&from) {
@@ -418,8 +418,8 @@ fn k6_the_built_in_application_needs_no_block() {
     assert_eq!(ledger.block(ledger.time(), vec![signed]).pending_work.obligation, None);
 }
 
-/// Detects execution whose duration grows faster than the size of a batch. The limit is many times
-/// the usual duration.
+/// Guards against execution time that is superlinear in the batch size. The limit is many times the
+/// usual duration.
 #[test]
 #[allow(clippy::disallowed_types, reason = "the test measures, execution does not")]
 fn two_thousand_transactions_execute_in_a_fraction_of_a_second() {

@@ -26,8 +26,8 @@ fn a_ledger_follows_the_first_rules_until_they_are_raised() {
     assert_eq!(ledger.ask_to_raise(2, &ledger.raise_to(raise::LEDGER, 2)), malformed());
 }
 
-/// On programs that do not know raises, each raise fails as malformed. Newer programs must have the
-/// same result if a condition of the raise does not hold.
+/// Programs that predate raises reject every raise as malformed. Newer programs must produce the
+/// same result for a raise whose conditions are not met.
 #[test]
 fn an_invalid_raise_has_the_result_of_a_malformed_payload() {
     let mut genesis = genesis();
@@ -90,8 +90,8 @@ fn the_block_of_the_raise_follows_the_old_rules_and_the_next_one_the_new() {
     assert!(ledger.block(ledger.time(), vec![extra]).results[0].is_outcome());
 }
 
-/// An application that counts steps. Each transaction adds 1 to the count, or 2 from version 2 of
-/// the rules on.
+/// An application that counts steps. Each transaction adds 1 to the count under version 1 of the
+/// rules, and 2 under later versions.
 struct Steps;
 
 impl Application for Steps {

@@ -197,8 +197,8 @@ fn the_count_of_extra_sessions_leaves_the_state_with_the_last_session() {
     assert_eq!((counts(&ledger), sessions_and_reviews(&ledger)), (0, (0, 0)));
 }
 
-/// A simple model of the rule in C1, with sets of numbers instead of windows. It has no evictions,
-/// since the test spans too little ledger time for them.
+/// A simple model of the rule in C1, with sets of numbers instead of windows. The model omits
+/// evictions, because the test spans too little ledger time for any to occur.
 #[derive(Default)]
 struct Model {
     used: BTreeMap<(u8, u64), BTreeSet<u64>>,

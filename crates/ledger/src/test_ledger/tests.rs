@@ -2,8 +2,8 @@ use super::*;
 use crate::testing::{Ledger, genesis, key, program_of};
 use quorate_types::{Genesis, StateKey, TransactionResult};
 
-/// An application whose payloads are text: `set KEY`, `refuse KEY` or `output LENGTH`. Each of them
-/// writes a key, and `refuse` then fails.
+/// An application whose payloads are text: `set KEY`, `refuse KEY` or `output LENGTH`. Every
+/// payload writes a key, and `refuse` then fails.
 #[derive(Clone)]
 struct Echo;
 

@@ -7,8 +7,8 @@ fn header(height: u64, root: Digest) -> Header {
     Header { state_root: root, ..Header::for_tests(LedgerId([1; 32]), Seq::new(height)) }
 }
 
-/// The state after block `height`, with `keys` keys, and the header of this block. The first
-/// `changed` keys have other values than in a state with `changed = 0`.
+/// Builds a state with `keys` keys at block `height`, and returns it with that block's header. The
+/// first `changed` keys get a non-default value.
 fn state(height: u64, keys: u32, changed: u32) -> (StoredState, Header) {
     let value = |key: u32| if key < changed { vec![1; 40] } else { key.to_be_bytes().to_vec() };
     let leaves: PartLeaves = (0..keys).map(|key| (key.to_be_bytes().to_vec(), value(key))).collect();
@@ -75,8 +75,8 @@ fn parts_of_another_state_are_refused() {
     assert!(assembly.finish().is_err(), "all parts are missing");
 }
 
-/// If the peers continue with a later state, the replica fetches only the changed parts, even if
-/// the later state is cut into more parts.
+/// If the peers move on to a later state, the replica fetches only the changed parts, even if the
+/// later state is cut into more parts.
 #[test]
 fn of_a_later_state_only_changed_parts_are_fetched() {
     let (first, first_header) = state(9, 4_000, 0);

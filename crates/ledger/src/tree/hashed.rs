@@ -4,8 +4,8 @@
 //! the number of keys. An attacker can make the tree deeper only with keys whose hashes have a long
 //! common prefix.
 //!
-//! An inner node has the hashes of both its children, so a change of a leaf needs only the nodes
-//! between the root and this leaf.
+//! An inner node stores the hashes of both its children, so updating a leaf touches only the nodes
+//! on the path from the root to that leaf.
 
 use quorate_crypto::SparsePath;
 use quorate_crypto::sparse::{EMPTY, Terminal, bit, leaf_hash, node_hash};
@@ -73,12 +73,13 @@ impl Tree {
         self.root.hash
     }
 
-    /// Applies these changes, which must be sorted by key hash.
+    /// Applies `changes`, which must be sorted by key hash.
     pub(super) fn apply(&mut self, changes: &[Change]) {
         self.root = self.changed(self.root, 0, changes);
     }
 
-    /// Applies changes to a subtree at `depth`. All changed keys must belong to this subtree.
+    /// Applies `changes` to `subtree`, which is at `depth`. All changed keys must belong to
+    /// `subtree`.
     fn changed(&mut self, subtree: Subtree, depth: usize, changes: &[Change]) -> Subtree {
         if changes.is_empty() {
             return subtree;
@@ -110,8 +111,8 @@ impl Tree {
         self.built(depth, &leaves)
     }
 
-    /// Makes a subtree at `depth` with exactly these leaves, which are sorted by key hash. The key
-    /// hashes differ, so the recursion reaches depth 256 at most.
+    /// Builds a subtree at `depth` from `leaves`, which must be sorted by key hash. The key hashes
+    /// differ, so the recursion reaches depth 256 at most.
     fn built(&mut self, depth: usize, leaves: &[Leaf]) -> Subtree {
         match leaves {
             [] => EMPTY_SUBTREE,
@@ -128,8 +129,8 @@ impl Tree {
         }
     }
 
-    /// Combines two subtrees under an inner node. If `replaces` has the position of an old inner
-    /// node, the new node takes this position.
+    /// Joins `left` and `right` under an inner node. If `replaces` gives the position of an old
+    /// inner node, the new node reuses that position.
     fn combined(&mut self, left: Subtree, right: Subtree, replaces: Option<u32>) -> Subtree {
         let alone = match (left.place, right.place) {
             (Place::Nowhere | Place::Leaf(_), Place::Nowhere) => Some(left),
@@ -176,7 +177,7 @@ impl Tree {
         }
     }
 
-    /// The number of leaves and of inner nodes in memory.
+    /// How many leaves and how many inner nodes are in memory.
     #[cfg(test)]
     pub(super) fn kept(&self) -> (usize, usize) {
         (self.leaves.len(), self.inner.len())

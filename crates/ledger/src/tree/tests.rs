@@ -47,7 +47,7 @@ fn tree_of(block: &Changes) -> Tree {
     tree
 }
 
-/// Any of a few short keys, so that several blocks often change the same key.
+/// Generates one of a few short keys, so that several blocks often change the same key.
 fn any_key() -> impl Strategy<Value = Vec<u8>> {
     prop::collection::vec(0u8..3, 0..4)
 }

@@ -1,8 +1,8 @@
 use super::*;
 use proptest::prelude::*;
 
-/// Any change. The keys come from a small range, so that often several changes concern the same
-/// key.
+/// Generates an arbitrary change. The keys come from a small range, so that often several changes
+/// concern the same key.
 fn any_change() -> impl Strategy<Value = AccessChange> {
     let id = || prop_oneof![1..4_u8, 10..16_u8, 20..26_u8];
     prop_oneof![
@@ -64,8 +64,8 @@ proptest! {
                 Asked::Rotate(old, new, at_once) => (old, council.rotation(old, new, at_once)),
                 Asked::Wait(time) => {
                     let _ = council.ledger.block(council.ledger.time() + time, vec![]);
-                    // During the time that has passed, the ledger has evicted all sessions, so each
-                    // client begins a new one.
+                    // The ledger evicted all sessions during the wait, so each client opens a new
+                    // one.
                     council.numbers.clear();
                     continue;
                 }

@@ -24,8 +24,8 @@ fn member_addresses_change_without_a_new_epoch() {
     assert_eq!(seat(&council, 0), ("a:1".to_owned(), "https://a".to_owned()));
     let block = council.ledger.block(council.ledger.time(), vec![]);
     assert_eq!(block.header.members_hash, hash, "no proof covers the addresses");
-    // While a change of the members waits for its checkpoint, a new address goes into the member
-    // sets of both epochs.
+    // While a membership change waits for its checkpoint, a new address goes into the member sets
+    // of both epochs.
     let leave = Governance::Propose {
         change: Change { remove: Some("r3".to_owned()), add: None, faults: 0 },
         ready: None,
@@ -77,7 +77,7 @@ fn operators_can_end_the_lease_of_a_removed_client() {
     let committed = |result: TransactionResult| matches!(result, TransactionResult::Committed { .. });
     assert!(committed(council.ledger.run((1, 0, 0), acquire(one))));
     assert_eq!(council.decide(vec![AccessChange::RemoveClient(key(1))]), Ok(()));
-    // The removed client may still act as the holder of the lease, so the lease stays valid.
+    // The removed client may still be acting as the lease holder, so the lease stays valid.
     assert!(!committed(council.ledger.run((2, 0, 0), acquire(other))));
     assert_eq!(council.decide(end()), Ok(()));
     assert!(committed(council.ledger.run((2, 0, 1), acquire(other))));
@@ -131,8 +131,8 @@ fn an_approved_but_impossible_proposal_is_tried_once_for_each_block() {
     let approve = || Governance::Approve { proposal, ready: None }.to_payload();
     let both = [11, 12].map(|id| council.transaction(id, governance::APP, approve()));
     assert_eq!(council.run(both.into()), [Err(Refusal::KeyInUse); 2]);
-    // The ledger tries an impossible proposal again in the same block if another request has
-    // changed the state in between.
+    // A proposal that could not be applied is evaluated again in the same block if another request
+    // has changed the state in between.
     let (leave, _) = council.propose(10, vec![AccessChange::RemoveOperator(key(12))]);
     assert_eq!(council.decide_by([10, 11], vec![AccessChange::SetApprovals(3)]), Ok(()));
     let (join, _) = council.propose(10, vec![add_operator(13)]);
