@@ -1,4 +1,5 @@
-//! Dials the members with higher indices, and reports why one of them cannot be reached.
+//! Dials the members whose indices are higher than this node's. If a member cannot be reached,
+//! reports the reason.
 
 use crate::link::{HANDSHAKE_TIMEOUT, serve};
 use crate::network::{Event, Shared, transport};
@@ -10,7 +11,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Dials `peer`, and dials again whenever the connection fails or ends, until the endpoint closes.
-/// The pause between two tries begins at 50 ms, and doubles up to 2 s.
+/// The pause between attempts begins at 50 ms, and doubles up to 2 s.
 pub(crate) async fn dial(endpoint: Endpoint, shared: Arc<Shared>, peer: ReplicaId) {
     const MIN_PAUSE: Duration = Duration::from_millis(50);
     const MAX_PAUSE: Duration = Duration::from_secs(2);
@@ -19,7 +20,7 @@ pub(crate) async fn dial(endpoint: Endpoint, shared: Arc<Shared>, peer: ReplicaI
     let mut closing = shared.closing.subscribe();
     while !*closing.borrow() {
         let start = Instant::now();
-        // A pending lookup or handshake would keep the socket open. So it is cancelled when the
+        // A pending lookup or handshake would keep the socket open, so cancel the attempt when the
         // endpoint closes.
         let connected = tokio::select! {
             connected = connect(&endpoint, &shared, peer) => connected,
@@ -50,19 +51,19 @@ pub(crate) async fn dial(endpoint: Endpoint, shared: Arc<Shared>, peer: ReplicaI
     }
 }
 
-/// The failed tries to reach a member since the last connection to it.
+/// The failed attempts to reach a member since that member was last connected.
 #[derive(Debug, Default)]
 struct Failures {
-    /// When the first of these tries began.
+    /// When the first failed attempt began.
     since: Option<Instant>,
     /// The reason that was reported last.
     reported: Option<String>,
 }
 
 impl Failures {
-    /// Records a failed try. Returns `reason` for the node to report if two conditions hold: the
-    /// member has been unreachable for at least [`HANDSHAKE_TIMEOUT`], and the last report had a
-    /// different reason. So members that start a little later than this node cause no report.
+    /// Records a failed attempt. Returns `reason` for the node to report if two conditions hold:
+    /// the member has been unreachable for at least [`HANDSHAKE_TIMEOUT`], and the last report had
+    /// a different reason. So members that start a little later than this node cause no report.
     fn add(&mut self, reason: String, began: Instant, now: Instant) -> Option<String> {
         let since = *self.since.get_or_insert(began);
         if now.duration_since(since) < HANDSHAKE_TIMEOUT || self.reported.as_ref() == Some(&reason) {
@@ -73,7 +74,8 @@ impl Failures {
     }
 }
 
-/// Tries all addresses of a member. If none leads to the member, returns why each of them failed.
+/// Tries each address of `peer` until one connects. If all of them fail, returns the reason for
+/// each failure.
 pub(crate) async fn connect(
     endpoint: &Endpoint,
     shared: &Shared,
@@ -107,8 +109,8 @@ pub(crate) async fn connect(
 }
 
 /// Sorts the addresses that a host name resolves to. Addresses of the same IP version as the node's
-/// own socket come first, since an IPv4 socket reaches no IPv6 address, and an IPv6 socket may
-/// reach no IPv4 address.
+/// own socket come first, since an IPv4 socket cannot reach IPv6 addresses, and an IPv6 socket may
+/// be unable to reach IPv4 addresses.
 fn in_order(found: impl Iterator<Item = SocketAddr>, own: SocketAddr) -> Vec<SocketAddr> {
     let mut addresses: Vec<SocketAddr> = Vec::new();
     for address in found {

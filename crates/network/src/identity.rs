@@ -191,8 +191,8 @@ impl Identity {
         })
     }
 
-    /// The TLS configuration for connections that other members dial. Resumption, tickets and early
-    /// data are off, since a resumed session would skip the check of the key.
+    /// The TLS configuration for incoming connections. Resumption, tickets and early data are off,
+    /// since a resumed session would skip the check of the key.
     pub(crate) fn server(&self) -> Result<quinn::crypto::rustls::QuicServerConfig, IdentityError> {
         let mut config = rustls::ServerConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])?

@@ -1,10 +1,10 @@
 //! Finds out whether another node uses this node's keys.
 //!
 //! Members with lower indices dial this node. If another node has the same keys, these members may
-//! dial the other node and never notice this one. So while such a member does not connect, this
-//! node knocks: it opens a connection, which the member closes at once. If the member is connected
-//! to the other node, the knock shows the member that two nodes use the same keys. The member then
-//! closes the connection with an error code that says so.
+//! dial the other node and never notice this one. So if such a member stays disconnected, this node
+//! *knocks*: it opens a probe connection, which the member closes at once. If the member is
+//! connected to the other node, the knock shows the member that two nodes use the same keys. The
+//! member then closes the connection with an error code that says so.
 
 use crate::dial::connect;
 use crate::link::HANDSHAKE_TIMEOUT;
@@ -18,15 +18,15 @@ use tokio::time::Instant;
 
 /// How often this node checks whether a member is connected.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// This node knocks after this many checks in a row have found no connection. The checks take
-/// longer than the idle timeout, so by then the member has dropped any connection to an earlier
-/// process of this node.
+/// This node knocks after this many checks in a row have found no connection. Together, those
+/// checks take longer than the idle timeout, so by then the member has dropped any connection to an
+/// earlier process of this node.
 const LOOKS_BEFORE_KNOCK: u32 = 15;
 /// After a knock, this node waits for this many further checks before it knocks again.
 const LOOKS_BETWEEN_KNOCKS: u32 = 10;
 /// A node knocks only after it has been disconnected for longer than `MIN_AGE`. So if the member
-/// that gets the knock has an older connection with the same keys, that connection belongs to
-/// another node.
+/// that gets the knock has a connection that uses the same keys and is older than `MIN_AGE`, that
+/// connection belongs to another node.
 const MIN_AGE: Duration = Duration::from_secs(10);
 
 /// Knocks at `peer`, a member with a lower index, whenever `peer` has been disconnected for some

@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// How long the TLS handshake may take. The exchange of prefaces, which follows it, may take the
-/// same time again.
+/// How long the TLS handshake may take. The subsequent exchange of prefaces gets its own timeout of
+/// the same length.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The reason that a node gives when it closes its connections because it stops.
+/// The close reason that a node sends to its peers when it shuts down.
 pub(crate) const STOPPING: &[u8] = b"stopping";
 
 /// Serves a connection until it ends, and returns why it ended. The result is `Ok` if the two ends
@@ -58,7 +58,8 @@ pub(crate) async fn serve(
     }
     let closed = connection.close_reason();
     let stopped = matches!(&closed, Some(ConnectionError::ApplicationClosed(end)) if end.reason == STOPPING);
-    // The reason for the end of the connection says more than the error of one stream.
+    // Prefer the connection's close reason, which is more informative than the error of a single
+    // stream.
     let why = closed.map_or(why, |reason| reason.to_string());
     connection.close(0u8.into(), if shared.events.is_closed() { STOPPING } else { b"" });
     if shared.remove_connection(peer, generation) {
@@ -69,8 +70,7 @@ pub(crate) async fn serve(
 
 /// Why a connection ends before its peer counts as connected.
 enum PrefaceError {
-    /// This node refuses the peer because of its preface, which can for example name another
-    /// ledger.
+    /// This node refuses the peer's preface, for example because the preface names another ledger.
     Refused(String),
     /// The connection ended, or the bytes are not a preface.
     Broken(String),

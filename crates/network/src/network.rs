@@ -21,21 +21,21 @@ use tokio::time::Instant;
 
 /// How many incoming handshakes may run at the same time. Further connections are refused.
 const MAX_HANDSHAKES: usize = 1_024;
-/// While more handshakes than this are running, a new peer must first prove that it receives
-/// packets at its address (QUIC Retry).
+/// When the number of running handshakes exceeds this limit, a new peer must first prove that it
+/// receives packets at its address (QUIC Retry).
 const HANDSHAKES_BEFORE_RETRY: usize = 64;
 /// The UDP payload of an IPv6 packet in a jumbo frame of 9,000 bytes.
 const JUMBO_PAYLOAD_BYTES: u16 = 8_952;
-/// How many events may wait until the node handles them. While the queue is full, this endpoint
-/// reads from no peer.
+/// The capacity of the queue of events for the node. While the queue is full, the endpoint stops
+/// reading from all peers.
 const EVENT_QUEUE_LEN: usize = 1_024;
 
 /// A node closes a connection with this code in two cases: the peer has opened a newer connection,
 /// or another node with the peer's keys is connected.
 pub(crate) const REPLACED: u8 = 2;
 
-/// How many frames of one peer may wait until the node handles them. This limit keeps a peer that
-/// floods the node from delaying the frames of others.
+/// The maximum number of unhandled frames per peer. This limit keeps a peer that floods the node
+/// from delaying the frames of others.
 const MAX_FRAMES_PER_PEER: usize = 32;
 /// The longest time that reading from a peer can be paused.
 const MAX_READ_PAUSE: Duration = Duration::from_secs(2);
@@ -60,19 +60,20 @@ pub struct Config {
     pub members: Arc<Members>,
     pub transport: Ed25519Signer,
     pub addresses: Addresses,
-    /// The largest frame of each stream, in bytes.
+    /// The maximum frame size for each stream, in bytes.
     pub caps: [usize; 3],
     /// The version text of this program. Peers use this text to decide whether to accept this node.
     pub version: String,
     pub refuses: Refuses,
 }
 
-/// The possible addresses of a member, as `host:port`, in the order in which they are tried. The
-/// endpoint asks for them before each try to reach the member, so they can change. A wrong address
-/// is harmless, since a member proves its identity.
+/// A callback that returns a member's candidate addresses as `host:port`, in the order in which to
+/// try them. The endpoint calls it before each connection attempt, so the addresses can change. A
+/// wrong address is harmless, because the member must prove its identity.
 pub type Addresses = Arc<dyn Fn(ReplicaId) -> Vec<String> + Send + Sync>;
 
-/// Takes the version text of a peer's program. Returns the reason if this node refuses the peer.
+/// A callback that receives a peer's version text and returns the reason to refuse that peer, if
+/// there is one.
 pub type Refuses = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 
 /// Why an endpoint cannot start.
@@ -95,11 +96,11 @@ pub enum Event {
     PeerDown {
         peer: ReplicaId,
         reason: String,
-        /// Whether the peer closed the connection because it stops or begins another epoch.
+        /// Whether the peer closed the connection in order to shut down or to begin another epoch.
         stopped: bool,
     },
-    /// This node must dial the peer, and has failed to reach it for some seconds. The event repeats
-    /// if the reason changes.
+    /// This node is responsible for dialling the peer, and has been unable to reach it for several
+    /// seconds. The event repeats if the reason changes.
     Unreachable {
         peer: ReplicaId,
         reason: String,
@@ -119,8 +120,8 @@ pub enum Event {
         peer: ReplicaId,
         stream: Stream,
         bytes: Bytes,
-        /// Drop the permit once the frame is handled. While 32 permits of a peer exist, the
-        /// endpoint delivers no further frame of that peer.
+        /// Drop the permit once the frame is handled. While 32 of a peer's permits are outstanding,
+        /// the endpoint delivers no more frames from that peer.
         permit: OwnedSemaphorePermit,
     },
     /// This node refused a connection: the peer is not a member, belongs to another ledger, runs an
@@ -150,7 +151,7 @@ pub(crate) struct Peer {
     pub(crate) frames_in: AtomicU64,
     pub(crate) bytes_in: AtomicU64,
     pub(crate) bytes_out: AtomicU64,
-    /// One permit for each frame of this peer that may wait until the node handles it.
+    /// Limits the number of unhandled frames from this peer. Each such frame holds one permit.
     pub(crate) frame_permits: Arc<Semaphore>,
     /// Do not read from the peer until this time.
     paused_until: Mutex<Option<Instant>>,
@@ -215,8 +216,8 @@ impl Shared {
         self.connection(peer).1.is_some()
     }
 
-    /// Checks a knock that came from `new` with the keys of `peer`. If a different node is
-    /// connected with the same keys, returns the address of that node.
+    /// Checks a knock that came from the address `new` with the keys of `peer`. If a different node
+    /// is connected with the same keys, returns the address of that node.
     fn rival_of(&self, peer: ReplicaId, new: SocketAddr) -> Option<SocketAddr> {
         let current = self.connection(peer);
         let (connection, since) = current.1.as_ref()?;
@@ -225,9 +226,9 @@ impl Shared {
         competes.then_some(old)
     }
 
-    /// Replaces the connection of a peer, and closes the previous one. Returns a number that
-    /// identifies the new connection for [`Shared::remove_connection`]. If two nodes with the
-    /// peer's keys compete for the connection, also returns their addresses.
+    /// Makes `connection` the current connection to `peer`, and closes the previous one. Returns a
+    /// number that identifies the new connection for [`Shared::remove_connection`]. If two nodes
+    /// with the peer's keys compete for the connection, also returns their addresses.
     pub(crate) fn replace_connection(
         &self,
         peer: ReplicaId,
@@ -267,7 +268,7 @@ impl Shared {
     }
 }
 
-/// A handle of the endpoint. Clones share the endpoint.
+/// A handle to the endpoint. Clones share the endpoint.
 #[derive(Clone)]
 pub struct Network {
     endpoint: Endpoint,
@@ -320,7 +321,7 @@ impl Network {
     }
 
     /// Queues a frame for a peer. The frame is lost if the peer is not connected or its queue is
-    /// full. The replicas repair such losses by STATUS messages (R1).
+    /// full. The replicas recover from such losses by exchanging STATUS messages (R1).
     pub fn send(&self, peer: ReplicaId, stream: Stream, frame: Bytes) {
         if let Some(to) = self.shared.peers.get(peer.index()) {
             to.queues[stream as usize].push(stream, frame);
@@ -335,8 +336,8 @@ impl Network {
     }
 
     /// Stops reading from a peer that sends invalid messages, so that flow control slows the peer
-    /// down. If reading is paused already, extends the pause by `longer`. No pause ends later than
-    /// 2 s from now.
+    /// down. If reading is paused already, extends the pause by `longer`. A pause never extends
+    /// more than 2 s into the future.
     pub fn pause_reading(&self, peer: ReplicaId, longer: Duration) {
         if let Some(peer) = self.shared.peers.get(peer.index()) {
             let now = Instant::now();
@@ -389,10 +390,10 @@ impl Statistics {
 }
 
 /// Binds the endpoint. Its connection ids and stateless resets (RFC 9000, 10.3) are derived from
-/// the transport key. So a node that restarts after a kill can reset the connections of its
-/// previous process. Without the reset, peers that dial this member would notice the restart only
-/// at the idle timeout. Until then, they could not exchange messages with the member, and a view
-/// change could lack a quorum. A shorter idle timeout is no remedy, since it would close working
+/// the transport key. So a node that restarts after being killed can reset the connections of its
+/// previous process. Without the reset, peers that dial the node would notice the restart only at
+/// the idle timeout. Until then, they could not exchange messages with the node, and a view change
+/// could lack a quorum. A shorter idle timeout is no remedy, since it would close working
 /// connections.
 fn bind(config: &Config, server: quinn::ServerConfig) -> std::io::Result<Endpoint> {
     let secret = quorate_crypto::sha256(&config.transport.sign(b"quorate/stateless-reset/v1").0).0;

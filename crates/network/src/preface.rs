@@ -65,7 +65,7 @@ impl Preface {
         Ok(preface)
     }
 
-    /// Why this node refuses the peer that sent the preface `self`. `None` if it accepts the peer.
+    /// Why this node refuses the peer that sent the preface `self`. `None` if the peer is accepted.
     pub(crate) fn refusal(&self, own: &Preface) -> Option<String> {
         if self.format > own.format {
             return Some(format!(

@@ -7,9 +7,9 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 use tokio::sync::Notify;
 
-/// For each [`Stream`]: how many frames may wait, and how many bytes.
+/// The queue limits for each [`Stream`], as a frame count and a total size in bytes.
 const QUEUE_LIMITS: [(usize, usize); 3] = [(16_384, 16 << 20), (4_096, 64 << 20), (4_096, 256 << 20)];
-/// Once a write has this many bytes, it takes no further frame.
+/// Once a write reaches this many bytes, no more frames are added to it.
 const WRITE_BYTES: usize = 64 * 1024;
 
 #[derive(Debug, Default)]
@@ -50,8 +50,8 @@ impl SendQueue {
         self.notify.notify_waiters();
     }
 
-    /// Adds a frame. If the queue is full, a new vote replaces the oldest vote, while a new frame
-    /// of another stream is dropped.
+    /// Enqueues `frame`. If the queue is full, the vote stream drops its oldest frame to make room,
+    /// and the other streams drop `frame`.
     pub(crate) fn push(&self, stream: Stream, frame: Bytes) {
         let (max_frames, max_bytes) = QUEUE_LIMITS[stream as usize];
         let mut waiting = self.lock();
@@ -90,7 +90,7 @@ impl SendQueue {
         }
     }
 
-    /// Three counts of frames: those that wait now, all that were written so far, and all that were
+    /// How many frames are currently queued, how many have been written, and how many have been
     /// dropped.
     pub(crate) fn counts(&self) -> (usize, u64, u64) {
         let waiting = self.lock();

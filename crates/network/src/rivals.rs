@@ -1,7 +1,8 @@
 //! Notices that two nodes use the keys of one member.
 //!
-//! The newest connection of a member replaces the previous one. So two such nodes take the
-//! connection from each other again and again. A restarted or moved node takes it only once.
+//! The newest connection of a member replaces the previous one. So two nodes with the same keys
+//! keep displacing each other. In contrast, a node that has restarted or moved replaces the
+//! connection only once.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,14 +17,14 @@ const MIN_RETURNS: u32 = 2;
 
 #[derive(Debug, Default)]
 pub(crate) struct Rivals {
-    /// The address that lost its connection last, and when.
+    /// The address that most recently lost its connection, and the time of that loss.
     lost: Option<(SocketAddr, Instant)>,
     returns: u32,
 }
 
 impl Rivals {
-    /// Call this when a connection from `new` replaces a working one from `old`. Returns whether
-    /// two nodes compete for the connection.
+    /// Records that a connection from `new` has replaced a working connection from `old`. Returns
+    /// whether two nodes compete for the connection.
     pub(crate) fn replaced(&mut self, old: SocketAddr, new: SocketAddr, now: Instant) -> bool {
         let is_back = |(lost, at)| old != new && lost == new && now.duration_since(at) <= RETURN_LIMIT;
         self.returns = if self.lost.is_some_and(is_back) { self.returns + 1 } else { 0 };

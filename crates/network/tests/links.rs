@@ -1,4 +1,4 @@
-//! Tests endpoints over real sockets: which peers they accept, and whether frames arrive, also
+//! Tests endpoints over real sockets: which peers they accept, and whether frames arrive, including
 //! after a restart.
 
 use bytes::Bytes;
@@ -19,10 +19,10 @@ struct World {
     wrong_addresses: Vec<Option<SocketAddr>>,
     /// The member whose program the others refuse.
     outdated: Option<u16>,
-    /// The member for which the others have only an address without a port.
+    /// The member whose address, as given to the other members, lacks a port.
     unnamed: Option<u16>,
-    /// An optional override, which becomes the only address that the others have for member 1. The
-    /// number counts how often they have asked for the address.
+    /// If the string is set, it is the only address that the other members have for member 1. The
+    /// number counts their lookups of member 1's address.
     moved: Arc<Mutex<(Option<String>, usize)>>,
 }
 
@@ -80,7 +80,7 @@ impl World {
             refuses: Arc::new(|version| (version == "0.1.0").then(|| "it is too old".to_owned())),
         };
         // A closed endpoint releases its socket only when its last task has ended. A new endpoint
-        // at the same address must wait for that.
+        // at the same address must wait until the socket is free.
         let started = async {
             loop {
                 match Network::start(config()) {
@@ -177,8 +177,8 @@ async fn a_member_is_found_at_its_new_address() {
     stop(one).await;
 }
 
-/// Only a few unhandled frames of one member may wait at a node. So a member that floods the node
-/// does not delay the votes of other members.
+/// A node holds only a few unhandled frames per member. So a member that floods the node does not
+/// delay the votes of other members.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_flood_of_one_member_does_not_hold_the_others_up() {
     let world = World::new();
@@ -193,8 +193,7 @@ async fn a_flood_of_one_member_does_not_hold_the_others_up() {
     for _ in 0..10_000 {
         zero.send(target, Stream::Votes, Bytes::from_static(b"junk"));
     }
-    // The test keeps the frames that arrive. They then count as unhandled, like frames that a busy
-    // node has not handled yet.
+    // Hold on to the arriving frames so that they count as unhandled, as they would on a busy node.
     next(&mut at_two, frame).await;
     let mut unread = Vec::new();
     let vote = async {
@@ -323,8 +322,8 @@ async fn strangers_and_members_of_another_ledger_are_refused() {
 }
 
 /// A killed process does not close its connections. The next process with the same key answers
-/// packets on those connections with a stateless reset, so the peer dials again at once and not
-/// after the idle timeout.
+/// packets on those connections with a stateless reset, so the peer dials again at once instead of
+/// waiting for the idle timeout.
 #[test]
 fn a_restarted_member_is_dialled_again_at_once() {
     let runtime = || tokio::runtime::Runtime::new().unwrap();
