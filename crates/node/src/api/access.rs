@@ -14,8 +14,8 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use tonic::Status;
 
-/// To make one answer, the node examines at most this many leaves of the state, since execution
-/// waits in the meantime.
+/// The maximum number of state leaves that the node examines per response. Execution is blocked
+/// during the scan.
 const MAX_LEAVES: usize = 10_000;
 
 impl Service {
@@ -88,7 +88,8 @@ fn access(state: &State, list: Option<&List>) -> v1::Access {
 }
 
 /// Passes the leaves of one page to `take`, which returns `None` for a leaf that does not belong to
-/// the list. Returns where the next page begins.
+/// the list. Returns the key after which the next page starts, or an empty key if this page is the
+/// last.
 fn each(
     state: &State,
     kind: &'static [u8; 2],
@@ -102,8 +103,8 @@ fn each(
             return last.to_vec();
         }
         if take(key, leaf).is_some() {
-            // The 256 bytes stand for the rest of the entry: the key and, for some clients, the
-            // record of the key.
+            // Allow 256 bytes for the rest of the entry: the key and, for some clients, the record
+            // of the key.
             (entries, bytes) = (entries + 1, bytes + leaf.len() + 256);
         }
         last = key;

@@ -1,7 +1,7 @@
 //! The access log: who read what, and which keys, access tokens and TLS handshakes were refused.
 //!
-//! While a call runs, the API adds what it knows to the call's line in the log, with [`reads`],
-//! [`reader`] and [`refused`]. If the log is off, these functions do nothing.
+//! While a call runs, the API adds details to the call's log line through [`reads`], [`reader`] and
+//! [`refused`]. If the log is off, these functions do nothing.
 
 use crate::api::auth::is_public;
 use crate::api::http::is_grpc;
@@ -26,7 +26,7 @@ use std::time::Instant;
 const MAX_CHARS: usize = 1_024;
 
 tokio::task_local! {
-    /// The call that this task answers.
+    /// The API call that the current task is handling.
     static CALL: Arc<Call>;
 }
 
@@ -34,7 +34,7 @@ tokio::task_local! {
 #[derive(Clone, Debug)]
 pub(crate) struct AccessLog(AccessFile);
 
-/// A connection of a client.
+/// A client connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     log: AccessLog,
@@ -130,22 +130,22 @@ fn note(add: impl FnOnce(&mut Noted)) {
     let _ = CALL.try_with(|call| add(&mut call.noted.lock().unwrap_or_else(PoisonError::into_inner)));
 }
 
-/// Notes what the current call reads, for the call's log line.
+/// Adds a description of the data being read to the current call's log line.
 pub(crate) fn reads(what: impl FnOnce() -> Value) {
     note(|noted| noted.read = Some(what()));
 }
 
-/// Notes who owns the access token of the current call, for the call's log line.
+/// Records the owner of the access token in the current call's log line.
 pub(crate) fn reader(key: PublicKey, name: impl FnOnce() -> Option<String>) {
     note(|noted| noted.reader = Some((key, name())));
 }
 
-/// Notes why the node refused the access token of the current call, for the call's log line.
+/// Adds `why`, the reason for refusing the access token, to the current call's log line.
 pub(crate) fn refused(why: &str) {
     note(|noted| noted.refused = Some(cut(why)));
 }
 
-/// Logs that the ledger refuses the transactions of this sender.
+/// Logs that the ledger refuses transactions from `sender`.
 pub(crate) fn refused_sender(sender: &PublicKey, name: impl FnOnce() -> Option<String>) {
     let _ = CALL.try_with(|call| {
         let line = json!({ "key": public_key_to_text(sender), "name": name(), "why": "not registered" });
@@ -153,8 +153,8 @@ pub(crate) fn refused_sender(sender: &PublicKey, name: impl FnOnce() -> Option<S
     });
 }
 
-/// Runs `task` as part of the current call, so that the notes of `task` appear in the call's log
-/// line.
+/// Runs `task` as part of the current call, so that any details that `task` records appear in the
+/// call's log line.
 pub(crate) fn in_call<T>(task: impl Future<Output = T>) -> impl Future<Output = T> {
     let call = CALL.try_with(Arc::clone).ok();
     async move {
@@ -165,7 +165,7 @@ pub(crate) fn in_call<T>(task: impl Future<Output = T>) -> impl Future<Output = 
     }
 }
 
-/// The name under which the ledger registers this key, or last registered it.
+/// The name under which `key` is registered, or was last registered.
 pub(crate) fn name_of(state: &LedgerState, key: &PublicKey) -> Option<String> {
     let text = |leaf: &[u8]| String::from_utf8_lossy(leaf).into_owned();
     let registered = state.get(&StateKey::Client(*key)).or_else(|| state.get(&StateKey::Operator(*key)));

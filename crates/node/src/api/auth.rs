@@ -1,4 +1,4 @@
-//! Checks each request to a private ledger: only the keys in its registry may read.
+//! Authorizes requests to a private ledger, which only registered keys may read.
 
 use crate::api::access_log;
 use crate::api::http::is_grpc;
@@ -18,7 +18,8 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Routes that need no access token, since they reveal nothing of the ledger's content. Submitting
-/// a transaction needs none either: an unregistered sender learns only that it is not registered.
+/// a transaction needs no token either: an unregistered sender learns only that it is not
+/// registered.
 const PUBLIC_ROUTES: [&str; 12] = [
     "/livez",
     "/readyz",
@@ -42,8 +43,8 @@ const REGISTRY_CHECK: Duration = Duration::from_millis(500);
 /// reflection, and the explanations of error codes.
 const PUBLIC_BEGINNINGS: [&str; 2] = ["/grpc.", "/v1/errors/"];
 
-/// Passes a request on if its route is public or its sender may read. Refuses any other request,
-/// and gives the reason.
+/// Forwards `request` to `next` if the route is public or the caller has read access. Refuses any
+/// other request, and gives the reason.
 pub(crate) async fn check(State(shared): State<Arc<Shared>>, request: Request, next: Next) -> Response {
     let path = request.uri().path();
     if is_public(path) {
@@ -52,8 +53,8 @@ pub(crate) async fn check(State(shared): State<Arc<Shared>>, request: Request, n
     let (is_endless, is_grpc) = (ENDLESS_ROUTES.contains(&path), is_grpc(request.headers()));
     if !is_private(&shared) {
         let response = next.run(request).await;
-        // A stream must end when the ledger becomes private. An error response is short and ends by
-        // itself.
+        // A stream must end when the ledger becomes private. An error response needs no such
+        // handling, because it is short and ends by itself.
         return match is_endless && response.status().is_success() {
             true => response.map(|body| end_after(body, became_private(shared), is_grpc)),
             false => response,
@@ -90,8 +91,8 @@ fn is_private(shared: &Shared) -> bool {
     shared.state.read().registry_mode() == RegistryMode::Private
 }
 
-/// Waits until soon after the ledger has become private. Returns the reason with which the node
-/// ends a stream that was opened without an access token.
+/// Completes shortly after the ledger becomes private. Returns the reason to give when ending a
+/// stream that was opened without an access token.
 async fn became_private(shared: Arc<Shared>) -> &'static str {
     while !is_private(&shared) {
         tokio::time::sleep(REGISTRY_CHECK).await;
@@ -99,8 +100,8 @@ async fn became_private(shared: Arc<Shared>) -> &'static str {
     "the ledger has become private; ask again with an access token"
 }
 
-/// Waits until a reader loses the right to read: until its token expires, or until soon after the
-/// ledger has removed or frozen its key. Returns the reason.
+/// Completes when the reader's token expires, or shortly after the ledger removes or freezes `key`.
+/// Returns the reason why the reader lost access.
 async fn lost_right(shared: Arc<Shared>, key: PublicKey, left: Duration) -> &'static str {
     let removed = async {
         while shared.state.read().is_registered(&key) {
@@ -113,7 +114,8 @@ async fn lost_right(shared: Arc<Shared>, key: PublicKey, left: Duration) -> &'st
     }
 }
 
-/// Ends a stream when `end` is ready. A gRPC client finds the reason in the trailers.
+/// Wraps `body` so that the stream ends when the future `end` completes. A gRPC client finds the
+/// reason in the trailers.
 fn end_after(body: Body, end: impl Future<Output = &'static str> + Send + 'static, is_grpc: bool) -> Body {
     let (ended, mut why) = oneshot::channel();
     // `send` fails only if the client has left, so its result does not matter.
@@ -130,14 +132,15 @@ fn end_after(body: Body, end: impl Future<Output = &'static str> + Send + 'stati
 /// Returns the key of a request's access token, and how long the token is still valid.
 ///
 /// # Errors
-/// A text that says why the request has no right to read.
+/// If the request is not authorized to read. The error message gives the reason.
 fn may_read(shared: &Shared, headers: &HeaderMap) -> Result<(PublicKey, Duration), String> {
     let value = headers.get(header::AUTHORIZATION).ok_or("the request has no access token")?;
     let value = value.to_str().map_err(|_| "the access token is not text")?;
     let token = AccessToken::from_header(value).map_err(|error| error.to_string())?;
     let now = wall_millis();
     token.verify(&shared.trust.ledger(), now).map_err(|error| error.to_string())?;
-    // The registry is that of the last executed block, so a removed key loses its access at once.
+    // The check uses the registry as of the last executed block, so a removed key loses its access
+    // at once.
     if !shared.state.read().is_registered(&token.key) {
         return Err(format!(
             "the ledger has not registered the key {}",

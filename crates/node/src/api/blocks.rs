@@ -1,4 +1,5 @@
-//! Stored blocks for clients: a single one, or a stream of all blocks as they are certified.
+//! Serves stored blocks to clients, either singly or as a stream that delivers each block once it
+//! is certified.
 
 use crate::api::access_log;
 use crate::api::service::{Service, with_store};
@@ -35,14 +36,14 @@ impl Service {
         with_store(&self.shared.blocks, |blocks| Ok::<_, std::io::Error>(blocks.first()))
     }
 
-    /// An error message that says that this node lacks the block at `height`, and which blocks the
+    /// The error message for a missing block at `height`. The message also says which blocks this
     /// node has.
     pub(crate) fn lacks(&self, height: Seq) -> String {
         lacks(&self.shared, height)
     }
 
-    /// Streams all blocks from a height on. The node sends a block once it has a certificate of
-    /// that block or a later one.
+    /// Streams all blocks, starting at the height given in `asked`. A block is sent once the node
+    /// has a certificate for that block or a later one.
     pub(crate) fn subscribe(
         &self,
         asked: v1::SubscribeRequest,
@@ -72,7 +73,7 @@ impl Service {
     }
 }
 
-/// An error message that says that this node lacks the block at `height`, and which blocks the node
+/// The error message for a missing block at `height`. The message also says which blocks this node
 /// has.
 fn lacks(shared: &Shared, height: Seq) -> String {
     let first = with_store(&shared.blocks, |blocks| Ok::<_, std::io::Error>(blocks.first()));
@@ -123,7 +124,7 @@ fn stored(shared: &Shared, height: Seq, without_outputs: bool) -> Result<Option<
     }))
 }
 
-/// The same result with an empty output.
+/// Returns `result` with its output cleared.
 fn without_output(mut result: TransactionResult) -> TransactionResult {
     if let TransactionResult::Committed { output } | TransactionResult::Failed { output, .. } = &mut result {
         output.clear();

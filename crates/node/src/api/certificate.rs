@@ -1,5 +1,5 @@
-//! The certificate of the client API. A node loads renewed files without a restart, and warns the
-//! operator before its certificate expires.
+//! The TLS certificate of the client API. A node loads renewed certificate files without a restart,
+//! and warns the operator before its certificate expires.
 
 use crate::api::tls;
 use crate::config::ApiSection;
@@ -15,10 +15,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio_rustls::TlsAcceptor;
 
-/// How often the node looks for renewed files.
+/// How often the node checks whether the TLS files have changed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
-/// The node warns when its certificate is valid for no more than this many days.
+/// The node warns when its certificate expires within this many days.
 const WARNING_DAYS: u64 = 30;
 
 /// A certificate with its key, ready for connections.
@@ -31,8 +31,8 @@ pub(crate) struct Served {
     pub(crate) chain: Vec<CertificateDer<'static>>,
 }
 
-/// TLS with the certificate, the key and the client authorities that the configuration names. If
-/// the files change and the new ones are unusable, the old ones stay in use.
+/// A TLS setup that is loaded from the configured certificate, key and client CA files. If the
+/// files change and the new ones are unusable, the old ones stay in use.
 pub(crate) struct RenewedTls {
     api: ApiSection,
     state: Mutex<State>,
@@ -47,7 +47,7 @@ struct State {
 }
 
 impl RenewedTls {
-    /// Reads the files. `None` if the configuration names no files.
+    /// Reads the TLS files that `api` names. Returns `None` if `api` names no files.
     ///
     /// # Errors
     /// If the files are unusable, or one is missing.
@@ -72,7 +72,7 @@ impl RenewedTls {
         self.state().served.expires_ms
     }
 
-    /// Reads the files again if they have changed.
+    /// Reads the TLS files again if they have changed.
     fn renew(&self) {
         let files = fingerprint(&self.api);
         if self.state().files == files {
@@ -98,8 +98,8 @@ impl RenewedTls {
     }
 
     /// Logs the expiry time of the certificate. If clients that connect to `api` would refuse the
-    /// certificate, also logs why. These lines appear once, and repeat daily while one of them is a
-    /// warning.
+    /// certificate, also logs why. The lines are logged only once, unless one of them is a warning,
+    /// in which case they repeat daily.
     fn log_state(&self, now_ms: u64, api: &str) {
         let mut state = self.state();
         let Some(expires_ms) = state.served.expires_ms else { return };
@@ -128,13 +128,14 @@ impl RenewedTls {
     }
 }
 
-/// The host in the URL of a client API with TLS.
+/// The host part of `api`, which is the URL of a client API that uses TLS.
 fn host(api: &str) -> Option<&str> {
     let (host, _port) = api.strip_prefix("https://")?.rsplit_once(':')?;
     Some(host.trim_start_matches('[').trim_end_matches(']'))
 }
 
-/// The address of this node's client API in the member set, or else in the genesis.
+/// The address of this node's client API. Looks in the member set first, and falls back to the
+/// genesis.
 fn own_api(shared: &Shared) -> String {
     let seats = shared.seats();
     let Some(seat) = seats.seats.get(shared.me.index()) else { return String::new() };
@@ -143,7 +144,7 @@ fn own_api(shared: &Shared) -> String {
     member.map_or(&seat.api, |member| &member.api).clone()
 }
 
-/// Looks for renewed files at each interval, until the epoch ends or the node stops.
+/// Checks for renewed TLS files every `CHECK_INTERVAL`, until the epoch ends or the node stops.
 pub(crate) async fn run(tls: Arc<RenewedTls>, shared: Arc<Shared>) {
     let mut ended = std::pin::pin!(shared.ended());
     let mut ticks = tokio::time::interval(CHECK_INTERVAL);
@@ -163,7 +164,7 @@ pub(crate) async fn run(tls: Arc<RenewedTls>, shared: Arc<Shared>) {
     }
 }
 
-/// A number that changes with the content of the files.
+/// A hash of the TLS files' contents, used to detect changes.
 fn fingerprint(api: &ApiSection) -> u64 {
     let mut hasher = DefaultHasher::new();
     for path in [&api.tls_cert, &api.tls_key, &api.tls_clients].into_iter().flatten() {
@@ -182,7 +183,7 @@ pub(crate) fn expiry_ms(certificate: &[u8]) -> Option<u64> {
 }
 
 /// The warning for the operator, if the certificate of a client API has expired or expires within
-/// 30 days. Both times are in milliseconds since 1970.
+/// 30 days. `expires_ms` and `now_ms` are in milliseconds since 1970.
 pub fn certificate_warning(expires_ms: u64, now_ms: u64) -> Option<String> {
     let expires = time_text(LedgerTime(expires_ms));
     let left_ms = expires_ms.saturating_sub(now_ms);

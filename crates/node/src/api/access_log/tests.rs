@@ -35,7 +35,7 @@ async fn ask(address: SocketAddr, path: &str) {
     tcp.read_to_end(&mut Vec::new()).await.unwrap();
 }
 
-/// A reader cannot forge a log line by putting one into the name of a key.
+/// A reader cannot forge a log line by embedding the line in a key name.
 #[tokio::test]
 async fn a_line_tells_who_read_what() {
     const NAME: &[u8] = b"a\n{\"event\":\"forged\"}\x1b[2K\xc2\x9b";
