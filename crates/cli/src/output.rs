@@ -44,8 +44,8 @@ impl Output {
         matches!(self.format, Format::Json | Format::Jsonl)
     }
 
-    /// Whether a line about a change also names the author of the change. Only JSON documents and
-    /// terminals get names, because scripts split the lines of other output into columns.
+    /// Whether a line about a change also names the author of the change. The name appears only in
+    /// JSON and on a terminal, because scripts split all other output into columns.
     pub(crate) fn shows_names(self) -> bool {
         self.is_json() || std::io::stdout().is_terminal()
     }
@@ -69,8 +69,8 @@ impl Output {
     }
 
     /// Writes to stdout for a command whose whole output is one value. If the format is JSON,
-    /// writes `document`. In other formats, writes `value` byte for byte. On a terminal, a line end
-    /// follows, and [`shown`] encodes `value` if the terminal would not display it unchanged.
+    /// writes `document`. In other formats, writes `value` byte for byte. On a terminal, appends a
+    /// newline, and encodes `value` with [`shown`] if the terminal cannot display the raw bytes.
     pub(crate) fn value(self, document: &Value, value: &[u8]) {
         if self.is_json() || std::io::stdout().is_terminal() {
             self.data(document, || for_terminal(value));
@@ -93,7 +93,8 @@ impl Output {
         self.data(document, || self.rows(Some(columns), rows));
     }
 
-    /// The text of a table. Without `columns`, the rows continue an earlier table.
+    /// Formats `rows` as a table. If `columns` is `None`, omits the headings, so that the rows
+    /// continue an earlier table.
     fn rows(self, columns: Option<&[&str]>, rows: &[Vec<String>]) -> String {
         let rows = rows.iter().map(|row| row.iter().map(|text| cell(text)).collect::<Vec<_>>());
         if self.format == Format::Table && std::io::stdout().is_terminal() {
@@ -114,7 +115,7 @@ impl Output {
         }
     }
 
-    /// Writes a note that begins in bold letters.
+    /// Writes a note that consists of `bold` in bold type, followed by `rest`.
     pub(crate) fn headline(self, bold: &str, rest: &str) {
         if !self.quiet {
             to_stderr(format_args!("{}{rest}", self.strong(bold)));
@@ -155,8 +156,8 @@ fn to_stdout(bytes: &[u8]) -> std::io::Result<()> {
     stdout.flush()
 }
 
-/// Ends the program because it cannot write to stdout. A pipe that the reader has closed, as `head`
-/// does, does not count as an error. A full disk does.
+/// Ends the program because it cannot write to stdout. A full disk counts as an error, but a pipe
+/// closed by its reader (such as `head`) does not.
 fn end_without_output(error: &std::io::Error, document: &Value, as_json: bool) -> ! {
     if error.kind() == std::io::ErrorKind::BrokenPipe {
         std::process::exit(0);
@@ -166,7 +167,7 @@ fn end_without_output(error: &std::io::Error, document: &Value, as_json: bool) -
     std::process::exit(i32::from(failure.exit()))
 }
 
-/// The failure of a command whose answer cannot be written. `document` is the answer.
+/// Returns the failure to report when a command cannot write its answer, `document`.
 fn lost_output(error: &std::io::Error, document: &Value) -> Failure {
     let failure = Failure::new(ErrorCode::Io).what(format!("the output cannot be written: {error}"));
     match (document["outcome"].as_str(), document["txid"].as_str()) {
@@ -180,7 +181,7 @@ fn lost_output(error: &std::io::Error, document: &Value) -> Failure {
     }
 }
 
-/// Ends the program with the help text or the usage error that clap found.
+/// Prints `message`, a help text or usage error from clap, and exits.
 pub(crate) fn end_with(message: &clap::Error) -> ! {
     match message.print() {
         Err(error) if !message.use_stderr() => end_without_output(&error, &Value::Null, false),
@@ -194,7 +195,8 @@ pub(crate) fn to_stderr(text: impl std::fmt::Display) {
     let _ = std::io::stderr().write_all(format!("{text}\n").as_bytes());
 }
 
-/// Bytes as a JSON value: text if they are UTF-8, else an object with their hex digits.
+/// Converts `bytes` to JSON. Valid UTF-8 becomes a string, and anything else becomes an object that
+/// holds the bytes in hex.
 pub(crate) fn bytes(bytes: &[u8]) -> Value {
     match std::str::from_utf8(bytes) {
         Ok(text) => json!(text),
@@ -222,7 +224,7 @@ pub(crate) fn quoted(bytes: &[u8]) -> String {
     }
 }
 
-/// Whether a reader could take this text for bytes that [`shown`] has encoded.
+/// Whether a reader could mistake `text` for an encoding produced by [`shown`].
 fn looks_encoded(text: &str) -> bool {
     let is_hex = |digits: &str| !digits.is_empty() && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
     text.strip_prefix("0x").is_some_and(is_hex)
@@ -243,7 +245,8 @@ pub(crate) fn shell_word(bytes: &[u8]) -> String {
     }
 }
 
-/// A value as text for a terminal, without characters that the terminal acts on.
+/// Formats `value` for a terminal. The result contains no characters that could control the
+/// terminal.
 fn for_terminal(value: &[u8]) -> String {
     let plain = |character: char| matches!(character, '\n' | '\t') || !is_control(character);
     match std::str::from_utf8(value) {
@@ -272,7 +275,7 @@ pub(crate) fn harmless(text: &str) -> String {
     shown
 }
 
-/// The text of a table's cell. Line ends and tabs are escaped, since they would begin another cell.
+/// Formats `text` as a table cell. Escapes newlines and tabs, which would start a new cell.
 fn cell(text: &str) -> String {
     harmless(text).replace('\n', "\\n").replace('\t', "\\t")
 }
@@ -285,7 +288,7 @@ pub(crate) fn short(hash: &str) -> String {
     }
 }
 
-/// A time in RFC 3339, in UTC with milliseconds.
+/// Formats a time as an RFC 3339 timestamp in UTC, with millisecond precision.
 pub(crate) fn time(milliseconds: u64) -> String {
     quorate_proof::genesis_file::time_text(quorate_types::LedgerTime(milliseconds))
 }

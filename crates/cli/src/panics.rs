@@ -11,13 +11,13 @@ use std::sync::OnceLock;
 static DATA: OnceLock<PathBuf> = OnceLock::new();
 
 /// Sends panic reports to `data`, the data directory of the node. By default, reports go to the
-/// temporary directory, which a service or container loses when the node ends.
+/// temporary directory, which may be deleted when a service or container stops.
 pub(crate) fn report_to(data: &Path) {
     DATA.get_or_init(|| data.to_owned());
 }
 
-/// Installs a hook for panics. The hook writes a report to a file, names the file on stderr, and
-/// exits with code 70. The hook ignores panics in applications, since the ledger catches those.
+/// Installs a panic hook that writes a report to a file, prints the file's path to stderr, and
+/// exits with code 70. The hook ignores panics in applications, because the ledger catches them.
 pub(crate) fn install_report() {
     std::panic::set_hook(Box::new(|panic| {
         if quorate_ledger::panics::keep_if_caught(panic) {

@@ -1,10 +1,10 @@
-//! Ends this process when its parent ends, so that no process stays behind.
+//! Ends this process when its parent ends, so that no orphan is left running.
 
 use crate::failure::{Failure, Result};
 use quorate_types::ErrorCode;
 
-/// Makes the kernel kill this process when the thread that started it ends. Fails if the process
-/// `parent` has already ended.
+/// Makes the kernel kill this process when its parent thread exits. Fails if the process `parent`
+/// has already ended.
 pub(crate) fn die_with(parent: u32) -> Result {
     nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL)
         .map_err(|error| Failure::new(ErrorCode::Io).what(format!("prctl: {error}")))?;

@@ -1,4 +1,4 @@
-//! Finds facts about processes in /proc.
+//! Looks up information about processes in /proc.
 
 use std::path::Path;
 
@@ -12,8 +12,8 @@ pub(crate) fn start_time(pid: u32) -> Option<u64> {
     rest.split_whitespace().nth(19)?.parse().ok()
 }
 
-/// Says which process listens on a port of this machine. `None` if /proc does not show the process
-/// to this user.
+/// Describes the local process that listens on `port`. Returns `None` if /proc does not show the
+/// process to this user.
 pub(crate) fn holder_of_port(protocol: &str, port: u16) -> Option<String> {
     let table = std::fs::read_to_string(format!("/proc/net/{protocol}")).ok()?;
     let wanted = format!(":{port:04X}");

@@ -1,4 +1,5 @@
-//! The progress of a long command: a bar on a terminal, else a line every few seconds.
+//! Shows the progress of a long-running command. Draws a bar on a terminal, and prints a line every
+//! few seconds elsewhere.
 
 use crate::output::Output;
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};

@@ -6,11 +6,11 @@ use std::future::Future;
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
-/// How long a finished command waits for its background work. Looking up a host name can take 30 s,
-/// and nothing can interrupt it.
+/// How long a finished command waits for its background work. The wait needs a limit because a host
+/// name lookup can take 30 s and cannot be interrupted.
 const END_LIMIT: Duration = Duration::from_millis(500);
 
-/// Makes a runtime with this number of threads. 0 means one per CPU core.
+/// Builds a runtime with `threads` threads, or with one per CPU core if `threads` is 0.
 pub(crate) fn new(threads: usize) -> Result<Runtime> {
     let mut builder = Builder::new_multi_thread();
     builder.enable_all();
@@ -20,7 +20,7 @@ pub(crate) fn new(threads: usize) -> Result<Runtime> {
     builder.build().map_err(|error| Failure::new(ErrorCode::Io).what(error.to_string()))
 }
 
-/// Runs `work` until it is done. Abandons what `work` has left running in the background.
+/// Runs `work` to completion, then abandons any background tasks that are still running.
 pub(crate) fn run<T>(runtime: Runtime, work: impl Future<Output = T>) -> T {
     let done = runtime.block_on(work);
     runtime.shutdown_timeout(END_LIMIT);

@@ -78,7 +78,7 @@ const CHANGE: Fields = &[
     ("approvals_needed", "integer"),
     ("effective_from", "any"),
 ];
-/// What a key may do at one block.
+/// The access rights of a key as of a given block.
 const RIGHTS: Fields = &[
     ("key", "string"),
     ("name", "any"),
@@ -93,8 +93,8 @@ const RIGHTS: Fields = &[
     ("height", "integer"),
     ("block_time", "time"),
 ];
-/// The client that signed a transaction, and its name; the name is null if the ledger has no name
-/// for the client.
+/// The client that signed a transaction, and that client's name. The name is null if the ledger
+/// does not record one.
 const SENDER: Fields = &[("sender?", "string"), ("sender_name?", "any")];
 const LOCAL: Fields = &[("height", "integer"), ("consistency", "string")];
 /// The fields of a list. `more` says whether there are further entries. To get them, the user
@@ -103,8 +103,8 @@ const LOCAL: Fields = &[("height", "integer"), ("consistency", "string")];
 const LIST: Fields =
     &[("height", "integer"), ("consistency", "string"), ("more", "boolean"), ("next", "any")];
 
-/// Every document: its name and two lists of its fields. The first list can be shared with other
-/// documents.
+/// The name and fields of each document. The fields are split into two lists. The first list can be
+/// shared with other documents.
 const DOCUMENTS: &[(&str, Fields, Fields)] = &[
     (
         "access.change",
@@ -527,7 +527,7 @@ pub(crate) fn names() -> Vec<String> {
     documents.chain(["transaction".to_owned()]).collect()
 }
 
-/// A schema by its name, with or without `quorate.` and `.v1`.
+/// Looks up the schema called `name`. The prefix `quorate.` and the suffix `.v1` are optional.
 pub(crate) fn find(name: &str) -> Option<Value> {
     let name = name.trim_start_matches("quorate.").trim_end_matches(".v1");
     if name == "transaction" {

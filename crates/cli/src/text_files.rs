@@ -1,12 +1,13 @@
-//! Reads the text files that users name.
+//! Reads text files specified by the user.
 
 use crate::failure::{Failure, Result};
 use quorate_types::ErrorCode;
 use quorate_types::text_file::{self, TextFileError};
 use std::path::Path;
 
-/// Reads a text file in any of the forms that editors save; `-` is standard input. Refuses a file
-/// above `text_file::MAX_BYTES`, a size that no hand-written file reaches.
+/// Reads the text file at `path`, or standard input if `path` is `-`. Accepts UTF-8 and UTF-16, in
+/// the forms that editors save. Refuses files larger than `text_file::MAX_BYTES`, which is more
+/// than any hand-written file needs.
 pub(crate) fn read(path: &Path) -> Result<String> {
     read_at_most(path, text_file::MAX_BYTES).map_err(|error| refused(path, &error))
 }

@@ -44,8 +44,8 @@ fn is_stray_option(value: &OsStr, mut arguments: impl Iterator<Item = OsString>)
         && !arguments.any(|argument| argument == "--")
 }
 
-/// Reads a value from a file, or from standard input if the path is `-`. Refuses a file that is too
-/// large for a transaction, without reading it to its end.
+/// Reads a value from a file, or from standard input if the path is `-`. If the file is too large
+/// for a transaction, fails without reading the whole file.
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>> {
     read_at_most(path, limits::MAX_TRANSACTION_BYTES)
 }

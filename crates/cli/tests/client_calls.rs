@@ -1,4 +1,4 @@
-//! The calls of the Rust client against four replicas.
+//! Tests the Rust client's API against four replicas.
 
 use quorate::DevLedger;
 use quorate_client::{
@@ -14,7 +14,7 @@ async fn execute(client: &Client, operations: impl Iterator<Item = Operation>) {
     client.execute(&Operations(operations.collect())).await.unwrap().committed().unwrap();
 }
 
-/// One answer of a gateway has at most 1,000 entries.
+/// A gateway returns at most 1,000 entries per answer, so the client must combine several answers.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lists_and_topics_are_whole() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
@@ -45,12 +45,12 @@ async fn lists_and_topics_are_whole() {
     assert_eq!(client.kv().value("none").await.unwrap(), None);
     let late = client.with_timeout(Duration::ZERO).kv().value("other").await.unwrap_err();
     assert!(matches!(late, ClientError::NotCurrent(3)), "{late}");
-    // A timeout can be as long as the type allows.
+    // Even `Duration::MAX` is a valid timeout.
     let patient = client.with_timeout(Duration::MAX);
     assert!(patient.kv().delete("other").await.unwrap().committed().is_ok());
 }
 
-/// Waits for the next change, and returns its key, and whether the key expired.
+/// Waits for the next change. Returns the changed key and whether that key expired.
 async fn next(changes: &mut quorate_client::Changes) -> (String, bool) {
     let next = tokio::time::timeout(LONG, changes.next()).await.expect("a change in time");
     let (_, change): (u64, Change) = next.unwrap();
@@ -128,8 +128,8 @@ async fn input_outside_of_the_limits_costs_no_transaction() {
     assert_eq!(client.session().take().unwrap().1, before.next(), "no number was used");
 }
 
-/// Operators can make a ledger private later. A client then signs its requests, although the
-/// genesis does not require signed requests.
+/// Operators can make a ledger private after its creation. A client then signs its requests,
+/// although the genesis does not require signed requests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_outcome_can_be_the_first_read_of_a_ledger_that_became_private() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();

@@ -22,7 +22,8 @@ use std::time::{Duration, Instant};
 use tonic::transport::Channel;
 use tower_service::Service;
 
-/// Bytes before each gRPC message: a flag for compression, and the message's length.
+/// The length of the prefix of each gRPC message. The prefix holds a compression flag and the
+/// message length.
 const PREFIX_BYTES: usize = 5;
 
 /// How a liar changes answers. The arguments are the path of the method, an encoded answer, and the
@@ -51,8 +52,8 @@ impl Liar {
         (liar, address)
     }
 
-    /// Takes every complete message out of `buffer`. Returns what the client gets instead: the same
-    /// messages, some of them changed.
+    /// Removes all complete messages from `buffer`, applies the lie to each, and returns the bytes
+    /// to send to the client.
     fn messages(&self, (path, request): (&str, &[u8]), buffer: &mut Vec<u8>) -> Vec<u8> {
         let mut passed_on = Vec::new();
         while buffer.len() >= PREFIX_BYTES {
@@ -128,8 +129,8 @@ fn forge(path: &str, encoded: &[u8], _: &[u8]) -> Option<Vec<u8>> {
             }
         }),
         "GetMark" => changed(encoded, |mark: &mut v1::Mark| mark.executed = 0),
-        // Nothing proves a local read. A client can only notice that the answer belongs to another
-        // request.
+        // A local read has no proof. The only lie that a client can detect is an answer to a
+        // different request.
         "ReadLocal" => changed(encoded, |read: &mut v1::ReadLocalResponse| read.asked_ms -= 1),
         "GetBlock" => changed(encoded, |block: &mut v1::Block| drop(block.txs.pop())),
         _ => None,
@@ -176,7 +177,7 @@ async fn forged_answers_are_refused_with_every_consistency() {
     assert!(matches!(early, ClientError::BadAnswer { .. }), "{early}");
     assert!(lies() >= 4, "the liar changed each answer");
 
-    // The client that also knows honest gateways makes the same reads, and a current read, which
+    // Repeat the reads with the client that also knows honest gateways. Add a current read, which
     // needs a quorum.
     let value = |read: quorate_client::ProvenRead| read.kv(0).unwrap().value;
     let before = lies();
@@ -247,7 +248,7 @@ async fn a_current_read_refuses_an_old_proof() {
     let height = put.done().unwrap().verified.height.get();
     let stale = alone.read_proven(&KEY, Freshness { height, max_age: None }).await.unwrap_err();
     assert!(matches!(stale, ClientError::BadAnswer { .. }), "{stale}");
-    // The block of the old proof is older than this read allows.
+    // This read sets a maximum age that the block in the old proof exceeds.
     let young = Freshness { height: 0, max_age: Some(between.elapsed() + Duration::from_millis(5)) };
     let stale = alone.read_proven(&KEY, young).await.unwrap_err();
     assert!(matches!(stale, ClientError::BadAnswer { .. }), "{stale}");
@@ -283,8 +284,8 @@ async fn x2_a_gateway_with_a_false_clock_cannot_make_an_old_block_look_new() {
     assert!(alone.kv().put("a", "2").await.unwrap().committed().is_ok());
 }
 
-/// The liar has a member's key, and signs that it has executed blocks that do not exist. The other
-/// three members are a quorum, so current reads do not need the liar.
+/// The liar has a member's key, and signs claims to have executed blocks that do not exist. The
+/// other three members are a quorum, so current reads do not need the liar.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn x1_a_member_that_claims_future_blocks_does_not_delay_current_reads_for_long() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
@@ -304,7 +305,7 @@ async fn x1_a_member_that_claims_future_blocks_does_not_delay_current_reads_for_
     let (liar, address) = Liar::start(&ledger.endpoints()[0], Box::new(claim), "nothing").await;
     let (among, _) = among_others_and_alone(&ledger, address).await;
     let start = Instant::now();
-    // These reads need more keys than one request can carry.
+    // Together, the 100 concurrent reads ask for more keys than one request can carry.
     for read in futures_util::future::join_all((0..100).map(|_| among.read_current(&KEY))).await {
         assert_eq!(read.unwrap().kv(0).unwrap().value, b"1");
     }

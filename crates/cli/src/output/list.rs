@@ -1,6 +1,6 @@
 //! Writes a list page by page, so that a command needs memory for only one page. If the command
-//! fails before the last page, the JSON document stays unfinished, so no script can take it for the
-//! whole list.
+//! fails before the last page, the JSON document stays unfinished, so no script can mistake the
+//! output for the whole list.
 
 use super::{Format, Output, escaped};
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 /// A partly written table, or a partly written JSON document with an array.
 pub(crate) struct List<'a> {
     output: Output,
-    /// The column names, until the first page is written.
+    /// The column headings. `None` once the first page has been written.
     columns: Option<&'a [&'a str]>,
     json: JsonList<'a>,
 }
@@ -46,7 +46,7 @@ impl<'a> List<'a> {
     }
 }
 
-/// Makes the text of a JSON object with one long array, piece by piece.
+/// Incrementally serializes a JSON object that contains one long array.
 struct JsonList<'a> {
     is_pretty: bool,
     head: Value,
@@ -55,7 +55,8 @@ struct JsonList<'a> {
 }
 
 impl JsonList<'_> {
-    /// The text from the end of the previous entry to the end of this one.
+    /// Returns the JSON text of `entry`, preceded by a comma. The first entry is preceded by the
+    /// beginning of the document instead.
     fn entry(&mut self, entry: &Value) -> String {
         let before = if self.has_entries { ",".to_owned() } else { self.beginning() };
         self.has_entries = true;

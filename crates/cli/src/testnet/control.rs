@@ -1,5 +1,5 @@
-//! Commands talk to the supervisor of a testnet over a socket in the testnet's directory: one line
-//! of JSON as the request, and one as the answer.
+//! Commands talk to the supervisor of a testnet over a socket in the testnet's directory. Each
+//! request and each answer is one line of JSON.
 
 use crate::failure::{Failure, Result};
 use crate::testnet::links::{LinkState, Rule};
@@ -63,7 +63,7 @@ pub(crate) struct NodeState {
     pub(crate) state: String,
     pub(crate) pid: Option<u32>,
     pub(crate) since_ms: u64,
-    /// How the process ended, if it is down; else empty.
+    /// How the process ended. Empty unless the process is down.
     pub(crate) ended: String,
 }
 
@@ -78,7 +78,7 @@ fn lock_path(dir: &Path) -> PathBuf {
 }
 
 impl Lock {
-    /// Takes the lock, and writes pid and start time into the file.
+    /// Locks `dir`, and writes this process's pid and start time to the lock file.
     pub(crate) fn take(dir: &Path) -> Result<Self> {
         let path = lock_path(dir);
         let io = |error: std::io::Error| Failure::io(&path, &error);
@@ -98,7 +98,7 @@ impl Lock {
     }
 }
 
-/// Whether a supervisor holds the lock of this directory.
+/// Whether a supervisor holds the lock on `dir`.
 pub(crate) fn is_up(dir: &Path) -> bool {
     let Ok(file) = File::open(lock_path(dir)) else { return false };
     match file.try_lock_shared() {
@@ -127,7 +127,7 @@ fn connect(dir: &Path) -> std::io::Result<UnixStream> {
     with_socket_path(dir, |path| UnixStream::connect(path))?
 }
 
-/// Sends a request to the supervisor of a directory, and returns its answer.
+/// Sends `request` to the supervisor of the testnet in `dir`, and returns the answer.
 pub(crate) fn ask(dir: &Path, request: &Request) -> Result<Reply> {
     let stream = connect(dir).map_err(|_| {
         Failure::new(ErrorCode::NotRunning)

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 
-/// The content of testnet.toml, which describes a testnet to the commands.
+/// The contents of testnet.toml, from which commands learn the layout of a testnet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Testnet {
@@ -77,8 +77,8 @@ impl Testnet {
     }
 }
 
-/// Finds `count` addresses whose ports are free for TCP and UDP. The ports are consecutive from
-/// `base` on, or any ports if `base` is 0.
+/// Finds `count` addresses whose ports are free for TCP and UDP. Uses consecutive ports starting at
+/// `base`, or arbitrary ports if `base` is 0.
 fn reserve(address: IpAddr, base: u16, count: u16) -> Result<Vec<SocketAddr>> {
     let mut held = Vec::new();
     let mut places = Vec::new();
@@ -141,8 +141,8 @@ struct ReplicaKeys {
     transport: Ed25519Signer,
 }
 
-/// Creates a testnet in a directory, which must be empty or not exist. Writes no file until the
-/// options are known to be valid.
+/// Creates a testnet in `dir`, which must be empty or not exist. Writes no file until the options
+/// are known to be valid.
 pub(crate) fn create(dir: &Path, plan: &Plan) -> Result<Testnet> {
     if !is_fresh(dir) {
         return Err(Failure::new(ErrorCode::AlreadyInitialised)

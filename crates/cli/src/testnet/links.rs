@@ -2,8 +2,8 @@
 //! socket of the supervisor, which can delay, lose, duplicate and slow down packets in each
 //! direction.
 //!
-//! The supervisor never changes the content of a packet, since QUIC encrypts packets. Of each pair,
-//! the replica with the lower index connects to the other one, so one socket is enough.
+//! The supervisor never changes the content of a packet, since QUIC encrypts packets. One socket
+//! per pair is enough, because only the replica with the lower index opens a connection.
 
 use crate::testnet::layout::Testnet;
 use serde::{Deserialize, Serialize};
@@ -16,8 +16,8 @@ use tokio::net::UdpSocket;
 
 /// Size of the largest UDP packet.
 const PACKET_BYTES: usize = 65_536;
-/// How many source addresses of the connecting replica a link remembers. The replica gets a new
-/// address at each start.
+/// How many source addresses a link remembers. The connecting replica uses a new source address
+/// each time it starts.
 const DIALLER_LIMIT: usize = 8;
 /// How long a packet may queue behind earlier packets on a slow link. The link drops a packet that
 /// would wait longer, like a router whose buffer is full.
@@ -35,13 +35,13 @@ pub(crate) struct Rule {
     pub(crate) jitter_ms: u64,
     pub(crate) loss_percent: f64,
     pub(crate) duplicate_percent: f64,
-    /// Bytes per second; 0: no limit.
+    /// The rate limit in bytes per second, or 0 for no limit.
     pub(crate) rate: u64,
     /// Whether all packets are lost.
     pub(crate) cut: bool,
 }
 
-/// How many packets of one direction were passed on, lost, delayed and sent twice.
+/// How many packets a link has forwarded, dropped, delayed and duplicated in one direction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Counts {
     pub(crate) passed: u64,
@@ -141,7 +141,8 @@ impl Links {
         Ok(Self { table, addresses: Arc::new(addresses), names: Arc::new(names) })
     }
 
-    /// The environment variable that tells a replica to reach the others through these links.
+    /// Returns the environment variable that makes replica `node` connect to its peers through the
+    /// simulated links.
     pub(crate) fn environment(&self, node: usize) -> (&'static str, String) {
         let dialled = self.addresses.iter().filter(|((first, _), _)| *first == node);
         let entries: Vec<String> =
@@ -203,7 +204,7 @@ struct Line {
 }
 
 impl Line {
-    /// Carries packets until the supervisor ends. If the other replica does not run, a socket
+    /// Forwards packets until the supervisor exits. If the receiving replica is down, a socket
     /// operation fails and the packet is lost; QUIC sends the packet's content again.
     async fn carry(self, socket: Arc<UdpSocket>) {
         let mut diallers: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();

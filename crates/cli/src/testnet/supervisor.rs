@@ -1,8 +1,8 @@
 //! The supervisor of a testnet runs the replicas as child processes. The replicas stop when the
-//! supervisor ends, even if it is killed.
+//! supervisor ends, even if the supervisor is killed.
 //!
 //! Each child has its own process group, so Ctrl-C reaches only the supervisor. The kernel kills a
-//! child when the thread that started it ends. The supervisor restarts a replica only when a
+//! child when the child's parent thread exits. The supervisor restarts a replica only when a
 //! command asks for a restart. The supervisor sends signals only to children that it has not yet
 //! reaped, since the pid of such a child cannot belong to another process.
 
@@ -41,7 +41,7 @@ struct Replica {
 pub(crate) enum Ended {
     /// `testnet down` asked the supervisor to stop.
     Asked,
-    /// The supervisor received the signal of this number.
+    /// The supervisor received a signal. The field is the signal number.
     Signal(i32),
 }
 
@@ -52,15 +52,15 @@ pub(crate) struct Supervisor {
     /// replaces the file while the testnet runs, replicas that start afterwards run the new build.
     program: PathBuf,
     replicas: Vec<Replica>,
-    /// The simulated links between the replicas, with `--links`.
+    /// The simulated links between the replicas. `None` without `--links`.
     links: Option<Links>,
     socket: UnixListener,
     _lock: Lock,
 }
 
 impl Supervisor {
-    /// Locks the directory and starts the replicas in `only`, or all if `only` is empty. With
-    /// `links`, the replicas reach each other over simulated links. Call this on the main thread,
+    /// Locks the directory and starts the replicas in `only`, or all if `only` is empty. If `links`
+    /// is true, the replicas reach each other over simulated links. Call this on the main thread,
     /// since the kernel kills the replicas when the thread that started them ends.
     pub(crate) async fn start(dir: &Path, testnet: &Testnet, only: &[usize], links: bool) -> Result<Self> {
         if let Some(none) = only.iter().find(|index| **index >= testnet.node.len()) {
@@ -281,14 +281,14 @@ impl Supervisor {
     }
 }
 
-/// The executable from which to start a replica. This is the file at `path`, so restarting a
-/// replica after a build upgrades the replica. If the file is missing, returns the executable that
+/// The executable from which to start a replica. Normally returns `path`, so a replica that
+/// restarts after a rebuild runs the new build. If the file is missing, returns the executable that
 /// this process is running.
 fn program_at(path: &Path) -> &Path {
     if path.exists() { path } else { Path::new("/proc/self/exe") }
 }
 
-/// Asks a replica to end. A paused replica receives SIGTERM only after SIGCONT.
+/// Asks `replica` to exit. Also sends SIGCONT, because a paused replica cannot handle SIGTERM.
 fn terminate(replica: &Replica) {
     let pid = replica.child.as_ref().and_then(Child::id).and_then(|pid| i32::try_from(pid).ok());
     if let Some(pid) = pid.map(Pid::from_raw) {
