@@ -1,8 +1,9 @@
 //! Elects one leader among the processes that run this program. When the leader exits, elects a new
 //! one.
 //!
-//! Start a ledger as for the example `put_and_read`, then run this program in several terminals:
-//! `cargo run -p quorate-client --example leader -- mynet/genesis.toml mynet/keys/client.pem`.
+//! Start a ledger as described in the example `put_and_read`, then run this program in several
+//! terminals: `cargo run -p quorate-client --example leader -- mynet/genesis.toml
+//! mynet/keys/client.pem`.
 
 use quorate_client::{Client, Operation, Operations};
 use std::error::Error;

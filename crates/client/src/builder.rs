@@ -17,10 +17,11 @@ use std::time::Duration;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 const DEFAULT_VALIDITY: Duration = Duration::from_secs(60);
-/// How long a gateway may take to send the genesis, which has up to 16 MiB.
+/// How long a gateway may take to send the genesis, which can be as large as 16 MiB.
 const GENESIS_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The configuration of a client. [`Client::builder`] makes one, and [`Builder::connect`] uses it.
+/// The configuration of a client. Create it with [`Client::builder`], and finish with
+/// [`Builder::connect`].
 #[derive(Debug, Default)]
 pub struct Builder {
     endpoints: Vec<String>,
@@ -44,8 +45,8 @@ impl fmt::Debug for SessionWarning {
 }
 
 impl Client {
-    /// Starts to configure a client. The client needs a genesis or its hash. To sign transactions,
-    /// it also needs a key.
+    /// Returns a builder for a client. Every client needs either the genesis or the genesis hash.
+    /// To sign transactions, a client also needs a key.
     ///
     /// ```no_run
     /// # async fn example() -> Result<(), quorate_client::ClientError> {
@@ -73,15 +74,15 @@ impl Builder {
         self
     }
 
-    /// Sets the certificate authorities, in PEM, for gateways with `https://`. TLS keeps the
-    /// traffic private. The client checks answers against the genesis with or without TLS.
+    /// Sets the PEM-encoded certificate authorities to trust for `https://` gateways. TLS keeps the
+    /// traffic private. The client checks answers against the genesis whether or not it uses TLS.
     #[must_use]
     pub fn tls_trust(mut self, pem: impl Into<Vec<u8>>) -> Self {
         self.tls.trusted = Some(pem.into());
         self
     }
 
-    /// Does what [`Builder::tls_trust`] does, with the certificates in this PEM file.
+    /// Like [`Builder::tls_trust`], but reads the certificates from the PEM file at `path`.
     ///
     /// # Errors
     /// If the file cannot be read, or has no certificate.
@@ -128,38 +129,38 @@ impl Builder {
     /// Reads a genesis file. The client checks answers against this genesis.
     ///
     /// # Errors
-    /// If the file cannot be read, or its genesis breaks a rule.
+    /// If the file cannot be read, or the genesis is invalid.
     pub fn genesis_file(self, path: impl AsRef<Path>) -> Result<Self, ClientError> {
         Ok(self.genesis(TrustRoot::read_file(path)?))
     }
 
     /// Sets the ledger id, for a client without a genesis file. The client fetches the genesis from
-    /// a gateway, and accepts it only if its hash equals `ledger`.
+    /// a gateway, and accepts only a genesis whose hash equals `ledger`.
     #[must_use]
     pub fn genesis_hash(mut self, ledger: LedgerId) -> Self {
         self.trusted_hash = Some(ledger);
         self
     }
 
-    /// Sets the key that signs transactions. A client without a key can read.
+    /// Sets the key that signs transactions. A client without a key can only read.
     #[must_use]
     pub fn key(mut self, key: Ed25519Signer) -> Self {
         self.key = Some(key);
         self
     }
 
-    /// Reads a key file. This key signs the client's transactions.
+    /// Reads the client's transaction signing key from the file at `path`.
     ///
     /// # Errors
-    /// If the file holds no key, or users other than its owner may read it.
+    /// If the file holds no key, or is readable by anyone but its owner.
     pub fn key_file(self, path: impl AsRef<Path>) -> Result<Self, ClientError> {
         Ok(self.key(Ed25519Signer::read_file(path.as_ref(), None)?))
     }
 
-    /// Reads an encrypted key file. This key signs the client's transactions.
+    /// Reads the client's transaction signing key from the encrypted file at `path`.
     ///
     /// # Errors
-    /// If the file holds no key, users other than its owner may read it, or the passphrase is
+    /// If the file holds no key or is readable by anyone but its owner, or if `passphrase` is
     /// wrong.
     pub fn encrypted_key_file(self, path: impl AsRef<Path>, passphrase: &str) -> Result<Self, ClientError> {
         Ok(self.key(Ed25519Signer::read_file(path.as_ref(), Some(passphrase))?))
@@ -174,8 +175,8 @@ impl Builder {
         self
     }
 
-    /// Does what [`Builder::sessions_in`] does, but tolerates an unusable session file: instead of
-    /// failing, the client calls `warn` and begins a new session.
+    /// Like [`Builder::sessions_in`], but tolerates an unusable session file: instead of failing,
+    /// the client calls `warn` and begins a new session.
     #[must_use]
     pub fn sessions_if_usable_in(
         mut self,
@@ -203,10 +204,11 @@ impl Builder {
         self
     }
 
-    /// Asks every gateway for its status. Succeeds if at least one gateway of this ledger answers.
+    /// Connects the client by asking every gateway for its status. Succeeds if at least one gateway
+    /// of the configured ledger answers.
     ///
     /// # Errors
-    /// If the configuration is incomplete or malformed, no gateway of this ledger answers, or this
+    /// If the configuration is incomplete or malformed, no gateway of the ledger answers, or this
     /// machine's clock is more than ten minutes off.
     ///
     /// # Panics
@@ -235,8 +237,8 @@ impl Builder {
         let ledger = trust.ledger();
         let trust = Trust::new(trust);
         for index in handshake.answered {
-            // A gateway may lie about the epoch. If it cannot prove the members of that epoch, this
-            // call changes nothing.
+            // A gateway may lie about the epoch, so `learn` changes nothing unless the gateway
+            // proves that epoch's membership.
             trust.learn(&mut gateways[index].api(), handshake.epoch).await;
         }
         let session = match (&self.sessions, &self.key) {
@@ -271,8 +273,7 @@ impl Builder {
             .iter()
             .map(|one| Gateway::new(one, &self.tls, &credentials))
             .collect::<Result<_, _>>()?;
-        // All gateways are asked at the same time, so that a gateway that does not answer delays
-        // nothing.
+        // Ask all gateways concurrently, so that an unresponsive one causes no delay.
         let mut asked: FuturesUnordered<_> =
             gateways.iter().map(|gateway| genesis_from(gateway, hash)).collect();
         let mut whys = Vec::new();
@@ -303,8 +304,8 @@ fn certificate_file(
 /// Fetches the genesis from `gateway`, and checks it against `hash`.
 async fn genesis_from(gateway: &Gateway, hash: LedgerId) -> Result<TrustRoot, String> {
     let wrong = |why: String| format!("{}: {why}", gateway.url);
-    // This small request soon shows whether the gateway answers at all. The genesis can take much
-    // longer, since it may list many clients.
+    // This small request soon shows whether the gateway answers at all. Fetching the genesis can
+    // take much longer, since a genesis may list many clients.
     let greet = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
     gateway.ask(HANDSHAKE_TIMEOUT, greet).await.map_err(wrong)?;
     let ask = |mut api: Api| async move { api.get_genesis(v1::GetGenesisRequest {}).await };

@@ -1,4 +1,4 @@
-//! Checks of a caller's input. They run before the client signs, so that a mistake costs neither a
+//! Input validation. The checks run before the client signs, so that a mistake costs neither a
 //! transaction nor one of the session's transaction numbers.
 
 use crate::error::{ClientError, TRANSACTION};
@@ -8,8 +8,8 @@ use std::ops::RangeInclusive;
 /// How many keys one read may ask for.
 pub(crate) const MAX_KEYS: usize = 64;
 
-/// The units of sizes that are not in bytes. Each entry pairs a prefix with a unit. The message of
-/// [`ClientError::TooLarge`] uses the unit if the error's `what` begins with the prefix.
+/// Units for sizes that are not measured in bytes, as (prefix, unit) pairs. The message of
+/// [`ClientError::TooLarge`] uses the unit whose prefix matches the error's `what` field.
 const UNITS: [(&str, &str); 2] = [("the number of ", ""), ("the time ", " ms")];
 
 /// The text of [`ClientError::TooLarge`].
@@ -26,7 +26,7 @@ pub(crate) fn invalid(what: &str, why: String) -> ClientError {
     ClientError::Io(what.to_owned(), std::io::Error::new(std::io::ErrorKind::InvalidInput, why))
 }
 
-/// Checks the length of something that must not be empty.
+/// Checks that `bytes` is neither empty nor longer than `most`.
 fn named(what: &'static str, bytes: &[u8], most: usize) -> Result<(), ClientError> {
     if bytes.is_empty() {
         return Err(invalid(what, format!("it is empty; 1 to {most} bytes are allowed")));
@@ -52,8 +52,8 @@ pub(crate) fn check_operations(operations: &Operations, most: usize) -> Result<(
     at_most(TRANSACTION, operations.0.iter().map(value_bytes).sum(), most)
 }
 
-/// How many bytes the values of an operation have. Values have no limit of their own, but count
-/// towards the size of the transaction.
+/// The total size of the values in `operation`, in bytes. Values have no limit of their own, but
+/// count towards the size of the transaction.
 fn value_bytes(operation: &Operation) -> usize {
     match operation {
         Operation::Put { value, .. } | Operation::PutIfAbsent { value, .. } => value.len(),
@@ -64,8 +64,8 @@ fn value_bytes(operation: &Operation) -> usize {
 }
 
 fn check(operation: &Operation, rules: &RuleSet) -> Result<(), ClientError> {
-    // The ledger accepts an empty key, but other parts of the API cannot name it. So this client
-    // writes no empty key, but can read and delete one.
+    // The ledger accepts an empty key, but other parts of the API cannot refer to one. This client
+    // therefore refuses to write an empty key, but can read and delete one.
     match operation {
         Operation::Put { key, .. } | Operation::PutIfAbsent { key, .. } | Operation::Cas { key, .. } => {
             named("the key", key, rules.max_key_bytes)
@@ -139,7 +139,8 @@ mod tests {
         assert_eq!(error.to_string(), "the number of operations is 1025; at most 1024 are allowed");
     }
 
-    /// The ledger can have an empty key, since a client without this check can write one.
+    /// This client refuses to write an empty key, but the ledger may hold one written by another
+    /// client.
     #[test]
     fn an_empty_key_can_be_read_and_deleted() {
         let operations = vec![Operation::Get { key: Vec::new() }, Operation::Delete { key: Vec::new() }];

@@ -25,7 +25,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The longest timeout. The client shortens longer ones, such as [`Duration::MAX`], to this.
+/// The upper bound on timeouts. The client clamps longer ones, such as [`Duration::MAX`], to this
+/// value.
 const MAX_TIMEOUT: Duration = Duration::from_secs(30 * 365 * 86_400);
 
 /// The deadline of a call that begins now and may take up to `timeout`.
@@ -35,22 +36,23 @@ fn deadline_after(timeout: Duration) -> Instant {
 
 /// A connection to one ledger through several gateways. Clones are cheap and share the connections.
 ///
-/// [`Client::builder`] makes one. All methods take `&self`, so tasks can share a client.
+/// Create a client with [`Client::builder`]. All methods take `&self`, so tasks can share a client.
 #[derive(Clone, Debug)]
 pub struct Client {
     pool: Arc<Pool>,
     key: Option<Ed25519Signer>,
     session: Arc<Session>,
     submitter: Arc<Submitter>,
-    /// The ledger's last answer about the numbers that it accepts in the session.
+    /// The ledger's latest answer about which of the session's transaction numbers it accepts.
     window_answer: Arc<tokio::sync::Mutex<Option<blocked::Answer>>>,
     current_reads: Arc<ReadBatcher>,
     /// How long a call waits for the outcome of a transaction, or for the answers of a quorum.
     timeout: Duration,
-    /// How long any other call may take; `None` if [`Client::with_timeout`] was not called. With
-    /// `None`, each request to a gateway has a time limit, but the call as a whole has none.
+    /// The time limit for calls that `timeout` does not cover; `None` if [`Client::with_timeout`]
+    /// was not called. With `None`, each request to a gateway has a time limit, but the call as a
+    /// whole has none.
     read_timeout: Option<Duration>,
-    /// How long a transaction may still be executed after it was signed.
+    /// How long a transaction stays valid after it is signed.
     valid_for: Duration,
 }
 
@@ -87,29 +89,29 @@ impl Client {
     /// # }
     /// ```
     ///
-    /// A write that takes longer returns [`crate::Outcome::Unknown`], and a read that takes longer
-    /// returns an error. Streams of blocks and changes have no timeout.
+    /// On timeout, a write returns [`crate::Outcome::Unknown`] and a read returns an error. Streams
+    /// of blocks and changes have no timeout.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self { timeout, read_timeout: Some(timeout), ..self.clone() }
     }
 
-    /// Waits for a read, up to the timeout of [`Client::with_timeout`].
+    /// Awaits `read`, and fails if it exceeds the timeout set by [`Client::with_timeout`].
     async fn in_time<T>(&self, read: impl Future<Output = Result<T, ClientError>>) -> Result<T, ClientError> {
         let Some(timeout) = self.read_timeout else { return read.await };
         let late = |_| ClientError::Unreachable(format!("there was no answer within {timeout:?}"));
         tokio::time::timeout(timeout, read).await.map_err(late)?
     }
 
-    /// Returns a client that shares the connections of this one, but signs with another key and in
-    /// another session.
+    /// Returns a client that shares the connections of this one, but signs with `key` and takes
+    /// transaction numbers from `session`.
     #[must_use]
     pub fn signing_as(&self, key: Ed25519Signer, session: Session) -> Self {
         Self { key: Some(key), session: Arc::new(session), window_answer: Arc::default(), ..self.clone() }
     }
 
-    /// The genesis that answers are checked against, and the members of the later epochs that the
-    /// client has needed so far.
+    /// Returns the trust root against which the client checks answers. It holds the genesis, plus
+    /// the membership of each later epoch that the client has needed so far.
     pub fn trust(&self) -> Arc<TrustRoot> {
         self.pool.root()
     }
@@ -119,12 +121,12 @@ impl Client {
         &self.session
     }
 
-    /// The addresses of the gateways, in the order in which the builder got them.
+    /// The addresses of the gateways, in the order in which they were passed to the builder.
     pub fn endpoints(&self) -> impl Iterator<Item = &str> {
         self.pool.gateways.iter().map(|gateway| gateway.url.as_str())
     }
 
-    /// By how many milliseconds the gateways' clocks are ahead of this machine's clock; 0 if the
+    /// How far the gateways' clocks are ahead of the local clock, in milliseconds. Returns 0 if the
     /// difference is at most a minute.
     pub fn clock_ahead_ms(&self) -> i64 {
         self.pool.clock.ahead_ms
@@ -136,8 +138,9 @@ impl Client {
         self.pool.clock.trusted_ms()
     }
 
-    /// Signs a transaction of the application `kv` with the next number of the session. If the
-    /// session is kept in a file, the transaction is stored beside that file before this returns.
+    /// Signs `operations` as a transaction for the `kv` application, using the session's next
+    /// number. If the session is kept in a file, the transaction is stored beside that file before
+    /// this method returns.
     ///
     /// # Errors
     /// If the client has no signing key, the session file cannot be written, or the transaction or
@@ -152,15 +155,15 @@ impl Client {
         Ok(operations.to_payload())
     }
 
-    /// Does what [`Client::sign`] does, for any application.
+    /// Like [`Client::sign`], but signs an arbitrary `payload` for the application `app`.
     ///
     /// # Errors
     /// Those of [`Client::sign`].
     pub fn sign_payload(&self, app: &str, payload: Vec<u8>) -> Result<SignedTransaction, ClientError> {
         let key = self.key.as_ref().ok_or(ClientError::NoKey)?;
         check_application(app)?;
-        // The size is checked before a number is taken. A number that is taken but never used would
-        // block the session: the ledger refuses numbers that are far above an unused one.
+        // Check the size before taking a transaction number. A number that is taken but never used
+        // would block the session: the ledger refuses numbers that are far above an unused one.
         let most = self.trust().genesis().parameters.max_transaction_bytes;
         let draft = self.transaction(app, payload, (SessionId::ZERO, Number::ZERO), key);
         if !draft.within_limits(most) {

@@ -1,6 +1,6 @@
-//! The errors of the client: why a call has no answer. A transaction that did not commit is
-//! reported as an [`crate::Outcome`] instead. [`crate::Outcome::committed`] turns such an outcome
-//! into an error.
+//! The client's errors, which explain why a call produced no answer. A transaction that did not
+//! commit is reported as an [`crate::Outcome`] instead. [`crate::Outcome::committed`] turns such an
+//! outcome into an error.
 
 use crate::checks::too_large;
 use crate::lease::LeaseError;
@@ -14,7 +14,8 @@ use quorate_types::text_file::TextFileError;
 use std::fmt;
 use std::io::ErrorKind;
 
-/// Every error of this crate, for functions that use `?` on calls with different errors.
+/// Any error from this crate. Useful in functions that apply `?` to calls with different error
+/// types.
 ///
 /// `Debug` gives the same text as `Display`, since a program whose `main` returns an error prints
 /// the `Debug` text.
@@ -67,13 +68,13 @@ pub enum ClientError {
     /// A genesis file is malformed.
     #[error("{0}: {1}")]
     GenesisFile(String, GenesisFileError),
-    /// A genesis breaks a rule.
+    /// The genesis violates a validation rule.
     #[error("genesis: {0}")]
     Genesis(String),
-    /// The builder got neither a genesis nor its hash.
+    /// The builder was given neither a genesis nor its hash.
     #[error("no genesis was given to check answers against")]
     NoTrustRoot,
-    /// The builder got no addresses, and the genesis has none.
+    /// The builder was given no gateway addresses, and the genesis lists none.
     #[error("no endpoint was given, and the genesis names none")]
     NoEndpoint,
     /// An address or a TLS certificate is malformed.
@@ -96,12 +97,13 @@ pub enum ClientError {
     OtherLedger {
         /// One of the gateways.
         endpoint: String,
-        /// The ledger id that it reports.
+        /// The ledger id that `endpoint` reports.
         found: String,
         /// The ledger id of the genesis.
         expected: String,
     },
-    /// This machine's clock and the gateways' clocks differ by this many seconds.
+    /// The local clock is too far from the gateways' clocks. The field is the difference in
+    /// seconds.
     #[error("the clock of this machine and those of the gateways are {0} s apart")]
     Clock(u64),
     /// Something is too large for this ledger, so the client has not signed it.
@@ -109,10 +111,10 @@ pub enum ClientError {
     TooLarge {
         /// What is too large: the transaction, or a part of it, such as the key of an operation.
         what: &'static str,
-        /// Its size: a count if `what` begins with "the number of", milliseconds if it begins with
-        /// "the time", else bytes.
+        /// The actual size. It is a count if `what` begins with "the number of", and in
+        /// milliseconds if `what` begins with "the time". All other sizes are in bytes.
         size: usize,
-        /// The greatest size allowed, in the same unit.
+        /// The maximum size, in the same unit as `size`.
         most: usize,
     },
     /// A gateway's answer does not verify.
@@ -132,7 +134,7 @@ pub enum ClientError {
     /// No gateway has what was requested.
     #[error("{0}")]
     NotFound(String),
-    /// Too few members answered a linearizable read. The number is how many must answer: a quorum.
+    /// Too few members answered a linearizable read. The field is the quorum size.
     #[error(
         "fewer than {0} members answered, so the read cannot be proven current; the client must know and \
          reach the gateways of {0} members, or read in a transaction"

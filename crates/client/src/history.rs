@@ -1,4 +1,5 @@
-//! Who wrote a key or a topic, and when: from the newest write back to the oldest.
+//! The write history of keys and topics. A history tells who made each write and when, newest
+//! first.
 
 mod keys;
 mod topics;
@@ -54,9 +55,9 @@ pub struct PastWrite {
     /// The height of the block with the write. For an expiry, this is the first block without the
     /// key.
     pub height: u64,
-    /// The zero-based position of the transaction in that block; `None` for an expiry.
+    /// The zero-based position of the transaction in the block at `height`; `None` for an expiry.
     pub index: Option<u32>,
-    /// The time of that block.
+    /// The time of the block at `height`.
     pub time: LedgerTime,
     /// The client that signed the transaction. For an expiry, this is the client that chose when
     /// the key expires.
@@ -69,9 +70,9 @@ pub struct PastWrite {
 }
 
 impl Client {
-    /// Reads one key of the newest state. If the client knows too few gateways to find out which
+    /// Reads `key` from the newest state. If the client knows too few gateways to find out which
     /// state is the newest, it reads the newest state of one gateway. That state is proven too, but
-    /// can be older.
+    /// may be stale.
     async fn read_newest(&self, key: StateKey<'_>) -> Result<ProvenRead, ClientError> {
         match self.read_current(&[key]).await {
             Err(ClientError::NotCurrent(_)) => self.read_proven(&[key], Freshness::default()).await,

@@ -22,8 +22,8 @@ impl Client {
 
 /// Keys and values.
 ///
-/// [`Kv::value`], [`Kv::list`] and [`Kv::watch`] only read. Each other call submits one
-/// transaction, which the ledger orders with all others, and returns its outcome.
+/// [`Kv::value`], [`Kv::list`] and [`Kv::watch`] only read. Every other method submits one
+/// transaction and returns its outcome. The ledger puts all transactions in a total order.
 ///
 /// ```no_run
 /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -53,8 +53,8 @@ impl Kv<'_> {
         Ok(read.kv(0).map(|stored| stored.value))
     }
 
-    /// Reads all keys with `prefix` and their values, in the order of the keys. An empty prefix
-    /// stands for all keys.
+    /// Reads all keys that start with `prefix`, together with their values, in key order. An empty
+    /// prefix matches all keys.
     ///
     /// The list includes every write that was acknowledged before this call. The list is not a
     /// snapshot: while the client reads, later writes may change the keys that it has not read yet.
@@ -67,17 +67,19 @@ impl Kv<'_> {
         self.client.list_keys(prefix.as_ref()).await
     }
 
-    /// Streams every change of keys with `prefix`, beginning with the block at height `from`. The
-    /// first block has height 1. Past changes come at once, later ones when they are committed.
+    /// Streams every change to the keys that start with `prefix`, beginning with the block at
+    /// height `from`. The first block has height 1. The stream yields past changes immediately, and
+    /// new changes as they are committed.
     ///
-    /// A key that expires is a change too: its value is `None`, and [`crate::Change::is_expiry`] is
-    /// true. The expiry comes with the first block whose state no longer has the key. If `from` is
-    /// in the past, the expiries of keys that were set long before block `from` may be missing.
+    /// The expiry of a key also counts as a change. In that case the value is `None`, and
+    /// [`crate::Change::is_expiry`] is true. The expiry comes with the first block whose state no
+    /// longer has the key. If `from` is in the past, the stream may miss the expiries of keys that
+    /// were set long before block `from`.
     pub fn watch(&self, prefix: impl Into<Vec<u8>>, from: u64) -> Changes {
         self.client.changes(prefix.into(), from)
     }
 
-    /// Tells who wrote a key, and when, newest write first.
+    /// Returns the writes to `key`, newest first, each with its author and time.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -89,8 +91,8 @@ impl Kv<'_> {
     /// # }
     /// ```
     ///
-    /// The client reads all blocks between two writes. So a write that is a million blocks old
-    /// costs the transfer of a million blocks.
+    /// The client reads all blocks between two writes. Finding a write that is a million blocks old
+    /// therefore downloads a million blocks.
     pub fn history(&self, key: impl Into<Vec<u8>>) -> KeyHistory {
         KeyHistory::new(self.client.clone(), key.into())
     }
@@ -107,8 +109,8 @@ impl Kv<'_> {
         self.execute(Operation::Put { key: key.into(), value: value.into() }).await
     }
 
-    /// Sets a key that expires when `lasts` has passed since the time of the transaction's block.
-    /// [`Kv::watch`] also reports the expiry as a change.
+    /// Sets `key` with a time to live of `lasts`, measured from the time of the transaction's
+    /// block. [`Kv::watch`] also reports the expiry as a change.
     ///
     /// # Errors
     /// Those of [`Client::execute`].
@@ -124,7 +126,7 @@ impl Kv<'_> {
         self.client.execute(&Operations(vec![Operation::Put { key, value }, expire])).await
     }
 
-    /// Sets a key if it is absent. Else the transaction fails.
+    /// Sets `key` if it is absent. If the key exists, the transaction fails.
     ///
     /// # Errors
     /// Those of [`Client::execute`].
@@ -159,7 +161,7 @@ impl Kv<'_> {
         self.execute(Operation::Cas { key: key.into(), expected, value: value.into() }).await
     }
 
-    /// Deletes a key. The transaction also commits if the key is absent.
+    /// Deletes a key. The transaction commits even if the key is absent.
     ///
     /// # Errors
     /// Those of [`Client::execute`].
@@ -204,8 +206,8 @@ impl Topic<'_> {
         self.read_from(0).await
     }
 
-    /// Tells who appended each entry, and when, newest entry first. Each entry is proven by the
-    /// receipt of its transaction, so this costs one request for each transaction.
+    /// Returns the entries, newest first, each with its author and time. Each entry is proven by
+    /// its transaction's receipt, so reading the history costs one request for each transaction.
     pub fn history(&self) -> TopicHistory {
         TopicHistory::new(self.client.clone(), self.name.clone())
     }

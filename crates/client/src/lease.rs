@@ -1,15 +1,17 @@
 //! Leases: a lease gives a name to one holder at a time. Locks and leader elections use leases.
 //!
-//! A lease ends at a moment of ledger time, or when the holder releases it. The ledger decides who
-//! holds a lease. A holder that acts outside the ledger must watch its own clock, and stop before
-//! the ledger gives the name to another holder. A holder that stops at [`HeldLease::until`] stops
-//! early enough, as long as clocks differ by less than the ledger's `max-clock-skew`.
+//! A lease ends when the ledger's time reaches its deadline, or when the holder releases it. The
+//! ledger decides who holds a lease. A holder that acts outside the ledger must watch its own
+//! clock, and stop before the ledger gives the name to another holder. Stopping by
+//! [`HeldLease::until`] is early enough, as long as clocks differ by less than the ledger's
+//! `max-clock-skew`.
 //!
 //! A lease can also end while the holder's machine is suspended. On Linux, the holder notices the
-//! suspension. But a process that was stopped, or whose virtual machine was paused, may go on
-//! although its lease is over. Only the fencing token stops such a process: each new holder gets a
-//! greater token, and the protected resource refuses any token below the greatest that it has seen.
-//! If the resource is the ledger itself, [`LeaseGuard::guard`] makes the ledger check the token.
+//! suspension. But a process that was stopped, or whose virtual machine was paused, may keep
+//! working after its lease has expired. Only the fencing token stops such a process: each new
+//! holder gets a greater token, and the protected resource refuses any token below the greatest
+//! that it has seen. If the resource is the ledger itself, [`LeaseGuard::guard`] makes the ledger
+//! check the token.
 
 mod clock;
 
@@ -42,7 +44,8 @@ pub type Held = HeldLease;
 #[deprecated(note = "renamed to `LeaseGuard`")]
 pub type Kept = LeaseGuard;
 
-/// Why it is not known whether a lease is held. `Debug` gives the same text as `Display`.
+/// Why a lease operation could not determine who holds the lease. `Debug` gives the same text as
+/// `Display`.
 #[derive(thiserror::Error)]
 pub enum LeaseError {
     /// The transaction could not be submitted.
@@ -56,7 +59,7 @@ pub enum LeaseError {
         /// The longest duration allowed.
         most: Duration,
     },
-    /// The transaction has no receipt that decides who holds the lease.
+    /// The client got no receipt that shows who holds the lease.
     #[error("it is not known who has the lease: the transaction {0}")]
     Undecided(Box<Outcome>),
 }
@@ -99,8 +102,7 @@ pub enum Taken {
 pub enum Renewed {
     /// The lease is renewed: it ends later than before.
     Held(HeldLease),
-    /// The lease is over. The value is the lease of the candidate that has the name now, if there
-    /// is one.
+    /// The lease is over. The field is the current holder's lease, or `None` if the name is free.
     Lost(Option<Lease>),
 }
 
@@ -125,9 +127,10 @@ impl HeldLease {
         self.lease.fence
     }
 
-    /// Until when the holder may act, unless it renews the lease. The client counts the duration
-    /// from the moment before it sent the request, and subtracts a margin for clock error. On
-    /// Linux, each suspension of the machine makes the result earlier.
+    /// The deadline by which the holder must stop acting, unless it renews the lease. The client
+    /// counts the duration from the moment before it sent the request, and subtracts a margin for
+    /// clock error. On Linux, the returned `Instant` moves earlier each time the machine is
+    /// suspended.
     pub fn until(&self) -> Instant {
         self.asked.after(self.lasts)
     }
@@ -151,7 +154,7 @@ pub struct LeaseGuard {
     /// The lease after the last renewal; `None` if it is lost.
     held: watch::Receiver<Option<HeldLease>>,
     renewals: JoinHandle<()>,
-    /// Announces each suspension of the machine as a change of `held`.
+    /// The task that notifies the watchers of `held` whenever the machine has been suspended.
     suspensions: JoinHandle<()>,
 }
 
@@ -167,13 +170,14 @@ impl LeaseGuard {
         Operation::Guard { name: self.candidate.name.clone(), fence: self.lease.fence }
     }
 
-    /// Until when the holder may act according to the last renewal; `None` if the lease is lost.
+    /// The deadline by which the holder must stop acting, as of the latest renewal. Returns `None`
+    /// if the lease is lost.
     pub fn until(&mut self) -> Option<Instant> {
         self.held.borrow_and_update().as_ref().map(HeldLease::until)
     }
 
-    /// Waits until [`LeaseGuard::until`] would return a value that differs from the one it returned
-    /// last.
+    /// Waits until the result of [`LeaseGuard::until`] has changed since that method was last
+    /// called.
     pub async fn changed(&mut self) {
         if self.held.changed().await.is_err() {
             // The renewals have ended, so the value never changes again.
@@ -216,7 +220,7 @@ impl Drop for LeaseGuard {
 
 /// Renews a lease until it is lost, and sends each renewed lease to `latest`.
 async fn renew(candidate: Candidate, mut held: HeldLease, latest: watch::Sender<Option<HeldLease>>) {
-    // The interval counts from the request for the lease, so that a slow answer does not delay the
+    // The interval starts when the lease was requested, so that a slow answer does not delay the
     // next renewal.
     let every = candidate.lasts / RENEWALS;
     let until = held.until();
@@ -234,15 +238,15 @@ async fn renew(candidate: Candidate, mut held: HeldLease, latest: watch::Sender<
                 latest.send_replace(None);
                 return;
             }
-            // It is not known whether the renewal took effect. Even if it did not, the lease still
-            // has its previous end.
+            // It is not known whether the renewal took effect. Even if it did not, the lease
+            // remains valid until its previous deadline.
             Err(_) => {}
         }
     }
 }
 
-/// A process that wants a name. The ledger treats each candidate as a different holder, even if
-/// several use the same key.
+/// A process that competes for the lease on a name. The ledger treats each candidate as a different
+/// holder, even if several use the same key.
 #[derive(Clone, Debug)]
 pub struct Candidate {
     client: Client,
@@ -253,15 +257,15 @@ pub struct Candidate {
 }
 
 impl Client {
-    /// Makes a candidate for `name` whose leases last for `lasts`. `about` describes the candidate
-    /// to people. Anything beyond its first 255 bytes is cut off.
+    /// Creates a candidate for the lease on `name`. `lasts` is the lease duration. `about` is a
+    /// human-readable description of the candidate, and is truncated to 255 bytes.
     ///
     /// # Errors
     /// If `name` is empty or too long, or `lasts` is out of range. `lasts` must be at least twice
     /// the margin for clock error, and at most a day.
     ///
     /// # Panics
-    /// If the system gives no randomness.
+    /// If the system cannot provide random numbers.
     pub fn candidate(
         &self,
         name: impl Into<Vec<u8>>,
@@ -361,12 +365,12 @@ impl Candidate {
         &self.name
     }
 
-    /// Takes the name if it is free. After an error, the caller may call this again: if the first
-    /// attempt succeeded, the ledger reports this candidate as the holder.
+    /// Takes the name if it is free. It is safe to retry after an error: if the first attempt
+    /// succeeded, the ledger reports this candidate as the holder.
     ///
     /// # Errors
     /// Those of [`Client::execute`], and [`LeaseError::Undecided`] if the transaction has no
-    /// receipt. Then it is not known whether this candidate holds the name.
+    /// receipt. After such an error, this candidate may or may not hold the name.
     pub async fn take(&self) -> Result<Taken, LeaseError> {
         let asked = self.now();
         let decision = decide(&self.client, vec![self.acquire()]).await?;
@@ -387,7 +391,7 @@ impl Candidate {
     }
 
     /// Waits until the holder of `lease` has released it, or until the lease should have expired.
-    /// Then a new attempt is likely to succeed. `left` is how long the lease still lasts. While the
+    /// Then a new attempt is likely to succeed. `left` is the time remaining on `lease`. While the
     /// candidate waits, it reads the lease every second. Such a read needs a quorum of members, but
     /// no transaction.
     pub async fn wait(&self, mut lease: Lease, left: Duration) {
@@ -413,7 +417,7 @@ impl Candidate {
     ///
     /// # Errors
     /// Those of [`Client::execute`], and [`LeaseError::Undecided`] if the transaction has no
-    /// receipt. Even then, the lease does not end earlier than without this call.
+    /// receipt. A failed renewal never shortens the lease.
     pub async fn renew(&self, held: &HeldLease) -> Result<Renewed, LeaseError> {
         let asked = self.now();
         let decision = decide(&self.client, vec![held.guard(self.name.clone()), self.acquire()]).await?;

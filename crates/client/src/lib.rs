@@ -1,10 +1,10 @@
 //! Rust client for Quorate ledgers: signs transactions, submits them, and reads the ledger.
 //!
 //! A [`Client`] talks to several gateways and trusts none of them. It checks every answer against
-//! the genesis of the ledger. It sends a transaction to one gateway first. As long as no outcome
-//! arrives, it sends the same bytes to other gateways, which is safe, since the ledger executes a
-//! transaction at most once. The client reports a transaction as executed only with a receipt that
-//! verifies.
+//! the genesis of the ledger. It sends a transaction to one gateway first. Until an outcome
+//! arrives, the client keeps resending the same bytes to other gateways. Resending is safe because
+//! the ledger executes a transaction at most once. The client reports a transaction as executed
+//! only with a receipt that verifies.
 //!
 //! # Write and read
 //!
@@ -25,7 +25,7 @@
 //!
 //! A call that writes returns an [`Outcome`]: the transaction committed, it failed, or its outcome
 //! is not known yet. [`Outcome::committed`] turns every outcome except a commit into an error.
-//! After a timeout the transaction may still commit: then ask for its outcome with
+//! After a timeout the transaction may still commit, so ask for its outcome with
 //! [`Client::outcome`] before you repeat the write.
 //!
 //! # What a read guarantees
@@ -64,8 +64,8 @@
 //! ```
 //!
 //! [`Client::lock`] takes a lock, [`Client::blocks`] streams all blocks, and
-//! [`Client::with_timeout`] limits a single call. The crate logs with `tracing`. The folder
-//! `examples` has complete programs.
+//! [`Client::with_timeout`] sets a timeout for a single call. The crate logs with `tracing`. The
+//! folder `examples` has complete programs.
 
 #![warn(missing_docs)]
 

@@ -1,4 +1,4 @@
-//! Reading the ledger: from one node's state, with a proof, linearizably, and block after block.
+//! The ways to read the ledger: local reads, proven reads, linearizable reads and block streams.
 
 mod block;
 mod blocks;

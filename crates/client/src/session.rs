@@ -1,8 +1,8 @@
-//! The session of a client: it gives each transaction a number that no other transaction uses.
+//! Client sessions. A session gives each transaction a number that no other transaction uses.
 //!
-//! A session can be kept in a file. Then each number is durable before it is used, and transactions
+//! A session can be kept in a file. Then each number is durable before it is used. Transactions
 //! without an outcome are stored beside the file, so that the same bytes can be submitted again.
-//! Several processes may share the file, since a process locks it while it takes a number.
+//! Several processes may share the file, since each process locks the file while taking a number.
 
 use quorate_types::{
     LedgerId, Number, PublicKey, SessionId, Signature, SignedTransaction, Transaction, TransactionId,
@@ -75,13 +75,13 @@ impl Session {
     /// Starts a new session that is kept only in memory.
     ///
     /// # Panics
-    /// If the system gives no randomness.
+    /// If the system cannot provide random numbers.
     pub fn random() -> Self {
         Self(Kind::Memory { id: Mutex::new(random()), next: AtomicU64::new(0) })
     }
 
-    /// The session of one sender on one ledger, kept in a file in `directory`. The directory is
-    /// created if it is missing.
+    /// Opens the session of `sender` on `ledger`, which is kept in a file in `directory`. The
+    /// directory is created if it is missing.
     ///
     /// # Errors
     /// If the directory cannot be written, or the file belongs to another sender or ledger.
@@ -91,9 +91,9 @@ impl Session {
         Ok(session)
     }
 
-    /// Does what [`Session::in_directory`] does, but opens the file only when a transaction is
-    /// signed. If the file cannot be used then, calls `warn` and continues with a session in
-    /// memory. Replaces a damaged file.
+    /// Like [`Session::in_directory`], but opens the file only when a transaction is signed. If the
+    /// file cannot be used then, calls `warn` and continues with a session in memory. Replaces a
+    /// damaged file.
     pub(crate) fn in_usable_directory(
         directory: &Path,
         ledger: LedgerId,
@@ -114,8 +114,8 @@ impl Session {
         otherwise.memory.get().map(|memory| &**memory)
     }
 
-    /// Replaces the file by a session in memory, if [`Session::in_usable_directory`] made this
-    /// session. Otherwise returns `error`.
+    /// Falls back from the file to an in-memory session. Only sessions created by
+    /// [`Session::in_usable_directory`] can fall back; all others return `error`.
     fn replace(&self, error: SessionError) -> Result<&Self, SessionError> {
         let Kind::File { otherwise: Some(otherwise), .. } = &self.0 else { return Err(error) };
         Ok(otherwise.memory.get_or_init(|| {
@@ -124,8 +124,8 @@ impl Session {
         }))
     }
 
-    /// Takes the next unused number. If the session is kept in a file, the number is marked as used
-    /// there before this returns.
+    /// Takes the next unused number. If the session is kept in a file, this method records the
+    /// number in the file before returning.
     ///
     /// # Errors
     /// If the file cannot be read or written.
@@ -155,9 +155,9 @@ impl Session {
         }
     }
 
-    /// Starts a new session, since the ledger refuses further numbers of the session `full`. Does
-    /// nothing if `full` is no longer the current session: several transactions in flight may call
-    /// this for the same session.
+    /// Starts a new session to replace `full`, a session in which the ledger accepts no more
+    /// numbers. Does nothing if `full` is no longer the current session, because several
+    /// transactions in flight may try to replace the same session.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -186,7 +186,7 @@ impl Session {
         }
     }
 
-    /// Reads and changes the file under its lock, and makes the change durable.
+    /// Locks the session file, applies `change` to its contents, and makes the result durable.
     fn update(&self, change: impl FnOnce(&mut Stored)) -> Result<(), SessionError> {
         let Kind::File { path, ledger, sender, otherwise } = &self.0 else { return Ok(()) };
         let io = |error| SessionError::Io(path.clone(), error);
@@ -230,7 +230,7 @@ impl Session {
         Ok(())
     }
 
-    /// Stores a transaction until its outcome is known. The transaction is durable when this
+    /// Stores a transaction until its outcome is known. The transaction is durable when this method
     /// returns. A session in memory stores nothing.
     ///
     /// # Errors
@@ -257,8 +257,8 @@ impl Session {
     }
 }
 
-/// Creates a directory and its missing parents. Only their owner may read them, since the
-/// transactions in the directory may be those of a private ledger.
+/// Creates `directory` and any missing parents. Only the owner may read the new directories,
+/// because they may hold transactions of a private ledger.
 fn create_private(directory: &Path) -> std::io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(directory)
 }

@@ -1,4 +1,4 @@
-//! From a signed transaction to its proven outcome.
+//! Submits signed transactions and obtains their proven outcomes.
 
 mod not_committed;
 mod outcome;

@@ -12,7 +12,7 @@ use quorate_client::{
 };
 use std::time::Duration;
 
-/// Types of parameters and results, which a program can keep in a type of its own.
+/// Checks that a program can store the API's parameter and result types in its own struct.
 #[allow(dead_code)]
 struct Stored {
     ledger: LedgerId,

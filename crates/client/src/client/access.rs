@@ -24,7 +24,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Client {
-    /// The clients and operators of the ledger, and what they may do.
+    /// Returns a handle for inspecting and changing the ledger's clients, operators and their
+    /// rights.
     pub fn access(&self) -> Access<'_> {
         Access { client: self }
     }
@@ -33,7 +34,7 @@ impl Client {
 /// The clients, the operators and the settings of a ledger.
 ///
 /// An operator proposes changes with [`Access::propose`]. They take effect once enough operators
-/// have approved them. The ledger must follow version 3 of its rules or a later one.
+/// have approved them. The ledger must follow version 3 or later of the rules.
 ///
 /// ```no_run
 /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -54,8 +55,8 @@ pub struct Access<'c> {
 }
 
 impl Access<'_> {
-    /// Proves what a key may do. The answer includes every change that was acknowledged before this
-    /// call.
+    /// Returns the rights of `key`, verified by a proof. The answer includes every change that was
+    /// acknowledged before this call.
     ///
     /// # Errors
     /// Those of [`Client::read_current`].
@@ -66,9 +67,8 @@ impl Access<'_> {
             .map_err(|error| ClientError::Unreachable(format!("the state cannot be read: {error}")))
     }
 
-    /// Does what [`Access::rights`] does, and returns the proof. [`KeyProof::to_json`] writes the
-    /// proof as a file, which anybody can check with [`KeyProof::verify`] or
-    /// `quorate receipt verify`.
+    /// Like [`Access::rights`], but returns the proof. [`KeyProof::to_json`] writes the proof as a
+    /// file, which anybody can check with [`KeyProof::verify`] or `quorate receipt verify`.
     ///
     /// # Errors
     /// Those of [`Client::read_current`].
@@ -78,7 +78,7 @@ impl Access<'_> {
         Ok(KeyProof { key, state: read.state, handovers })
     }
 
-    /// The proposal with `id`, if it still waits for approvals. The client looks for it in a
+    /// Returns the proposal `id` if it is still awaiting approvals. The client looks for it in a
     /// certified state at `height` or later. `None` means that the proposal has taken effect, has
     /// expired, was withdrawn, or was never made.
     ///
@@ -96,9 +96,9 @@ impl Access<'_> {
         Ok(pending.filter(|pending| time <= pending.until))
     }
 
-    /// Proposes changes, with the key of an operator. The ledger makes all of them or none. The
-    /// transaction id in the outcome is also the id of the proposal. Other operators need this id
-    /// to approve the proposal.
+    /// Proposes `changes`, which the ledger applies atomically. The client must sign with an
+    /// operator's key. The transaction id in the outcome is also the id of the proposal. Other
+    /// operators need this id to approve the proposal.
     ///
     /// If the ledger refuses the changes, the outcome is [`Outcome::Failed`], and
     /// [`crate::ProvenOutcome::refusal`] says why.
@@ -109,7 +109,8 @@ impl Access<'_> {
         self.submit(AccessRequest::Propose { changes }.to_payload()).await
     }
 
-    /// Approves a proposal, with the key of another operator.
+    /// Approves `proposal`. The client must sign with the key of an operator other than the
+    /// proposer.
     ///
     /// # Errors
     /// Those of [`Client::execute`].
@@ -117,7 +118,7 @@ impl Access<'_> {
         self.submit(Governance::Approve { proposal, ready: None }.to_payload()).await
     }
 
-    /// Takes back a proposal, with the key of the operator that made it.
+    /// Withdraws `proposal`. The client must sign with the proposer's key.
     ///
     /// # Errors
     /// Those of [`Client::execute`].
@@ -126,9 +127,9 @@ impl Access<'_> {
     }
 
     /// Replaces the key of this client by `next`. A signature by `next` proves that the owner of
-    /// the new key agrees. If `at_once` is true, the present key becomes invalid at once. Otherwise
-    /// the present key can send transactions for one more hour. A client can replace its key once
-    /// an hour.
+    /// the new key agrees. If `at_once` is true, the old key becomes invalid immediately. If it is
+    /// false, the old key can send transactions for one more hour. A client can replace its key
+    /// once an hour.
     ///
     /// This client keeps signing with the old key. To sign with the new key, see
     /// [`Client::signing_as`].
@@ -149,15 +150,15 @@ impl Access<'_> {
         self.client.submit(self.client.sign_payload(governance::APP, payload)?).await
     }
 
-    /// Waits until every gateway that answers has executed the block at `height`, and so knows the
-    /// changes up to that block. Returns the addresses of the gateways that have not executed the
-    /// block within the client's timeout.
+    /// Waits until every responsive gateway has executed the block at `height`, and therefore knows
+    /// all changes up to that block. Returns the addresses of the gateways that have not executed
+    /// the block within the client's timeout.
     pub async fn settle(&self, height: u64) -> Vec<String> {
         let ask = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
         let settled = self.client.pool.gateways.iter().map(|gateway| async move {
             let executed = async {
-                // The client does not wait for a gateway that does not answer, since this gateway
-                // takes no transactions either.
+                // There is no need to wait for an unresponsive gateway, because it does not accept
+                // transactions either.
                 while gateway.ask(STATUS_TIMEOUT, ask).await.is_ok_and(|status| status.executed < height) {
                     tokio::time::sleep(POLL_INTERVAL).await;
                 }

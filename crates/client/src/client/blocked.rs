@@ -1,21 +1,22 @@
-//! Finding out that the ledger would refuse the next number of a session.
+//! Detects when the ledger would refuse a session's next transaction number.
 //!
 //! [`crate::submit`] knows the numbers that this client has taken and not used. But another process
 //! may share the session and have left a number unused, or the ledger may have removed a session
-//! that was idle for long. So the client also asks the ledger from time to time.
+//! after a long idle period. So the client also asks the ledger from time to time.
 
 use super::Client;
 use crate::read::{Freshness, read_keys};
 use quorate_types::{SessionId, SessionLeaf, StateKey, Transaction};
 use std::time::{Duration, Instant};
 
-/// How long the ledger may take to answer. Without an answer, the client sends the transaction.
+/// How long the ledger may take to answer. If no answer arrives in time, the client sends the
+/// transaction anyway.
 const ANSWER_LIMIT: Duration = Duration::from_secs(1);
 /// How long the client relies on an answer before it asks again.
 const ANSWER_LASTS: Duration = Duration::from_secs(600);
 
-/// The ledger's last answer: the ledger accepts the numbers of this session below `until`. Before
-/// the client uses a number that is not below `until`, it asks again.
+/// The ledger's latest answer, which says that the session may use numbers below `until`. The
+/// client asks again before it uses `until` or a higher number.
 #[derive(Debug)]
 pub(super) struct Answer {
     session: SessionId,

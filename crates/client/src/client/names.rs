@@ -9,7 +9,7 @@ use quorate_crypto::Signer;
 use quorate_types::{KeyRecord, OperatorRecord, PublicKey, StateKey};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many leaves of the state can have the name of a key: see [`leaves_of`].
+/// How many state leaves may hold a key's name. See [`leaves_of`].
 const LEAVES: usize = 4;
 
 impl Client {
@@ -18,14 +18,14 @@ impl Client {
         self.key.as_ref().map(Signer::public_key)
     }
 
-    /// The names of clients, operators and members, by their keys. The result includes replaced and
-    /// removed keys, but not keys that never had a name.
+    /// Looks up the name of the client, operator or member that owns each of `keys`. The result
+    /// includes replaced and removed keys, but not keys that never had a name.
     ///
     /// Names that are in the genesis cost no request. The client reads the other names from a
     /// certified state, 16 keys per request.
     ///
     /// # Errors
-    /// If no gateway proves a state.
+    /// If no gateway returns a valid state proof.
     pub async fn names(
         &self,
         keys: impl IntoIterator<Item = PublicKey>,
@@ -50,7 +50,7 @@ impl Client {
     }
 }
 
-/// The leaves of the state that can have the name of `key`. `KeyRecord` and `OperatorRecord` keep
+/// The leaves of the state that may hold the name of `key`. `KeyRecord` and `OperatorRecord` keep
 /// the name after the key was replaced or removed.
 fn leaves_of(key: PublicKey) -> [StateKey<'static>; LEAVES] {
     [StateKey::Client(key), StateKey::Operator(key), StateKey::KeyRecord(key), StateKey::OperatorRecord(key)]

@@ -11,7 +11,7 @@ use quorate_api::v1;
 use quorate_types::StateKey;
 
 impl Client {
-    /// Reads from the state of one gateway, the first that answers. The answer is not proven: the
+    /// Reads from the state of the first gateway that answers. The answer is not proven: the
     /// gateway may be behind, and it may lie.
     ///
     /// # Errors
@@ -20,11 +20,11 @@ impl Client {
         self.in_time(read_local(&self.pool, query)).await
     }
 
-    /// Reads keys from the state after a certified block. The block's header proves the values, and
-    /// which keys are absent. This costs no transaction. Later blocks may have changed the keys.
+    /// Reads `keys` from the state as of a certified block. The block header proves each key's
+    /// value or absence. The read needs no transaction. Later blocks may have changed the keys.
     ///
     /// An idle ledger makes no blocks, so even its newest block can be older than `freshness`
-    /// allows. Then the client reads as [`Client::read_current`] does (X2).
+    /// allows. In that case, the client falls back to [`Client::read_current`] (X2).
     ///
     /// # Errors
     /// If no gateway has a block that is new enough, no answer verifies, or `keys` is empty or has
@@ -50,7 +50,7 @@ impl Client {
     /// this call. The read is linearizable and proven, and costs no transaction.
     ///
     /// The client first asks a quorum of members which block they executed last, so it must know
-    /// and reach that many gateways. Concurrent reads of one client share these requests.
+    /// and reach a quorum of gateways. Concurrent reads of one client share these requests.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::ClientError> {
@@ -80,13 +80,14 @@ impl Client {
         }
     }
 
-    /// All keys with `prefix`. [`crate::Kv::list`] documents this.
+    /// Returns all keys that start with `prefix`. See [`crate::Kv::list`] for details.
     pub(crate) async fn list_keys(&self, prefix: &[u8]) -> Result<Vec<KeyValue>, ClientError> {
         let height = self.read_index().await?;
         self.in_time(read_all_keys(&self.pool, prefix, height)).await
     }
 
-    /// The entries of a topic. [`crate::Topic::read_from`] documents this.
+    /// Returns the entries of `topic`, starting at index `from`. See [`crate::Topic::read_from`]
+    /// for details.
     pub(crate) async fn topic_entries(
         &self,
         topic: &[u8],
@@ -101,7 +102,8 @@ impl Client {
         self.with_quorum(async { Ok(read_index(&self.pool, false).await) }).await
     }
 
-    /// Waits for a read that needs the answers of a quorum, up to the client's timeout.
+    /// Awaits `read`, which needs answers from a quorum. Fails if the client's timeout elapses
+    /// first.
     async fn with_quorum<T>(
         &self,
         read: impl Future<Output = Result<T, ClientError>>,
@@ -124,7 +126,7 @@ impl Client {
     }
 
     /// Streams every block, beginning with the one at height `from`. The first block has height 1.
-    /// Past blocks come at once, later ones when they are committed.
+    /// The stream yields existing blocks immediately, and new blocks as they are committed.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::ClientError> {
@@ -139,7 +141,7 @@ impl Client {
         Blocks::new(self.pool.clone(), from)
     }
 
-    /// The changes of keys with `prefix`. [`crate::Kv::watch`] documents this.
+    /// Streams changes to the keys that start with `prefix`. See [`crate::Kv::watch`] for details.
     pub(crate) fn changes(&self, prefix: Vec<u8>, from: u64) -> Changes {
         Changes::new(self.pool.clone(), prefix, from)
     }

@@ -1,4 +1,4 @@
-//! What gateways report about themselves. Nothing here is proven.
+//! What gateways report about themselves. None of these reports carries a proof.
 
 use super::Client;
 use crate::error::ClientError;
@@ -39,16 +39,18 @@ impl Client {
         best.ok_or(ClientError::Unreachable(why))
     }
 
-    /// Asks each gateway for its READY: a signed statement that it follows the ledger (G3).
+    /// Asks each gateway for its READY: a signed statement that the gateway's node follows the
+    /// ledger (G3).
     pub async fn readies(&self) -> Vec<(String, Result<v1::Ready, String>)> {
         self.pool.ask_all(|mut api: Api| async move { api.get_ready(v1::GetReadyRequest {}).await }).await
     }
 
-    /// Asks every gateway to declare that its program knows the next version of the rules.
+    /// Asks every gateway to declare that its software supports the next version of the rules.
     ///
-    /// A member that makes this declaration marks its store. From then on, older programs, which do
-    /// not know that version, cannot open the store. `approvals` holds the signatures of operators.
-    /// On a ledger without operators, each member needs an approval signed with its own vote key.
+    /// Each member records the declaration in its store. From then on, older releases that lack
+    /// support for the declared version cannot open the store. `approvals` holds the signatures of
+    /// operators. On a ledger without operators, each member needs an approval signed with its own
+    /// vote key.
     pub async fn declare_rules(
         &self,
         target: &RaiseTarget,

@@ -17,8 +17,9 @@ impl Client {
     /// that is not `None`. This function itself checks only the encoding of the answers.
     ///
     /// # Errors
-    /// If no gateway sends an answer that `accept` takes: [`ClientError::NotFound`] if at least one
-    /// gateway answers that it has no such state, else [`ClientError::Unreachable`].
+    /// If no gateway sends an answer that passes `accept`. The error is [`ClientError::NotFound`]
+    /// if at least one gateway says that it has no such state, and [`ClientError::Unreachable`] if
+    /// none does.
     pub async fn state_parts<T>(
         &self,
         above: Seq,
@@ -32,8 +33,8 @@ impl Client {
         self.state_message(asked, accept).await
     }
 
-    /// Fetches the keys and values of part `index` of the state after block `height`. Uses `accept`
-    /// as [`Client::state_parts`] does.
+    /// Fetches the keys and values in one part of a state. `height` selects the state, and `index`
+    /// selects the part. Uses `accept` as [`Client::state_parts`] does.
     ///
     /// # Errors
     /// Those of [`Client::state_parts`].

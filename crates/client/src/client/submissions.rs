@@ -22,8 +22,8 @@ use tokio::time::Instant;
 const ANSWER_MARGIN: Duration = Duration::from_secs(2);
 
 impl Client {
-    /// Signs operations of the application `kv`, submits them, and waits for the outcome up to the
-    /// client's timeout.
+    /// Signs and submits `operations` as a transaction for the `kv` application. Waits until the
+    /// outcome is known or the client's timeout elapses.
     ///
     /// If the transaction expires without being executed, or its number cannot be used, the client
     /// signs and submits the operations again. It does so only if the earlier transaction can never
@@ -47,13 +47,14 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// Those of [`Client::sign`] and [`Client::submit`]. A transaction that did not commit is no
-    /// error here; [`Outcome::committed`] turns it into an error.
+    /// Those of [`Client::sign`] and [`Client::submit`]. This method returns `Ok` even if the
+    /// transaction did not commit. Use [`Outcome::committed`] to turn such an outcome into an
+    /// error.
     pub async fn execute(&self, operations: &Operations) -> Result<Outcome, ClientError> {
         self.execute_payload(operation::APP, &self.payload_of(operations)?).await
     }
 
-    /// Does what [`Client::execute`] does, for any application.
+    /// Like [`Client::execute`], but submits an arbitrary `payload` to the application `app`.
     ///
     /// # Errors
     /// Those of [`Client::execute`].
@@ -69,7 +70,8 @@ impl Client {
         }
     }
 
-    /// Submits a signed transaction, and waits for its outcome up to the client's timeout.
+    /// Submits a signed transaction, and waits until its outcome is known or the client's timeout
+    /// elapses.
     ///
     /// # Errors
     /// If the name of the transaction's application is too long, the session file cannot be
@@ -78,7 +80,7 @@ impl Client {
         self.submit_within(transaction, self.timeout).await
     }
 
-    /// Does what [`Client::submit`] does, but waits up to `timeout`.
+    /// Like [`Client::submit`], but waits up to `timeout`.
     ///
     /// # Errors
     /// Those of [`Client::submit`].
@@ -100,7 +102,8 @@ impl Client {
         replaceable: bool,
     ) -> Result<Outcome, ClientError> {
         if transaction.transaction.app.len() > usize::from(u16::MAX) {
-            // A name of more than 65,535 bytes cannot be encoded, so the transaction has no id.
+            // Check the application name first. A transaction whose application name exceeds 65,535
+            // bytes cannot be encoded, and therefore has no id.
             check_application(&transaction.transaction.app)?;
         }
         let (id, transaction) = (transaction_id(&transaction.transaction), Arc::new(transaction));
@@ -144,8 +147,8 @@ impl Client {
 
     /// Finds the final outcome of a transaction that gateways refuse as expired. The proof of
     /// expiry needs a block whose time is after `valid_until`. If there is no such block yet, the
-    /// client submits an empty transaction with the same number. The receipt of the transaction
-    /// that has used the number then settles the outcome.
+    /// client submits an empty transaction with the same number. The receipt of whichever
+    /// transaction used the number then settles the outcome.
     async fn settle_expired(
         &self,
         refused: Outcome,
@@ -188,9 +191,9 @@ impl Client {
 
     /// Cancels the transaction numbered `number` in `session`, by submitting an empty transaction
     /// with the same number (C3). Once the empty transaction is executed, the original one can
-    /// never be executed. If the original one was executed before, its receipt comes back as
-    /// [`Outcome::Superseded`]. So [`Outcome::committed`] succeeds only if the transaction is
-    /// cancelled.
+    /// never be executed. If the original was executed first, this method returns its receipt as
+    /// [`Outcome::Superseded`]. [`Outcome::committed`] therefore succeeds only if the cancellation
+    /// worked.
     ///
     /// # Errors
     /// If the client has no key, or the task that submits its transactions has ended.
@@ -198,22 +201,21 @@ impl Client {
         self.submit(self.sign_empty(session, number)?).await
     }
 
-    /// Asks for the outcome of a transaction that this or another client submitted earlier. A
-    /// gateway that does not know the outcome yet waits for it, up to `wait`. Any number of these
+    /// Asks for the outcome of a transaction that this or another client submitted earlier. If a
+    /// gateway does not know the outcome yet, it waits for at most `wait`. Any number of these
     /// calls may wait at the same time.
     ///
     /// # Errors
     /// If no gateway answers, or no answer verifies.
     pub async fn outcome(&self, id: TransactionId, wait: Duration) -> Result<Outcome, ClientError> {
-        // All gateways are asked at the same time, so that a gateway without the outcome delays
-        // nothing.
+        // Ask all gateways concurrently, so that one that lacks the outcome causes no delay.
         let mut asked: FuturesUnordered<_> =
             self.pool.in_order().map(|gateway| self.ask_outcome(gateway, id, wait)).collect();
         let mut last = Err(ClientError::Unreachable("no gateway".to_owned()));
         while let Some(answer) = asked.next().await {
             match answer {
-                // Keep an earlier refusal. It can say that a gateway has removed the block with the
-                // transaction, and `Unknown` says less.
+                // An earlier refusal is more informative than `Unknown`, so keep it. For example,
+                // the refusal may say that a gateway has pruned the transaction's block.
                 Ok(Outcome::Unknown { .. }) if matches!(last, Ok(Outcome::Refused { .. })) => {}
                 Ok(Outcome::Unknown { .. } | Outcome::Refused { .. }) => last = answer,
                 Ok(outcome) => {
@@ -232,9 +234,9 @@ impl Client {
         last
     }
 
-    /// Asks one gateway again and again until it knows the outcome or `wait` has passed. The number
-    /// of calls that may wait at one gateway is limited, so each request takes a
-    /// [`Gateway::waiting_place`] and holds it only briefly.
+    /// Polls `gateway` until it knows the outcome or `wait` has passed. The number of calls that
+    /// may wait at one gateway is limited, so each request takes a [`Gateway::waiting_place`] and
+    /// holds it only briefly.
     async fn ask_outcome(
         &self,
         gateway: &Gateway,
@@ -252,8 +254,8 @@ impl Client {
             let turn = end.saturating_duration_since(begun).min(place.turn());
             let outcome = self.ask_outcome_once(gateway, id, turn).await;
             let is_known = !matches!(outcome, Ok(Outcome::Unknown { .. }) | Err(ClientError::Unreachable(_)));
-            // A gateway that answers before the requested wait is over would not wait at the next
-            // request either. So the client does not ask it again.
+            // If the gateway answered before the requested wait was over, it would do the same next
+            // time, so stop polling it.
             if is_known || begun.elapsed() < turn || Instant::now() >= end {
                 return outcome;
             }

@@ -1,4 +1,5 @@
-//! Access to private ledgers: a signed token in the header of each request that needs one.
+//! Authentication for private ledgers. The client puts a signed token in the header of each request
+//! that needs one.
 
 use super::clock::wall_ms;
 use quorate_api::v1::ledger_client::LedgerClient;
@@ -17,9 +18,9 @@ use tonic::transport::Channel;
 /// The API of one node. Requests that need an access token carry one.
 pub(crate) type Api = LedgerClient<InterceptedService<Channel, Credentials>>;
 
-/// How long a token is valid. After half of that time the client signs a new one. The time is short
-/// because each gateway sees the token. Until the token expires, a gateway could read the ledger
-/// with it, even if the gateway's node has been removed from the members.
+/// How long a token is valid. The client signs a new token halfway through this lifetime. The
+/// lifetime is short because every gateway sees the token. Until the token expires, a gateway could
+/// read the ledger with it, even if the gateway's node has been removed from the membership.
 const TOKEN_LIFETIME_MS: u64 = 180_000;
 /// Methods that a private ledger answers without a token.
 const PUBLIC_METHODS: [&str; 5] = ["GetStatus", "GetHandovers", "GetMark", "SubmitStream", "SubmitAndWait"];
@@ -43,7 +44,8 @@ struct Issuer {
 pub(crate) struct Credentials(Option<Arc<Issuer>>);
 
 impl Credentials {
-    /// Signs access tokens for `ledger` with `key`, if the ledger is private or becomes so.
+    /// Creates credentials that use `key` to sign access tokens for `ledger`. Tokens are sent only
+    /// once the ledger is known to be private.
     pub(crate) fn new(key: &Ed25519Signer, ledger: LedgerId, is_private: bool) -> Self {
         Self(Some(Arc::new(Issuer {
             key: key.clone(),
@@ -68,8 +70,8 @@ impl Credentials {
         true
     }
 
-    /// Sets by how many milliseconds the gateways' clocks are ahead, since gateways check tokens by
-    /// their own clocks.
+    /// Records that the gateways' clocks are `millis` milliseconds ahead of the local clock. The
+    /// offset matters because gateways check tokens against their own clocks.
     pub(crate) fn set_clock_ahead(&self, millis: i64) {
         if let Some(issuer) = &self.0 {
             issuer.clock_ahead_ms.store(millis, Ordering::Relaxed);

@@ -1,15 +1,15 @@
-//! Tracks two times: the ledger's time, and this machine's clock as corrected by the gateways'
-//! clocks.
+//! Tracks the ledger's time, and corrects the local clock using the gateways' clocks.
 
 use crate::error::ClientError;
 use quorate_types::LedgerTime;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// The client does not correct its clock as long as the clock is within this many milliseconds of
-/// the median of the gateways' clocks.
+/// How far the local clock may deviate from the median of the gateways' clocks before the client
+/// corrects for the difference.
 pub(crate) const CLOCK_TOLERANCE_MS: u64 = 60_000;
-/// If the difference is greater than this, the client refuses to connect.
+/// How far the local clock may deviate from the median of the gateways' clocks before the client
+/// refuses to connect.
 const CLOCK_LIMIT_MS: u64 = 600_000;
 
 /// Milliseconds since 1970 by this machine's clock.
@@ -27,7 +27,7 @@ pub(crate) struct Clock {
     /// Whether at least a quorum of gateways reported their clocks. With fewer reports, lying
     /// gateways could determine the median.
     pub(crate) from_quorum: bool,
-    /// The latest ledger time that the client knows, in milliseconds. It never goes back.
+    /// The latest ledger time that the client knows, in milliseconds. It never decreases.
     ledger_ms: AtomicU64,
 }
 
@@ -52,26 +52,26 @@ impl Clock {
         Ok(Self { ahead_ms, from_quorum, ledger_ms: AtomicU64::default() })
     }
 
-    /// Remembers the ledger time that gateways report, but only if it is ahead of this machine's
-    /// clock. That happens, for example, after the members' clocks were set back. This function
-    /// ignores a ledger time that is ahead of the gateways' clocks but not of this machine's. As a
-    /// result, a transaction may expire. The client then learns the ledger's time from the proof of
-    /// the expiry.
+    /// Records `time`, the ledger time reported by gateways, but only if `time` is ahead of the
+    /// local clock. The ledger can be ahead if, for example, the members' clocks were set back. If
+    /// `time` is ahead of the gateways' clocks but not of the local clock, it is ignored, which may
+    /// cause a transaction to expire. The client then learns the ledger's time from the proof of
+    /// expiry.
     pub(crate) fn observe_reported(&self, time: LedgerTime) {
         if time.0 > wall_ms() {
             self.observe_ledger(time);
         }
     }
 
-    /// Remembers this ledger time if it is later than the latest known one.
+    /// Records `time` if it is the latest ledger time seen so far.
     pub(crate) fn observe_ledger(&self, time: LedgerTime) {
         self.ledger_ms.fetch_max(time.0, Ordering::Relaxed);
     }
 
-    /// The time from which a new transaction's validity counts: this machine's corrected clock, or
-    /// the ledger's time if that is later. The ledger's time is later if the clocks of the members
-    /// were set back. Only the validity depends on the result, so the correction applies even if
-    /// only a few gateways reported their clocks.
+    /// Returns the start of a new transaction's validity period. This is the corrected local time
+    /// or the ledger's time, whichever is later. The ledger's time is later if the clocks of the
+    /// members were set back. Only the validity period depends on the result, so the correction
+    /// applies even if only a few gateways reported their clocks.
     pub(crate) fn signing_ms(&self) -> u64 {
         let ledger_ms = self.ledger_ms.load(Ordering::Relaxed);
         wall_ms().saturating_add_signed(self.ahead_ms).max(ledger_ms)

@@ -14,16 +14,17 @@ use tonic::transport::Channel;
 
 /// How long a connection may take to open.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often a keep-alive is sent, and how long its answer may take before the connection ends.
+/// The interval between keep-alive pings. The client also closes a connection if a ping goes
+/// unanswered for this long.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// How many calls may wait for outcomes at one gateway at the same time. A node serves up to 200
-/// calls on one connection at a time. Further calls wait until one of these ends.
+/// calls on one connection at a time. Further calls wait until a running call finishes.
 const WAITING_PLACES: usize = 150;
-/// How long a call may wait for an outcome before it gives its place to another call. `SHORT_TURN`
-/// applies instead to a call that took the last free place.
+/// How long a call may wait for an outcome before it gives its place to another call. A call that
+/// took the last free place gets only `SHORT_TURN`.
 const TURN: Duration = Duration::from_secs(2);
 const SHORT_TURN: Duration = Duration::from_millis(200);
-/// The pause before the client repeats a request after its connection broke.
+/// How long the client waits before retrying a request whose connection broke.
 const RECONNECT_DELAY: Duration = Duration::from_millis(400);
 
 /// Whether a request failed because its connection broke. A connection that could not open does not
@@ -57,7 +58,7 @@ pub(crate) fn needs_token(status: &tonic::Status) -> bool {
 #[derive(Clone, Debug)]
 pub(crate) struct Gateway {
     pub(crate) url: String,
-    /// The connection for all calls that end soon.
+    /// The connection for short-lived calls.
     channel: Channel,
     /// The connection for calls that wait for an outcome. It opens with the first such call.
     waiting: Channel,
@@ -89,12 +90,13 @@ impl Gateway {
         })
     }
 
-    /// The API for calls that end soon.
+    /// The API for short-lived calls.
     pub(crate) fn api(&self) -> Api {
         self.api_on(&self.channel)
     }
 
-    /// The API for calls that wait for an outcome. Each needs a [`Gateway::waiting_place`].
+    /// The API for calls that wait for an outcome. Each such call needs a
+    /// [`Gateway::waiting_place`].
     pub(crate) fn waiting_api(&self) -> Api {
         self.api_on(&self.waiting)
     }
@@ -110,7 +112,8 @@ impl Gateway {
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
 
-    /// Waits until one more call may wait for an outcome at this gateway, and reserves that place.
+    /// Reserves a place among the calls that wait for outcomes at this gateway. If all places are
+    /// taken, waits for one to become free.
     pub(crate) async fn waiting_place(&self) -> Place<'_> {
         let permit = self.places.acquire().await.expect("the semaphore must stay open");
         Place { _permit: permit, is_last: self.places.available_permits() == 0 }
@@ -146,8 +149,8 @@ impl Gateway {
         }
     }
 
-    /// Sends a request, and repeats it once if the connection breaks. Nodes close all connections
-    /// at the end of an epoch.
+    /// Sends a request, and repeats it once if the connection breaks. The retry is needed because
+    /// nodes close all connections at the end of an epoch.
     pub(crate) async fn ask<T, F>(&self, timeout: Duration, request: impl Fn(Api) -> F) -> Result<T, String>
     where
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 /// How long gateways may take to answer when a client connects.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What the gateways that serve the client's ledger reported.
+/// What the client learned from the gateways that serve its ledger.
 pub(crate) struct Handshake {
     /// The index of the gateway to ask first.
     pub(crate) preferred: usize,
@@ -29,7 +29,7 @@ pub(crate) struct Handshake {
 }
 
 impl Handshake {
-    /// Asks every gateway for its status, and goes on as soon as enough have answered.
+    /// Asks every gateway for its status, and returns as soon as enough have answered.
     ///
     /// # Errors
     /// If no gateway of this ledger answers, or this machine's clock is too far off.
@@ -63,7 +63,7 @@ fn of(ledger: LedgerId, answer: &Result<v1::Status, String>) -> Option<&v1::Stat
 }
 
 /// Asks all gateways at the same time. Once enough have answered, waits for the others only a short
-/// time, so that a machine that is off delays no command.
+/// time, so that an offline machine does not hold up commands.
 async fn ask(gateways: &[Gateway], trust: &TrustRoot) -> Answers {
     let mut asked: FuturesUnordered<_> = gateways
         .iter()
@@ -92,11 +92,10 @@ async fn ask(gateways: &[Gateway], trust: &TrustRoot) -> Answers {
 /// Whether enough gateways have answered, so that the client need not wait for the others. `clocks`
 /// holds the times that gateways have reported so far.
 ///
-/// If the clocks of f + 1 gateways agree with this machine's clock, this machine's clock is right,
-/// since at least one of these gateways is honest. If fewer clocks agree, the client waits for a
-/// quorum of answers, and corrects this machine's clock by their median. A client that knows only a
-/// few gateways needs fewer than f + 1 agreeing clocks, so that it can connect even if f gateways
-/// fail.
+/// If f + 1 gateways agree with the local clock, at least one of them is honest, so the local clock
+/// is right. If fewer clocks agree, the client waits for a quorum of answers, and corrects the
+/// local clock using the median of the reported times. A client that knows only a few gateways
+/// needs fewer than f + 1 agreeing clocks, so that it can connect even if f gateways fail.
 fn is_enough(clocks: impl Iterator<Item = u64>, gateways: usize, quorums: &Quorums, now_ms: u64) -> bool {
     let clocks: Vec<u64> = clocks.collect();
     let faults = usize::from(quorums.faults());
@@ -105,7 +104,7 @@ fn is_enough(clocks: impl Iterator<Item = u64>, gateways: usize, quorums: &Quoru
     agreeing >= needed || clocks.len() >= quorums.strong()
 }
 
-/// The error if no gateway serves this ledger.
+/// Returns the error to report when no gateway serves the client's ledger.
 fn no_gateway(gateways: &[Gateway], answers: Answers, trust: &TrustRoot) -> ClientError {
     let other = answers.iter().find_map(|(index, answer)| Some((answer.as_ref().ok()?, &gateways[*index])));
     match other {
@@ -121,10 +120,10 @@ fn no_gateway(gateways: &[Gateway], answers: Answers, trust: &TrustRoot) -> Clie
     }
 }
 
-/// Chooses the gateway to ask first. That is the primary if it is ready, since other gateways would
-/// forward transactions to it. The second choice is the first gateway that is ready. If none is
-/// ready, the choice is the first gateway in `of_ledger`. A gateway may lie about the primary, but
-/// only speed depends on this choice.
+/// Chooses the gateway to ask first. The first choice is the primary if it is ready, since other
+/// gateways would forward transactions to it. The second choice is the first gateway that is ready.
+/// If none is ready, the choice is the first gateway in `of_ledger`. A gateway may lie about the
+/// primary, but only speed depends on this choice.
 fn preferred(of_ledger: &[(usize, &v1::Status)]) -> usize {
     let statuses = of_ledger.iter().map(|(_, status)| *status);
     let newest = statuses.filter(|status| status.active).max_by_key(|status| status.view);

@@ -12,13 +12,13 @@ const INITIAL_DELAY: Duration = Duration::from_millis(200);
 const MIN_DELAY: Duration = Duration::from_millis(5);
 const MAX_DELAY: Duration = Duration::from_secs(1);
 
-/// Once enough gateways have answered, the client multiplies its waiting time so far by this
-/// factor, and waits that long for the others. The two constants below bound this extra wait.
+/// Determines how long the client waits for stragglers once enough gateways have answered. The
+/// extra wait is this factor times the time already spent, clamped by the two constants below.
 const STRAGGLER_FACTOR: u32 = 4;
 const MIN_STRAGGLER_WAIT: Duration = Duration::from_millis(20);
 const MAX_STRAGGLER_WAIT: Duration = Duration::from_millis(500);
 
-/// How long to wait for the other gateways. `took` is the time until enough gateways had answered.
+/// How long to wait for stragglers, given that enough gateways answered within `took`.
 pub(crate) fn straggler_wait(took: Duration) -> Duration {
     (took * STRAGGLER_FACTOR).clamp(MIN_STRAGGLER_WAIT, MAX_STRAGGLER_WAIT)
 }

@@ -65,8 +65,8 @@ impl Pool {
         gateways.into_iter()
     }
 
-    /// Asks one gateway. Each time that an answer is slow or invalid, asks one more. Returns the
-    /// first valid answer with the address of the gateway that sent it.
+    /// Sends a hedged request. Starts with one gateway, and asks another whenever an answer is slow
+    /// or invalid. Returns the first valid answer with the address of the gateway that sent it.
     pub(crate) async fn first_valid<W, T, F>(
         &self,
         delay: &HedgeDelay,
@@ -175,9 +175,9 @@ fn is_more_useful(error: &ClientError, last: &ClientError) -> bool {
         // Callers react to `TooOld`, for example with a linearizable read, so no later error may
         // hide it.
         (_, ClientError::TooOld(_)) => false,
-        // Any answer says more than no answer.
+        // Any answer is more informative than no answer.
         (ClientError::Unreachable(_), last) => matches!(last, ClientError::Unreachable(_)),
-        // The refusal of an honest gateway says more than an invalid answer.
+        // The refusal of an honest gateway is more informative than an invalid answer.
         (ClientError::BadAnswer { .. }, last) => {
             matches!(last, ClientError::Unreachable(_) | ClientError::BadAnswer { .. })
         }

@@ -2,8 +2,8 @@
 
 use std::error::Error;
 
-/// Why a request to the gateway at `url` failed. Also looks at the causes of `status`, since its
-/// message alone does not say why a connection broke.
+/// Why a request to the gateway at `url` failed. Also inspects the source errors of `status`, since
+/// the status message alone does not say why a connection broke.
 pub(crate) fn reason(url: &str, status: &tonic::Status) -> String {
     let mut texts = vec![status.message().to_owned()];
     let mut cause = status.source();
@@ -34,7 +34,8 @@ fn hint(has_tls: bool, text: &str) -> Option<&'static str> {
             Some("the gateway's certificate is marked as that of an authority")
         }
         true if says(&["received fatal alert"]) => Some("the gateway refuses the client certificate"),
-        // The client may notice the end of the connection before it reads why.
+        // The client may see the connection close before it reads the gateway's reason for closing
+        // it.
         true if says(&["broken pipe", "reset", "canceled"]) => {
             Some("the gateway ended the connection; it may demand a client certificate")
         }

@@ -11,11 +11,11 @@ use std::time::Duration;
 /// How many checked certificates are remembered. A new one replaces the oldest.
 const CACHED_CERTIFICATES: usize = 256;
 /// How long a gateway may take to send handovers. A handover names the members of the next epoch,
-/// and is signed by members of the epoch that ends.
+/// and is signed by members of the outgoing epoch.
 const HANDOVERS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Checks receipts and certificates, and follows the members from epoch to epoch. It remembers
-/// valid certificates, so that it need not verify their signatures again.
+/// Checks receipts and certificates, and tracks the membership across epochs. It remembers valid
+/// certificates, so that it need not verify their signatures again.
 #[derive(Debug)]
 pub(crate) struct Trust {
     root: RwLock<Arc<TrustRoot>>,
@@ -56,11 +56,11 @@ impl Trust {
         }
     }
 
-    /// Does what [`Receipt::verify`] does, but does not check the signatures of a remembered
-    /// certificate again. Attaches all handovers between the genesis and the receipt's epoch, so
-    /// that the receipt can be checked offline. If this client submitted the transaction itself,
-    /// `sent` is that transaction. If the receipt holds exactly `sent`, the transaction's signature
-    /// is not checked again.
+    /// Like [`Receipt::verify`], but skips the signature checks for a cached certificate. Attaches
+    /// all handovers between the genesis and the receipt's epoch, so that the receipt can be
+    /// checked offline. If this client submitted the transaction itself, `sent` is that
+    /// transaction. If the receipt holds exactly `sent`, the transaction's signature is not checked
+    /// again.
     pub(crate) fn verify(
         &self,
         receipt: &mut Receipt,
@@ -98,7 +98,7 @@ impl Trust {
     }
 }
 
-/// The epoch whose members must be known to check this outcome.
+/// Returns the epoch whose membership the client needs in order to verify `outcome`.
 pub(crate) fn epoch_of(outcome: &v1::Outcome) -> u64 {
     match &outcome.result {
         Some(v1::outcome::Result::Receipt(receipt) | v1::outcome::Result::Superseded(receipt)) => {

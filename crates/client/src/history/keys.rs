@@ -1,8 +1,8 @@
 //! The writes of one key.
 //!
 //! The state has only the last write of a key, and nothing proves that a list of earlier writes is
-//! complete. So the client reads every block, from the block of the last write backwards, and finds
-//! the writes itself.
+//! complete. So the client scans the blocks backwards, starting at the last write, and finds the
+//! writes itself.
 
 use super::{PastWrite, WriteKind};
 use crate::client::Client;
@@ -12,8 +12,8 @@ use futures_util::future::try_join_all;
 use quorate_types::{LedgerTime, Operation, OperationOutput, PublicKey, StateKey, TransactionId};
 use std::collections::VecDeque;
 
-/// How many blocks the client reads first. Whenever a run of blocks contains no write, the next run
-/// is twice as long, up to `LONGEST_RUN`.
+/// How many blocks the client reads in its first run. Whenever a run of blocks contains no write,
+/// the next run is twice as long, up to `LONGEST_RUN`.
 const FIRST_RUN: u64 = 16;
 const LONGEST_RUN: u64 = 1_024;
 /// How many blocks come over one stream. The client reads several streams at the same time.
@@ -27,8 +27,8 @@ const BLOCKS_IN_STREAM: u64 = 256;
 pub struct KeyHistory {
     client: Client,
     key: Vec<u8>,
-    /// Only writes before this place count: the height of a block, and the position of a
-    /// transaction in it. Without a position, the place is the beginning of the block.
+    /// The history includes only writes before this point, given as a block height and a
+    /// transaction index. An index of `None` means the beginning of the block.
     before: Option<(u64, Option<u32>)>,
     /// The lowest block to read.
     from: u64,
@@ -45,9 +45,9 @@ impl KeyHistory {
         Self { client, key, before: None, from: 1, top: None, run, walk, found }
     }
 
-    /// Leaves out the write at `height` and `index`, and all later writes. To continue a history,
-    /// give the `height` and `index` of the last write that you have. If `index` is `None`, the
-    /// whole block at `height` is left out.
+    /// Leaves out the write at `height` and `index`, and all later writes. To resume an earlier
+    /// history, pass the `height` and `index` of the last write that you have. If `index` is
+    /// `None`, the whole block at `height` is left out.
     #[must_use]
     pub fn before(mut self, height: u64, index: Option<u32>) -> Self {
         self.before = Some((height, index));
@@ -61,9 +61,9 @@ impl KeyHistory {
         self
     }
 
-    /// Searches for the next older write; `None` if there is none. This reads all blocks between
-    /// the write returned last and the next older one, so it can take long. After an error, the
-    /// caller may call this again.
+    /// Searches for the next older write; `None` if there is none. The search reads every block
+    /// between that write and the previously returned one, so it can be slow. It is safe to retry
+    /// after an error.
     ///
     /// # Errors
     /// If no gateway can be reached.
@@ -84,19 +84,19 @@ impl KeyHistory {
     }
 
     /// The height from which the history is complete: [`KeyHistory::next`] has returned every write
-    /// at this height or above. If `next` has returned `None` and this height is above 1, the older
-    /// blocks were not read: no gateway that answers keeps them, or [`KeyHistory::down_to`] left
-    /// them out.
+    /// at this height or above. A value above 1 after `next` has returned `None` means that the
+    /// older blocks were not read. Either no reachable gateway keeps them, or
+    /// [`KeyHistory::down_to`] excluded them.
     pub fn complete_from(&self) -> u64 {
         let read = self.found.front().map(|next| next.height).or(self.top);
         read.map_or(u64::MAX, |height| height + 1)
     }
 
-    /// Finds the highest block that can have a write.
+    /// Finds the highest block that may contain a write to the key.
     async fn begin(&mut self) -> Result<u64, ClientError> {
         let read = self.client.read_newest(StateKey::Kv(&self.key)).await?;
         let newest = read.state.header.height.get();
-        // If the key is still set, no block after its last write has changed it.
+        // If the key is still set, no block after its last write has changed the key.
         let last = read.kv(0).map_or(newest, |stored| stored.height);
         let asked = self
             .before
@@ -125,8 +125,8 @@ impl KeyHistory {
                 self.top = Some(low - 1);
                 self.run = if self.found.is_empty() { (self.run * 2).min(LONGEST_RUN) } else { FIRST_RUN };
             }
-            // All gateways that answer have removed the lowest of these blocks, but perhaps not the
-            // others. So the next attempt reads only the upper half.
+            // Every reachable gateway has pruned the start of `low..=top`, but may still have the
+            // rest. Retry with the upper half of the range.
             Err(ClientError::NotFound(_)) if low < top => self.run = (top - low).div_ceil(2),
             Err(ClientError::NotFound(_)) => self.from = top + 1,
             Err(error) => return Err(error),
@@ -135,8 +135,8 @@ impl KeyHistory {
     }
 }
 
-/// Where a write is in the order of the ledger. In the block in which a key expires, the expiry
-/// comes before all transactions.
+/// Returns the position of `write` in ledger order. An expiry comes before all transactions in the
+/// same block.
 fn place(write: &PastWrite) -> (u64, Option<u32>) {
     (write.height, write.index)
 }
@@ -149,7 +149,7 @@ struct Step {
     sender: PublicKey,
     /// The last write.
     write: Option<(WriteKind, Option<Vec<u8>>)>,
-    /// How long after the block's time the key expires.
+    /// The key's time to live, measured from the block's time.
     lasts_ms: Option<u64>,
 }
 
@@ -207,11 +207,11 @@ impl Step {
     }
 }
 
-/// Turns the steps of blocks, from the highest block down, into writes.
+/// Converts steps into writes while walking the blocks from newest to oldest.
 #[derive(Debug, Default)]
 struct Walk {
-    /// The times of the blocks from `highest` down. When a write is found, the list begins anew
-    /// with the block of that write.
+    /// Block times in descending order of height, starting at block `highest`. Whenever the walk
+    /// finds a write, the list restarts at that write's block.
     times: Vec<LedgerTime>,
     highest: u64,
     /// Whether a later transaction has already decided when the key expires.

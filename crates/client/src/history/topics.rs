@@ -29,7 +29,7 @@ const RECEIPT_WAIT: Duration = Duration::from_secs(2);
 pub struct TopicHistory {
     client: Client,
     topic: Vec<u8>,
-    /// The index after the last entry of the next page; `None` until the first call of
+    /// The exclusive end index of the next page; `None` until the first call of
     /// [`TopicHistory::next`].
     end: Option<u64>,
     before: u64,
@@ -44,16 +44,15 @@ impl TopicHistory {
         Self { client, topic, end: None, before: u64::MAX, page: PAGE, found, is_over: false }
     }
 
-    /// Leaves out the entry at index `entry` and all later ones. To continue a history, give the
-    /// index of the last entry that you have.
+    /// Leaves out the entry at index `entry` and all later ones. To resume an earlier history, pass
+    /// the index of the last entry that you have.
     #[must_use]
     pub fn before(mut self, entry: u64) -> Self {
         self.before = entry;
         self
     }
 
-    /// Reads the next older entry; `None` if there is none. After an error, the caller may call
-    /// this again.
+    /// Reads the next older entry; `None` if there is none. It is safe to retry after an error.
     ///
     /// # Errors
     /// If no gateway can be reached, or none sends a valid answer.
@@ -75,8 +74,8 @@ impl TopicHistory {
                     self.found.extend(found);
                     self.end = Some(begin);
                 }
-                // All gateways that answer have removed the oldest of these entries, but may still
-                // have newer ones. So the next attempt reads only the newer half.
+                // Every reachable gateway has pruned the oldest entries of the page, but may still
+                // have the rest. Retry with the newer half of the page.
                 Err(ClientError::NotFound(_)) if self.page > 1 => self.page = self.page.min(end) / 2,
                 Err(ClientError::NotFound(_)) => self.is_over = true,
                 Err(error) => return Err(error),
@@ -85,8 +84,8 @@ impl TopicHistory {
         }
     }
 
-    /// The index of the last entry that [`TopicHistory::next`] returned. If the index is above 0
-    /// when `next` has returned `None`, no gateway that answers keeps older entries.
+    /// The index of the last entry that [`TopicHistory::next`] returned. A value above 0 after
+    /// `next` has returned `None` means that no reachable gateway keeps the older entries.
     pub fn complete_from(&self) -> u64 {
         let unread = self.found.front().and_then(|next| next.entry).map(|next| next + 1);
         unread.or(self.end).unwrap_or(u64::MAX)

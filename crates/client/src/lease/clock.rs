@@ -1,17 +1,18 @@
-//! Measures periods that go on while the machine is suspended. The clock of [`Instant`] stands
-//! still during a suspension, but ledger time does not.
+//! Measures elapsed time, including time that the machine spends suspended. The clock of
+//! [`Instant`] stands still during a suspension, but ledger time does not.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How often [`suspension`] looks at the clocks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
-/// Shorter suspensions count only once they add up to this duration. The client detects a
-/// suspension by comparing two clocks, and the time that passes between the two readings can look
-/// like a short suspension.
+/// The shortest suspension that the client reacts to. Shorter ones accumulate until they reach this
+/// threshold. The client detects a suspension by comparing two clocks, and the time that passes
+/// between the two readings can look like a short suspension.
 const SHORTEST_SUSPENSION: Duration = Duration::from_millis(50);
 
-/// A moment, and how long the machine had been suspended until then.
+/// A point in time, together with the total time that the machine had spent suspended up to that
+/// point.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Moment {
     at: Instant,
@@ -23,8 +24,8 @@ impl Moment {
         Self { at: Instant::now(), suspended: suspended() }
     }
 
-    /// The end of `period`, counted from this moment. Each suspension of the machine makes the
-    /// result earlier.
+    /// The end of `period`, counted from this moment. The returned `Instant` moves earlier each
+    /// time the machine is suspended.
     pub(super) fn after(self, period: Duration) -> Instant {
         self.after_with(period, suspended())
     }
@@ -34,7 +35,7 @@ impl Moment {
     }
 }
 
-/// Waits until this machine has been suspended and runs again.
+/// Waits until this machine resumes from its next suspension.
 pub(super) async fn suspension() {
     suspension_by(suspended).await;
 }
@@ -46,8 +47,8 @@ async fn suspension_by(suspended: impl Fn() -> Duration) {
     }
 }
 
-/// How long this machine has been suspended since it started. The result changes only when the
-/// machine has been suspended again.
+/// The total time that this machine has spent suspended since boot. The result stays constant
+/// between suspensions.
 fn suspended() -> Duration {
     static KNOWN: Mutex<Duration> = Mutex::new(Duration::ZERO);
     let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
@@ -68,7 +69,7 @@ fn read_suspended() -> Duration {
     read(ClockId::CLOCK_BOOTTIME).saturating_sub(awake)
 }
 
-/// On other systems, the client does not notice suspensions.
+/// On systems other than Linux, the client does not notice suspensions.
 #[cfg(not(target_os = "linux"))]
 fn read_suspended() -> Duration {
     Duration::ZERO

@@ -24,14 +24,16 @@ pub struct VerifiedBlock {
     pub certificate: Option<(BlockCertificate, Vec<ReplicaId>)>,
 }
 
-/// A key that a committed transaction set or deleted, or that expired ([`Change::is_expiry`]).
+/// A change to a key. Either a committed transaction set or deleted the key, or the key expired
+/// ([`Change::is_expiry`]).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     /// The key.
     pub key: Vec<u8>,
     /// The new value; `None` if the key was deleted or expired.
     pub value: Option<Vec<u8>>,
-    /// The transaction that made the change; all zeros for an expiry, which has none.
+    /// The id of the transaction that made the change. All zeros for an expiry, which involves no
+    /// transaction.
     pub id: TransactionId,
     /// The zero-based position of the transaction in its block. The block's height and this
     /// position together are the key's revision. For an expiry, `index` is [`u32::MAX`].
@@ -87,9 +89,9 @@ impl VerifiedBlock {
         Ok(Self { header, hash, transactions, certificate })
     }
 
-    /// Committed transactions of the application `kv`: the position in the block, the id, and the
-    /// operations with their outputs. Skips transactions of other applications, even if their
-    /// payloads look like operations.
+    /// Iterates over the committed transactions of the `kv` application. Yields each transaction's
+    /// position in the block, its id, and its operations paired with their outputs. Skips
+    /// transactions of other applications, even if their payloads look like operations.
     pub(crate) fn committed(
         &self,
     ) -> impl Iterator<Item = (u32, TransactionId, impl Iterator<Item = (Operation, OperationOutput)>)> {
@@ -102,8 +104,8 @@ impl VerifiedBlock {
     }
 
     /// The keys that this block's transactions set or deleted, in order. If a transaction changes a
-    /// key several times, only the last change counts. Keys that expired are left out, since an
-    /// earlier block set the time of the expiry; [`crate::Kv::watch`] does report them.
+    /// key several times, only the last change counts. The result omits expired keys, because their
+    /// expiry times were set in earlier blocks. Use [`crate::Kv::watch`] to see expiries too.
     pub fn changes(&self) -> Vec<Change> {
         let mut changes: Vec<Change> = Vec::new();
         for (index, id, operations) in self.committed() {
@@ -138,8 +140,8 @@ impl VerifiedBlock {
     }
 }
 
-/// Reads one block from the first gateway that sends a valid one. Height 0 asks for the newest
-/// block.
+/// Reads the block at `height` from the first gateway that sends a valid answer. Height 0 asks for
+/// the newest block.
 pub(crate) async fn read_block(pool: &Pool, height: u64) -> Result<VerifiedBlock, ClientError> {
     let ask = |mut api: Api| async move {
         api.get_block(v1::GetBlockRequest { height, ..Default::default() }).await

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tonic::Streaming;
 
-/// After this time without a block, the client asks the other gateways whether they have more
-/// blocks.
+/// How long a stream may stay silent before the client asks the other gateways whether they have
+/// newer blocks.
 const SILENCE_LIMIT: Duration = Duration::from_secs(2);
 /// How long a gateway may take to open a stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -60,12 +60,13 @@ impl Blocks {
         }
     }
 
-    /// Waits for the next block. If the caller stops waiting, no block is lost. After an error, the
-    /// caller may call this again.
+    /// Waits for the next block. This method is cancel safe, so dropping the future loses no block.
+    /// It is also safe to retry after an error.
     ///
     /// # Errors
-    /// If no gateway can be reached, all have removed the block ([`ClientError::NotFound`]), or the
-    /// client may not read the ledger any more ([`ClientError::MayNotRead`]).
+    /// If no gateway can be reached, all gateways have pruned the block
+    /// ([`ClientError::NotFound`]), or the client may not read the ledger any more
+    /// ([`ClientError::MayNotRead`]).
     pub async fn next(&mut self) -> Result<VerifiedBlock, ClientError> {
         let (mut failed, mut removed, mut refused) = (0, 0, 0);
         loop {
@@ -111,9 +112,9 @@ impl Blocks {
         self.next
     }
 
-    /// Turns this into a [`crate::Stream`], for programs that combine streams. The stream never
-    /// ends: after an error, it continues with the next block. So a program that gives up must stop
-    /// reading at the error.
+    /// Converts `self` into a [`crate::Stream`], for programs that combine streams. The stream
+    /// never ends: after an error, it continues with the next block. To give up after an error, the
+    /// caller must stop reading the stream.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::ClientError> {
@@ -137,8 +138,8 @@ impl Blocks {
         }
     }
 
-    /// Takes one block from the gateway. The gateway has failed if it sends an invalid block, or
-    /// sends no block although other gateways have more.
+    /// Receives one block from the current gateway. Fails if the gateway sends an invalid block, or
+    /// stays silent although other gateways have newer blocks.
     async fn receive(&mut self) -> Result<(), tonic::Status> {
         if self.stream.is_none() {
             let request = v1::SubscribeRequest { from_height: self.expected().0, ..Default::default() };
@@ -161,8 +162,9 @@ impl Blocks {
         }
     }
 
-    /// Whether f + 1 other gateways report the next block, so that at least one of them is correct.
-    /// If the client knows fewer other gateways, all of them must report it.
+    /// Whether f + 1 other gateways, and therefore at least one correct one, claim to have the next
+    /// block. If the client knows fewer than f + 1 other gateways, all of them must make that
+    /// claim.
     async fn others_have_more(&self) -> bool {
         let expected = self.expected().0;
         let all = self.pool.statuses().await;

@@ -15,16 +15,14 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// If a watch begins in the past, it first reads this many earlier blocks. It needs them to find
-/// keys that were set in those blocks and have expired since, because the current state does not
-/// have such keys.
+/// How many blocks before its starting height a watch reads, if that height is in the past. These
+/// blocks reveal keys that have since expired and are therefore missing from the current state.
 const EARLIER_BLOCKS: u64 = 256;
 /// How long the client waits to learn which keys will expire. The limit keeps a gateway from
 /// holding up the watch.
 const EXPIRING_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A stream of changes of keys, in order, without gaps or repetitions. [`crate::Kv::watch`] opens
-/// one.
+/// An ordered stream of key changes, without gaps or repetitions. [`crate::Kv::watch`] opens one.
 #[derive(Debug)]
 pub struct Changes {
     pool: Arc<Pool>,
@@ -92,20 +90,20 @@ impl Changes {
         }
     }
 
-    /// The client that made the change that [`Changes::next`] returned last; `None` if the key
-    /// expired.
+    /// Returns the author of the change most recently returned by [`Changes::next`], or `None` if
+    /// that change was an expiry.
     pub fn sender(&self) -> Option<PublicKey> {
         self.sender
     }
 
-    /// Turns this into a [`crate::Stream`], as [`Blocks::into_stream`] does.
+    /// Converts `self` into a [`crate::Stream`], as [`Blocks::into_stream`] does.
     pub fn into_stream(self) -> BoxStream<'static, Result<(u64, Change), ClientError>> {
         unfold(self, |mut changes| async move { Some((changes.next().await, changes)) }).boxed()
     }
 }
 
-/// Finds out which keys will expire, and at which block the watch must begin so that it misses no
-/// expiry from block `from` on.
+/// Finds the keys that are due to expire, and chooses the first block to read. The watch may have
+/// to start before block `from` to learn about keys that expire at `from` or later.
 async fn begin(pool: Arc<Pool>, prefix: Vec<u8>, from: u64) -> (Blocks, Expiries) {
     let mut expiries = Expiries::new(prefix.clone());
     let mut first = from.saturating_sub(EARLIER_BLOCKS).max(1);

@@ -1,6 +1,6 @@
-//! Keys that expire. No transaction removes such a key. So a watch computes which block is the
-//! first without the key. It uses the transaction that set the expiry time, and the times of later
-//! blocks.
+//! Tracks expiring keys. No transaction removes an expired key, so a watch must work out in which
+//! block the key disappears. To do so, the watch takes the expiry time from the transaction that
+//! set it, and compares that time with the times of later blocks.
 
 use super::block::{Change, VerifiedBlock};
 use quorate_types::{LedgerTime, Operation, OperationOutput, TransactionId};
@@ -34,7 +34,7 @@ impl Expiries {
         Self { prefix, ..Self::default() }
     }
 
-    /// Sets when a key expires; `None` if it does not.
+    /// Sets the expiry time of `key`. `None` means that the key never expires.
     pub(super) fn set(&mut self, key: Vec<u8>, expires: Option<LedgerTime>) {
         if let Some(before) = self.times.remove(&key) {
             self.in_order.remove(&(before, key.clone()));
@@ -45,8 +45,8 @@ impl Expiries {
         }
     }
 
-    /// The changes that `block` made to keys with the prefix. Keys that expired come first, since
-    /// the block's first transaction already found them absent.
+    /// The changes that `block` made to keys with the watched prefix. Keys that expired come first,
+    /// since the block's first transaction already found them absent.
     pub(super) fn changes(&mut self, block: &VerifiedBlock) -> Vec<Change> {
         let time = block.header.time;
         let mut changes = Vec::new();

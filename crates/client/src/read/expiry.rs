@@ -11,8 +11,8 @@ use quorate_types::SignedTransaction;
 /// busy ledger produces such a block within this time.
 const BLOCK_WAIT_MS: u32 = 200;
 
-/// Reads the leaf of the transaction's session at a block whose time is after `valid_until`, and
-/// checks that the leaf proves the expiry.
+/// Reads the state leaf for the session of `signed`, and checks that the leaf proves the
+/// transaction's expiry. The leaf must come from a block whose time is after `valid_until`.
 pub(crate) async fn read_expiry(pool: &Pool, signed: &SignedTransaction) -> Result<Expiry, ClientError> {
     let transaction = &signed.transaction;
     let request = v1::ProveStateRequest {

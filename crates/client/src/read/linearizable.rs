@@ -1,8 +1,8 @@
 //! Linearizable reads (X1).
 //!
-//! The client asks the members which block they executed last, until a quorum has answered. The
-//! answers give the read index: a height. Then the client reads the state at that height or a later
-//! one.
+//! The client asks the members which block they executed last, until a quorum has answered. From
+//! the answers, the client derives a height called the read index. Then the client reads the state
+//! at that height or a later one.
 //!
 //! Concurrent reads share the cost, since the client serves them in rounds. A round serves all
 //! reads that are waiting when it begins. In each round, the client asks the members only once, and
@@ -59,7 +59,7 @@ impl ReadBatcher {
         }
     }
 
-    /// Reads these keys in a round that begins after this call.
+    /// Reads `keys` in a round that begins after this call.
     pub(crate) async fn read(&self, keys: &[StateKey<'_>]) -> Answer {
         let mut answer = self.enqueue(keys);
         loop {
@@ -138,9 +138,9 @@ fn group(waiting: Vec<Waiting>) -> Vec<Vec<Waiting>> {
 }
 
 /// Asks the members for the read index: a height at which the state includes every write that was
-/// acknowledged before this call (X1). With `wait_for_all`, this also waits for the members beyond
-/// the first quorum. Then a lying member can make the result too high only if correct members do
-/// not answer.
+/// acknowledged before this call (X1). If `wait_for_all` is true, this function also waits for the
+/// members beyond the first quorum. Then a lying member can make the result too high only if
+/// correct members do not answer.
 pub(crate) async fn read_index(pool: &Pool, wait_for_all: bool) -> u64 {
     loop {
         let mut nonce = Nonce::default();

@@ -1,8 +1,9 @@
 //! Whole lists of keys, and whole topics.
 //!
-//! A list comes from one gateway, in several answers. The client first asks a quorum for the height
-//! of the ledger, and accepts no answer from an older state. Nothing proves that a list of keys is
-//! complete. The entries of a topic are proven by the topic's hash in the certified state.
+//! The client reads each list page by page from a single gateway. The client first asks a quorum
+//! for the height of the ledger, and accepts no answer from an older state. Nothing proves that a
+//! list of keys is complete. The entries of a topic are proven by the topic's hash in the certified
+//! state.
 
 use super::proven::{Freshness, read_keys, read_local};
 use crate::checks::MAX_KEYS;
@@ -16,14 +17,15 @@ use quorate_types::{PublicKey, StateKey, TopicLeaf, TransactionId, limits};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// The pause before the client asks all gateways again. It does so if no gateway sent the list, but
-/// at least one failed only because it was behind.
+/// The pause before the client asks all gateways again. The client retries if no gateway sent the
+/// list, but at least one failed only because it was behind.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// How many entries the client asks for at once.
 #[expect(clippy::cast_possible_truncation, reason = "the limit is 1,000")]
 const LIMIT: u32 = limits::MAX_LIST_ENTRIES as u32;
-/// How many answers about expiring keys the client reads at most. Only a lying gateway sends more.
+/// The maximum number of pages of expiring keys that the client reads. Only a lying gateway sends
+/// more.
 const MAX_EXPIRING_PAGES: usize = 100_000;
 
 /// A key with its value, from [`crate::Kv::list`].
@@ -36,7 +38,7 @@ pub struct KeyValue {
     pub value: Vec<u8>,
     /// The height of the block that set the value.
     pub height: u64,
-    /// The zero-based position of the transaction in that block.
+    /// The zero-based position, within block `height`, of the transaction that set the value.
     pub index: u32,
 }
 
@@ -50,10 +52,12 @@ pub struct TopicEntry {
     pub entry: Vec<u8>,
     /// The transaction that appended the entry. The gateway reports it without a proof.
     pub id: TransactionId,
-    /// The height of that transaction's block. The gateway reports it without a proof.
+    /// The height of the block that contains transaction `id`. The gateway reports the height
+    /// without a proof.
     pub height: u64,
-    /// The client that signed that transaction; `None` if the gateway is too old to report it. The
-    /// gateway reports it without a proof; [`crate::Topic::history`] proves it.
+    /// The client that signed transaction `id`, or `None` if the gateway's software is too old to
+    /// report senders. This field is not proven. Use [`crate::Topic::history`] to get a proven
+    /// sender.
     pub sender: Option<PublicKey>,
 }
 
@@ -61,13 +65,14 @@ pub struct TopicEntry {
 enum List<'a> {
     /// All keys with this prefix.
     Keys(&'a [u8]),
-    /// The entries of a topic from this index on, up to the length in the leaf.
+    /// A range of a topic's entries. The fields are the topic, the first index, and the topic's
+    /// state leaf. The range ends at the length recorded in the leaf.
     Topic(&'a [u8], u64, TopicLeaf),
 }
 
 /// Why a gateway did not send a list.
 enum Lack {
-    /// Its state is older than the client needs.
+    /// The gateway's state is older than the client needs.
     Behind,
     Other(String),
 }
@@ -88,8 +93,9 @@ pub(crate) async fn read_all_keys(
     Ok(answer.entries.into_iter().map(key_value).collect())
 }
 
-/// Returns a height, and the keys with `prefix` that will expire, each with its proven value. The
-/// answers can come from states at different heights; the returned height is the lowest of those.
+/// Returns the keys that start with `prefix` and are due to expire, each with its proven value. The
+/// answers may come from states at different heights, so this function also returns the lowest of
+/// those heights.
 pub(super) async fn read_expiring(
     pool: &Pool,
     prefix: &[u8],
@@ -142,7 +148,8 @@ pub(crate) async fn read_topic(
     Ok(answer.topic_entries.into_iter().map(entry).collect())
 }
 
-/// Reads a whole list from the first gateway that has it, in the state at `height` or later.
+/// Reads a whole list from the first gateway that can serve it. The gateway's state must be at
+/// `height` or later.
 async fn read_list(pool: &Pool, list: &List<'_>, height: u64) -> Result<ReadLocalResponse, ClientError> {
     let begun = Instant::now();
     loop {
@@ -182,9 +189,9 @@ async fn read_from(gateway: &Gateway, list: &List<'_>, height: u64) -> Result<Re
         }
         let is_last = match list {
             List::Keys(_) => {
-                // The empty key comes first in a list. So if it is the last key of an answer, it is
-                // the only one. An answer has room for more than one key, so the gateway has no
-                // others.
+                // The empty key sorts first, so a page that ends with the empty key contains
+                // nothing else. Since a page has room for more than one key, the gateway must have
+                // no further keys.
                 page.more == Some(false) || page.entries.last().is_none_or(|last| last.key.is_empty())
             }
             List::Topic(_, from, leaf) => {

@@ -16,15 +16,15 @@ const OTHER_REQUEST: &str = "it answers another request";
 /// What an answer guarantees (X4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Guarantee {
-    /// The answer was true after the block whose header it contains. Later blocks may have changed
-    /// the values.
+    /// The answer was true as of the block whose header comes with the answer. Later blocks may
+    /// have changed the values.
     Proven,
     /// The answer is linearizable: it includes every transaction that any client knew to be
     /// committed when the read began.
     Current,
 }
 
-/// The answer of one gateway from its own state. It is not proven, and it is old if the gateway is
+/// A gateway's answer from its own state. The answer has no proof, and is stale if the gateway is
 /// behind (X3).
 #[derive(Clone, Debug, PartialEq)]
 pub struct LocalRead {
@@ -39,7 +39,7 @@ pub struct LocalRead {
 pub struct Freshness {
     /// The lowest block height to accept.
     pub height: u64,
-    /// The greatest age of the block to accept, by this machine's clock; `None` accepts any age.
+    /// The maximum age of the block, measured by the local clock. `None` accepts any age.
     pub max_age: Option<Duration>,
 }
 
@@ -52,27 +52,28 @@ pub struct ProvenRead {
     pub state: ProvenState,
     /// What the answer guarantees.
     pub guarantee: Guarantee,
-    /// How long the gateway had not heard from a quorum when it answered. The gateway itself
+    /// The time between the gateway's last contact with a quorum and its answer. The gateway itself
     /// reports this time, without a proof (X4).
     pub silent: Duration,
 }
 
 impl ProvenRead {
-    /// The value of the key at the zero-based position `at` in the request; `None` if the key was
-    /// absent.
+    /// Returns the value of a requested key, or `None` if the key was absent. `at` is the key's
+    /// zero-based index in the request.
     pub fn kv(&self, at: usize) -> Option<StoredValue> {
         let leaf = self.state.leaves.get(at)?.value.as_deref()?;
         StoredValue::from_bytes(leaf).ok().filter(|stored| stored.holds_at(self.state.header.time))
     }
 
-    /// The bytes of the leaf at the zero-based position `at` in the request; `None` if it was
-    /// absent.
+    /// Returns the raw state leaf of a requested key, or `None` if the leaf was absent. `at` is the
+    /// key's zero-based index in the request.
     pub fn leaf(&self, at: usize) -> Option<&[u8]> {
         self.state.leaves.get(at)?.value.as_deref()
     }
 
-    /// The lease on the name at the zero-based position `at` in the request
-    /// ([`quorate_types::StateKey::Lease`]); `None` if no client held it at that block.
+    /// Returns the lease for a requested [`quorate_types::StateKey::Lease`] key. `at` is the key's
+    /// zero-based index in the request. Returns `None` if no client held the lease in the state
+    /// that was read.
     pub fn lease(&self, at: usize) -> Option<Lease> {
         let leaf = self.state.leaves.get(at)?.value.as_deref()?;
         Lease::from_bytes(leaf).ok().filter(|lease| lease.holds_at(self.state.header.time))
@@ -97,7 +98,7 @@ pub(crate) async fn read_local(
     Ok(LocalRead { endpoint, answer })
 }
 
-/// Reads the values of these encoded keys from the state at a certified block that is new enough.
+/// Reads the values of the encoded `keys` as of a certified block that satisfies `freshness`.
 pub(crate) async fn read_keys(
     pool: &Pool,
     keys: Vec<Vec<u8>>,

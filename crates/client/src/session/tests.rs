@@ -69,7 +69,8 @@ fn damaged_files_and_those_of_other_ledgers_are_refused() {
     assert!(matches!(damaged, Err(SessionError::Malformed(..))));
 }
 
-/// A session that goes on in memory if its file cannot be used, and the warnings so far.
+/// Returns a session that falls back to memory if its file is unusable, and a list that collects
+/// the session's warnings.
 fn lenient(directory: &Path) -> (Session, Arc<Mutex<Vec<String>>>) {
     let warnings: Arc<Mutex<Vec<String>>> = Arc::default();
     let told = warnings.clone();

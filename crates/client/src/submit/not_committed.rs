@@ -1,4 +1,5 @@
-//! Outcomes in words, and the error for every outcome but "committed".
+//! Human-readable descriptions of outcomes, and the error type for transactions that have not
+//! committed.
 
 use super::outcome::{Outcome, ProvenOutcome};
 use quorate_types::{ErrorCode, FailReason, Operation, TransactionId};
@@ -7,8 +8,8 @@ use std::fmt;
 /// How many characters of a key, name or answer appear in a message.
 const SHOWN_CHARS: usize = 80;
 
-/// A transaction that did not commit, or whose outcome is not known yet: the error of
-/// [`Outcome::committed`].
+/// The error returned by [`Outcome::committed`] when a transaction did not commit or its outcome is
+/// not known yet.
 ///
 /// The text of the error says what happened, why, and what to do. `Debug` gives the same text as
 /// `Display`, since a program whose `main` returns an error prints the `Debug` text.
@@ -28,7 +29,7 @@ const SHOWN_CHARS: usize = 80;
 pub struct NotCommitted(Box<Outcome>);
 
 impl NotCommitted {
-    /// The outcome: any except [`Outcome::Committed`].
+    /// Returns the outcome, which is never [`Outcome::Committed`].
     pub fn outcome(&self) -> &Outcome {
         &self.0
     }
@@ -43,8 +44,8 @@ impl NotCommitted {
         self.0.code().unwrap_or(ErrorCode::NotApplied)
     }
 
-    /// Whether the transaction can still commit. If so, the same change in a new transaction could
-    /// take effect a second time.
+    /// Whether the transaction can still commit. If so, repeating the change in a new transaction
+    /// could apply it twice.
     pub fn may_still_commit(&self) -> bool {
         !self.0.is_final()
     }
@@ -75,7 +76,8 @@ impl fmt::Debug for NotCommitted {
 impl std::error::Error for NotCommitted {}
 
 impl Outcome {
-    /// Returns the proof of a committed transaction, and every other outcome as an error.
+    /// Returns the proof if the transaction committed, and converts any other outcome into an
+    /// error.
     ///
     /// # Errors
     /// If the transaction did not commit, or its outcome is not known yet.
@@ -97,7 +99,7 @@ impl Outcome {
     }
 }
 
-/// The outcome in a few words that continue "the transaction ...".
+/// Formats the outcome as a short phrase that completes the sentence "the transaction ...".
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -123,8 +125,8 @@ impl fmt::Display for Outcome {
 }
 
 impl ProvenOutcome {
-    /// Returns this proof if the transaction committed, and an error that contains the proof if the
-    /// transaction failed.
+    /// Returns `self` if the transaction committed. If the transaction failed, wraps `self` in an
+    /// error.
     ///
     /// # Errors
     /// If the transaction failed.
@@ -170,7 +172,7 @@ impl fmt::Display for ProvenOutcome {
     }
 }
 
-/// Bytes as quoted text in one line. A long text is cut.
+/// Formats `bytes` as quoted text on one line, truncating long text.
 fn quoted(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(bytes);
     let mut shown: String = text.chars().take(SHOWN_CHARS).collect();

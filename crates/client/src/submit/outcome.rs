@@ -35,8 +35,8 @@ impl ProvenOutcome {
         self.outputs_of_kv().unwrap_or_default()
     }
 
-    /// Why the ledger refused a change of clients, operators, members or settings; `None` if the
-    /// transaction was for something else, committed, or failed for another reason.
+    /// Why the ledger refused a change of clients, operators, members or settings. Returns `None`
+    /// if the transaction committed, failed for another reason, or requested no such change.
     pub fn refusal(&self) -> Option<Refusal> {
         let is_change = self.receipt.transaction.transaction.app == governance::APP;
         let (FailReason::Application, _) = self.failure().filter(|_| is_change)? else { return None };
@@ -79,17 +79,17 @@ pub enum Outcome {
         code: ErrorCode,
     },
     /// Gateways refuse the transaction. Either all gateways that the client knows refuse it, or
-    /// `f + 1` gateways give the same reason. Among `f + 1` gateways, at least one is correct. If
-    /// the client knows only `f` gateways or fewer, all of them may be faulty.
+    /// `f + 1` gateways give the same reason. Among `f + 1` gateways, at least one is correct. If the
+    /// client knows only `f` gateways or fewer, all of them may be faulty.
     /// [`crate::Client::outcome`] can return this variant even if only one gateway refuses. A
-    /// refusal is advice, not proof: the transaction may still be executed later.
+    /// refusal is only a hint, not a proof: the transaction may still be executed later.
     Refused {
         /// The transaction.
         id: TransactionId,
         /// The reason that the gateways gave. If they gave different reasons, the last one.
         code: ErrorCode,
-        /// The gateways that gave this reason. Empty if the client did not send the transaction,
-        /// because the ledger would refuse its number.
+        /// The gateways that gave `code` as the reason. Empty if the client did not send the
+        /// transaction, because the ledger would refuse its number.
         gateways: Vec<String>,
     },
     /// The caller's deadline passed. The transaction may still commit until its `valid_until`.
@@ -109,8 +109,8 @@ impl Outcome {
         if committed { Self::Committed(Box::new(proven)) } else { Self::Failed(Box::new(proven)) }
     }
 
-    /// The proof of this outcome, as a file that `quorate receipt verify` checks; `None` if the
-    /// outcome is not proven by a receipt or an expiry.
+    /// Returns the proof of this outcome in the file format that `quorate receipt verify` reads.
+    /// Returns `None` if the outcome has neither a receipt nor a proof of expiry.
     pub fn to_file(&self) -> Option<String> {
         match self {
             Self::Expired(expiry) => Some(expiry.to_json()),
@@ -144,8 +144,8 @@ impl Outcome {
         Self::Refused { id, code: ErrorCode::NumberOutsideWindow, gateways: Vec::new() }
     }
 
-    /// Whether the client did not send the transaction, because the ledger would refuse its number.
-    /// Such a transaction can never be executed.
+    /// Whether the client withheld the transaction because the ledger would refuse its number. Such
+    /// a transaction can never be executed.
     pub(crate) fn is_unsent(&self) -> bool {
         matches!(self, Self::Refused { code: ErrorCode::NumberOutsideWindow, gateways, .. } if gateways.is_empty())
     }

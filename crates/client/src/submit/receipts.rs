@@ -7,8 +7,8 @@ use quorate_api::{receipt_from, v1};
 use quorate_proof::{Receipt, TrustRoot, is_signed};
 use quorate_types::{ErrorCode, SignedTransaction, TransactionId};
 
-/// Why this transaction can never be executed, if its bytes show a reason: it is for another
-/// ledger, too large, or not signed by its sender (C3).
+/// Returns the reason why `signed` can never be executed, if its bytes alone reveal one (C3). The
+/// transaction may be for another ledger, be too large, or lack a valid signature from its sender.
 pub(crate) fn permanent_fault(trust: &TrustRoot, signed: &SignedTransaction) -> Option<ErrorCode> {
     let transaction = &signed.transaction;
     if transaction.ledger != trust.ledger() {
@@ -112,7 +112,7 @@ mod tests {
     }
 
     /// Only a lying quorum can certify a block with a transaction that its sender never signed. A
-    /// client that did not submit the transaction itself must also notice the invalid signature.
+    /// client must notice the invalid signature even if somebody else submitted the transaction.
     #[test]
     fn a_receipt_proves_a_transaction_only_if_the_sender_signed_it() {
         let member = |id: u8| {

@@ -1,4 +1,4 @@
-//! Which gateway gets a transaction: first the preferred one, then others (C2).
+//! Chooses the gateways to which a transaction is sent. The preferred gateway comes first (C2).
 
 use quorate_api::{transaction_to, v1};
 use quorate_types::{ErrorCode, SignedTransaction};
@@ -16,7 +16,7 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(8);
 pub(crate) const MIN_AVOIDANCE: Duration = Duration::from_millis(25);
 pub(crate) const MAX_AVOIDANCE: Duration = Duration::from_secs(1);
 
-/// One gateway, and the facts by which the client chooses between gateways.
+/// A gateway, and the statistics that the client uses to choose among gateways.
 pub(crate) struct Route {
     pub(crate) url: String,
     pub(crate) transactions: mpsc::Sender<v1::Transaction>,
@@ -45,7 +45,7 @@ impl Route {
         self.latency = Some(self.latency.map_or(sample, |smoothed| (smoothed * 3 + sample) / 4));
     }
 
-    /// Avoids the gateway for a while, and for longer after the next failure.
+    /// Avoids the gateway for a while, and increases the backoff for the next failure.
     pub(crate) fn avoid(&mut self) {
         self.avoid_until = Instant::now() + self.avoidance;
         self.avoidance = (self.avoidance * 2).min(MAX_AVOIDANCE);
@@ -58,8 +58,9 @@ pub(crate) struct Attempts {
     /// The gateways that have not answered yet, and when each got the transaction.
     pub(crate) waiting: BTreeMap<usize, Instant>,
     pub(crate) refused: BTreeMap<usize, ErrorCode>,
-    /// How often each gateway got the transaction. The client prefers gateways with a low count.
-    /// Otherwise a gateway that answers "busy" at once would get every attempt.
+    /// How many times each gateway was sent the transaction. The client prefers gateways with a low
+    /// count. Without this preference, a gateway that answers "busy" at once would get every
+    /// attempt.
     pub(crate) counts: BTreeMap<usize, u32>,
     pub(crate) started: Instant,
     /// When the client next sends the transaction to one more gateway.
@@ -85,9 +86,9 @@ impl Attempts {
         }
     }
 
-    /// Sends the transaction to one more gateway: one of those that got it least often. Once every
-    /// gateway has either refused or still owes an answer, resends the same bytes to the gateway
-    /// that has owed its answer longest.
+    /// Sends the transaction to one more gateway, chosen among those with the fewest attempts. If
+    /// every gateway has either refused or not yet answered, resends the same bytes to the gateway
+    /// whose answer has been outstanding longest.
     pub(crate) fn send_to_another(&mut self, routes: &mut [Route], preferred: usize) {
         let now = Instant::now();
         let free = |index: &usize| !self.waiting.contains_key(index) && !self.refused.contains_key(index);
@@ -117,9 +118,9 @@ impl Attempts {
     }
 }
 
-/// The best gateway that `allowed` accepts: the one with the fewest invalid answers. In a tie, a
-/// gateway that the client is not avoiding wins. If the tie remains, the first gateway in the list
-/// wins, counting from `preferred`.
+/// Returns the best gateway for which `allowed` is true, namely the one with the fewest invalid
+/// answers. Ties go to a gateway that the client is not avoiding. Remaining ties are broken in list
+/// order, starting at `preferred`.
 pub(crate) fn best(routes: &[Route], preferred: usize, allowed: impl Fn(usize) -> bool) -> Option<usize> {
     let now = Instant::now();
     let order = (0..routes.len()).map(|step| (preferred + step) % routes.len());

@@ -30,16 +30,16 @@ pub(crate) struct SubmitStream {
 
 impl SubmitStream {
     /// Sends transactions and reports outcomes until the other end of `transactions` is dropped.
-    /// The stream opens with the first transaction. If it closes, the next transaction opens it
-    /// again.
+    /// The stream opens with the first transaction. If the stream closes, the next transaction
+    /// reopens it.
     pub(crate) async fn run(self, mut transactions: mpsc::Receiver<v1::Transaction>) {
         while let Some(first) = transactions.recv().await {
             let why = match self.open(first, &mut transactions).await {
                 Ok(()) => return,
                 Err(status) => status.message().to_owned(),
             };
-            // These transactions were meant for the stream that closed. After the event below, the
-            // submit task sends them to another gateway.
+            // The queued transactions were meant for the stream that closed. After the event below,
+            // the submit task sends them to another gateway.
             while transactions.try_recv().is_ok() {}
             if self.events.send((self.index, StreamEvent::Closed(why))).await.is_err() {
                 return;

@@ -1,5 +1,5 @@
-//! The part of submitting that runs in the task of the caller: it limits how many transactions are
-//! in flight, and returns at the caller's deadline.
+//! The caller's side of transaction submission. This code runs in the caller's task, limits the
+//! number of transactions in flight, and enforces the caller's deadline.
 
 use super::outcome::Outcome;
 use super::task::{Command, SubmitTask};
@@ -73,8 +73,9 @@ impl Submitter {
         };
         match tokio::time::timeout_at(deadline, outcome).await {
             Ok(outcome) => {
-                // `set_used` must run before `entry` is dropped. Otherwise transactions that wait
-                // for this one would see its number as unused, and the session as blocked.
+                // `set_used` must run before `entry` is dropped. In the opposite order, waiting
+                // transactions would see this transaction's number as unused, and conclude that the
+                // session is blocked.
                 if matches!(&outcome, Ok(outcome) if outcome.done().is_some()) {
                     entry.set_used();
                 }

@@ -1,6 +1,7 @@
-//! The task that sends all transactions of a client until each has an outcome.
+//! The background task that sends a client's transactions, and resends each one until it has an
+//! outcome.
 //!
-//! A transaction goes to one gateway first, and to others as long as no outcome arrives (C2). All
+//! A transaction goes to one gateway first, and then to others until an outcome arrives (C2). All
 //! gateways get the same bytes, so the transaction is executed at most once.
 
 use super::outcome::Outcome;
@@ -17,16 +18,16 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 /// How long the first gateway may take before another one gets the transaction too. Until the
-/// client has measured a latency, this is [`MAX_FIRST_DELAY`]. Afterwards it is
+/// client has measured a latency, the delay is [`MAX_FIRST_DELAY`]. Afterwards it is
 /// [`FIRST_DELAY_LATENCIES`] times the latency of the fastest gateway, but at least
 /// [`MIN_FIRST_DELAY`] and at most [`MAX_FIRST_DELAY`].
 const MAX_FIRST_DELAY: Duration = Duration::from_secs(1);
 const MIN_FIRST_DELAY: Duration = Duration::from_millis(200);
 const FIRST_DELAY_LATENCIES: u32 = 8;
-/// One in this many transactions goes first to a gateway other than the preferred one. The
-/// latencies then show whether the preferred gateway delays transactions. If the preferred gateway
-/// is the primary, sampling also shows the transaction to a backup, which suspects the primary if
-/// the transaction is not ordered (V12).
+/// The client samples one in this many transactions by sending it first to a gateway other than the
+/// preferred one. The latencies then show whether the preferred gateway delays transactions. If the
+/// preferred gateway is the primary, sampling also shows the transaction to a backup, which
+/// suspects the primary if the transaction is not ordered (V12).
 const SAMPLING_RATIO: u64 = 16;
 /// The shortest time between two samples. A sample is a transaction that goes first to a gateway
 /// other than the preferred one. Samples cost more than other transactions, since the other gateway
@@ -48,8 +49,8 @@ pub(crate) enum Command {
         transaction: Arc<SignedTransaction>,
         reply: oneshot::Sender<Outcome>,
     },
-    /// The caller's deadline passed. The reply says why there is no outcome: the last problem of
-    /// the transaction.
+    /// The caller's deadline passed. The task replies with the last problem that the transaction
+    /// encountered.
     GiveUp {
         id: TransactionId,
         reply: oneshot::Sender<String>,
@@ -155,8 +156,8 @@ impl SubmitTask {
         }
     }
 
-    /// A gateway's stream closed. Each transaction that only this gateway had goes to another
-    /// gateway at once.
+    /// Handles the closing of the stream to gateway `index`. Any transaction that was waiting on
+    /// that gateway alone goes to another gateway immediately.
     fn on_closed(&mut self, index: usize, why: &str) {
         let route = &mut self.routes[index];
         route.avoid();
@@ -269,11 +270,11 @@ impl SubmitTask {
     }
 
     /// Ends the submission if f + 1 gateways refuse the transaction for the same reason, or if all
-    /// gateways refuse it. Otherwise another gateway gets the transaction.
+    /// gateways refuse it. If neither condition holds, sends the transaction to another gateway.
     fn weigh_refusals(&mut self, id: TransactionId, code: ErrorCode) {
         let enough = match code {
-            // One gateway may have removed a block that another one still has. So this refusal
-            // counts only if all gateways send it.
+            // One gateway may have removed a block that another one still has. So a `Pruned`
+            // refusal counts only if all gateways send it.
             ErrorCode::Pruned => self.routes.len(),
             _ => self.trust.root().members().quorums().weak().min(self.routes.len()),
         };
@@ -298,8 +299,8 @@ impl SubmitTask {
         fastest.map_or(MAX_FIRST_DELAY, delay)
     }
 
-    /// The gateway that gets the next transaction first: normally the preferred one, and sometimes
-    /// another one, to measure its latency.
+    /// Chooses the first gateway for the next transaction. Normally returns the preferred gateway,
+    /// but occasionally returns another in order to measure that gateway's latency.
     fn first_gateway(&mut self) -> usize {
         self.submitted += 1;
         let others = self.routes.len() as u64 - 1;

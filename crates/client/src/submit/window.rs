@@ -1,12 +1,12 @@
 //! The window of a session: the ledger accepts only numbers close to the lowest unused one (C1).
 //!
-//! While one transaction is in flight, gateways refuse transactions whose numbers are too far above
-//! its number. Such transactions wait in the client instead.
+//! Gateways refuse a transaction whose number is too far above that of a transaction still in
+//! flight. Such transactions wait in the client instead.
 //!
 //! A number that was taken and never used blocks the session for good, for example if its
-//! transaction was signed and never sent. Then the client needs a new session. It must notice the
-//! blocked session before it sends a transaction: only an unsent transaction can safely be signed
-//! again with another number.
+//! transaction was signed and never sent. Then the client needs a new session. The client must
+//! notice the blocked session before it sends a transaction: only an unsent transaction can safely
+//! be signed again with another number.
 
 use quorate_types::{Number, Transaction, TransactionNonce};
 use std::collections::BTreeSet;
@@ -25,7 +25,8 @@ const MAX_IDLE: usize = 4_096;
 struct Taken {
     /// The transactions that are being submitted.
     in_flight: BTreeSet<TransactionNonce>,
-    /// The numbers of the other transactions, which were not sent, or have no known outcome.
+    /// The numbers of transactions that are not in flight, and that either were never sent or have
+    /// no known outcome.
     idle: BTreeSet<TransactionNonce>,
 }
 
@@ -33,7 +34,7 @@ struct Taken {
 #[derive(Debug, Default)]
 pub(crate) struct SessionWindow {
     taken: Mutex<Taken>,
-    /// Notified when the transaction with the lowest number of a session is no longer in flight.
+    /// Notified when a session's lowest-numbered transaction leaves the in-flight set.
     moved: Notify,
 }
 
@@ -49,8 +50,8 @@ pub(crate) struct InFlight<'a> {
     used: AtomicBool,
 }
 
-/// The lowest of `numbers` in the session of `nonce`, or the number of `nonce` itself if none is
-/// lower.
+/// Returns the lowest number among `nonce` and the entries of `numbers` that belong to the same
+/// session.
 fn lowest(numbers: &BTreeSet<TransactionNonce>, nonce: TransactionNonce) -> Number {
     let first = TransactionNonce { number: Number::ZERO, ..nonce };
     numbers.range(first..nonce).next().map_or(nonce.number, |lowest| lowest.number)
@@ -86,8 +87,8 @@ impl SessionWindow {
         lowest(&self.lock().in_flight, nonce)
     }
 
-    /// Whether the ledger would refuse `nonce`, since a number at least `width` below it is unused
-    /// and not in flight.
+    /// Whether the ledger would refuse `nonce` because of a gap in the session. A gap is an unused
+    /// number that is not in flight and is at least `width` below the number of `nonce`.
     pub(crate) fn is_blocked(&self, nonce: TransactionNonce, width: u32) -> bool {
         nonce.number.above(lowest(&self.lock().idle, nonce)) >= u64::from(width)
     }
@@ -103,7 +104,8 @@ impl Taken {
 }
 
 impl InFlight<'_> {
-    /// Waits until the transaction's number is less than `width` above the lowest number in flight.
+    /// Waits until this transaction fits in the window, which spans `width` numbers starting at the
+    /// lowest number in flight.
     pub(crate) async fn fits(&self, width: u32) {
         let Some(nonce) = self.nonce else { return };
         loop {
@@ -116,7 +118,7 @@ impl InFlight<'_> {
         }
     }
 
-    /// Notes that a receipt proves that the number was used.
+    /// Marks the transaction's number as used. Call this once a receipt proves the use.
     pub(crate) fn set_used(&self) {
         self.used.store(true, Ordering::Relaxed);
     }

@@ -1,7 +1,7 @@
 //! The lists of clients, operators and proposals, as gateways report them.
 //!
-//! One gateway sends a list, in several answers. Nothing proves that the list is complete, but a
-//! wrong list does no harm: the ledger checks every change again.
+//! The client reads each list page by page from a single gateway. Nothing proves that the list is
+//! complete, but a wrong list does no harm: the ledger checks every change again.
 
 use super::Access;
 use crate::error::ClientError;
@@ -13,10 +13,11 @@ use quorate_types::{
 };
 use std::time::{Duration, Instant};
 
-/// How long a quorum of members may take to say how far they have executed. Without their answers,
-/// a list can lack the latest changes.
+/// How long the client waits for a quorum of members to report the heights that they have executed.
+/// Without their answers, a list can lack the latest changes.
 const HEIGHT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The pause before the client asks all gateways again, if the state of at least one was too old.
+/// How long the client waits before asking all gateways again. It retries if at least one gateway's
+/// state was too old.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Who may send transactions and read the ledger, and how many operators must approve a change.
@@ -32,11 +33,11 @@ pub struct AccessSettings {
     pub registry: RegistryMode,
     /// How many operators must approve a change.
     pub approvals: u16,
-    /// How long members wait for a primary before they change it.
+    /// How long members wait for the primary before they start a view change.
     pub view_timeouts: ViewTimeouts,
 }
 
-/// A key that a client has or had.
+/// A current or former key of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClientKey {
@@ -56,12 +57,12 @@ pub struct OperatorKey {
     pub key: PublicKey,
     /// The operator's name.
     pub name: String,
-    /// The first key of the person who has this key. If a person approves with several keys, only
-    /// one approval counts.
+    /// Identifies the person who owns `key`, by that person's first key. If a person approves with
+    /// several keys, only one approval counts.
     pub person: PublicKey,
 }
 
-/// Changes of clients, operators and settings that wait for approvals.
+/// A proposal to change clients, operators or settings. The proposal is still awaiting approvals.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AccessProposal {
@@ -80,7 +81,7 @@ impl Access<'_> {
         read_settings(&self.whole(|_| None).await?)
     }
 
-    /// All keys of clients that may send transactions or are frozen, sorted by key.
+    /// Returns the client keys that either may send transactions or are frozen, in key order.
     ///
     /// The list includes every change that was acknowledged before this call, on two conditions: a
     /// quorum of members answers within 2 seconds, and the gateway that sends the list is honest.
@@ -100,7 +101,7 @@ impl Access<'_> {
     }
 
     /// The former keys of clients called `name`: keys of removed clients, and keys that their
-    /// clients have replaced. An empty name stands for all clients.
+    /// clients have replaced. An empty `name` matches all clients.
     ///
     /// # Errors
     /// Those of [`Access::clients`].
@@ -120,7 +121,7 @@ impl Access<'_> {
         found.operators.into_iter().map(operator).collect()
     }
 
-    /// The changes of clients, operators and settings that wait for approvals. For changes of
+    /// Returns the pending proposals to change clients, operators or settings. For changes of
     /// members, see [`crate::Client::members`].
     ///
     /// # Errors
@@ -140,7 +141,7 @@ impl Access<'_> {
     async fn whole(&self, list: impl Fn(Vec<u8>) -> Option<List>) -> Result<v1::Access, ClientError> {
         let client = self.client;
         // This request finds out whether the client may read, and whether the gateways support
-        // these lists.
+        // `GetAccess`.
         let ask = |api| ask(api, None);
         let first = client.pool.first_valid(&client.pool.local_delay, ask, |_| None, Ok);
         let (_, settings) = client.in_time(first).await?;
@@ -152,7 +153,8 @@ impl Access<'_> {
         client.in_time(self.read_one(&list, height)).await
     }
 
-    /// Reads a list from the first gateway that sends it, from a state at `height` or later.
+    /// Reads a list from the first gateway that can serve it. The gateway's state must be at
+    /// `height` or later.
     async fn read_one(
         &self,
         list: &impl Fn(Vec<u8>) -> Option<List>,
@@ -199,7 +201,7 @@ fn is_unknown(answer: &v1::Access) -> bool {
     answer.registry.is_empty()
 }
 
-/// Reads all pages from one gateway; `None` if its state is older than `height`.
+/// Reads all pages from `gateway`. Returns `None` if the gateway has not reached `height`.
 async fn pages(
     gateway: &Gateway,
     list: &impl Fn(Vec<u8>) -> Option<List>,

@@ -2,8 +2,8 @@ use super::*;
 
 const TWO_HOURS_MS: u64 = 7_200_000;
 
-/// The ledger's time is two hours ahead of the clock. If the validity counted from the clock, the
-/// ledger would refuse every transaction as expired.
+/// The ledger's time is two hours ahead of the local clock. If validity periods started at the
+/// local time, the ledger would refuse every transaction as expired.
 #[test]
 fn validity_counts_from_the_ledgers_time_if_that_is_later() {
     let clock = Clock::measure([wall_ms(); 4].into_iter(), 3).unwrap();

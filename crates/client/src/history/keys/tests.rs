@@ -19,7 +19,8 @@ struct Ledger {
 }
 
 impl Ledger {
-    /// Adds a block. Its transactions execute these operations.
+    /// Adds a block at `time`. Each element of `transactions` lists the operations of one
+    /// transaction.
     fn block(&mut self, time: u64, transactions: Vec<Vec<Operation>>) {
         let height = self.blocks.len() as u64 + 1;
         if self.held.flatten().is_some_and(|expires| expires <= time) {
@@ -86,7 +87,7 @@ impl Ledger {
         OperationOutput::Done { existed }
     }
 
-    /// What a client finds, newest first.
+    /// The writes that a client finds, newest first.
     fn found(&self) -> Vec<(WriteKind, u64, Option<u32>, u8)> {
         let mut walk = Walk::default();
         let writes = self.blocks.iter().rev().flat_map(|block| walk.writes(Steps::of(block, KEY)));
@@ -113,7 +114,8 @@ fn an_expiry_is_a_write_of_the_first_block_without_the_key() {
     assert_eq!(ledger.found(), expected);
 }
 
-/// Reading backwards finds exactly the writes that execution made, in all orders of operations.
+/// Whatever the order of operations, a backward scan finds exactly the writes that the ledger
+/// executed.
 #[test]
 fn reading_backwards_finds_every_write() {
     let mut state = 1_u32;

@@ -45,7 +45,8 @@ fn a_receipt_proves_the_entries_that_its_transaction_appended_to_the_topic() {
     assert_eq!(entries(operations(), false), [], "a failed transaction appends nothing");
 }
 
-/// A gateway can name the wrong transactions, but then the receipts lack an entry.
+/// If a gateway names the wrong transactions, their receipts leave a gap in the page, and the
+/// client refuses the page.
 #[test]
 fn a_page_with_a_gap_is_refused() {
     assert_eq!(in_order(0..0, Vec::new(), b"log"), Some(Vec::new()));

@@ -82,8 +82,8 @@ fn put(key: &str, value: &str) -> (Operation, OperationOutput) {
     (operation, OperationOutput::Done { existed: false })
 }
 
-/// A stream from block 1 on. Nothing listens at the address of its only gateway; the tests hand in
-/// the blocks.
+/// A stream from block 1 on. Nothing listens at the address of its only gateway; the tests supply
+/// the blocks directly.
 fn watcher(trust: TrustRoot) -> Blocks {
     let gateway = Gateway::new("127.0.0.1:1", &quorate_api::Tls::default(), &Credentials::default());
     let gateways = vec![gateway.expect("an address")];
@@ -180,8 +180,8 @@ async fn transactions_of_other_applications_change_no_keys_and_topics() {
     assert_eq!((block.changes().len(), block.appended().len()), (0, 0));
 }
 
-/// The key expires with the first block whose time has reached the end of the key's period. A key
-/// that was set again before then does not expire.
+/// A key expires in the first block whose time is at or after the key's expiry time. Setting the
+/// key again before then cancels the expiry.
 #[tokio::test]
 async fn a_key_that_expires_is_a_change() {
     let trust = trust_root();

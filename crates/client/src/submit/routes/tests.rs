@@ -24,8 +24,8 @@ pub(crate) fn attempts() -> Attempts {
     Attempts::new(Arc::new(signed), Duration::from_secs(1))
 }
 
-/// If a gateway could get a second attempt before all others had their first, a gateway that
-/// answers "busy" or "unknown" at once could get every attempt.
+/// Every gateway must be tried once before any is tried twice. Without this rule, a gateway that
+/// immediately answers "busy" or "unknown" could get every attempt.
 #[tokio::test]
 async fn c2_a_gateway_gets_a_second_attempt_only_after_all_others() {
     let (mut routes, _waiting) = routes(4);

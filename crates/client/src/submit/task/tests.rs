@@ -6,8 +6,8 @@ fn task(routes: Vec<Route>) -> SubmitTask {
     SubmitTask::new(routes, 0, Arc::new(Trust::new(trust_root())))
 }
 
-/// If each "busy" postponed the next attempt, one lying gateway could keep a transaction from all
-/// other gateways.
+/// If each "busy" postponed the next attempt, one lying gateway could keep a transaction from
+/// reaching the other gateways.
 #[tokio::test]
 async fn c2_a_repeated_refusal_does_not_delay_the_next_attempt() {
     let (routes, _waiting) = routes(4);
@@ -23,8 +23,8 @@ async fn c2_a_repeated_refusal_does_not_delay_the_next_attempt() {
 }
 
 /// A sample is a transaction that goes first to a gateway other than the preferred one, to measure
-/// that gateway's latency. Even if transactions come at a steady rate, the samples must reach each
-/// of those gateways.
+/// that gateway's latency. Even if transactions come at a steady rate, the samples must reach every
+/// non-preferred gateway.
 #[tokio::test]
 async fn v12_samples_go_to_every_other_gateway() {
     let (routes, _waiting) = routes(4);
