@@ -1,13 +1,14 @@
 //! Caps on the sizes of messages and lists, computed from the ledger's parameters (M4). If a cap
 //! were too low, replicas would refuse valid VIEW-CHANGE and NEW-VIEW messages, and no view change
-//! could succeed. If a cap were too high, a peer could make this replica allocate much memory.
+//! could succeed. If a cap were too high, a peer could make this replica allocate a large amount of
+//! memory.
 
 use quorate_types::{
     BaseProof, BlockCertificate, Members, Message, NewView, Notice, Parameters, PreparedCertificate,
     Statement, ViewChange, limits,
 };
 
-/// The caps that follow from the members of an epoch and the ledger's parameters.
+/// The caps derived from the ledger's parameters and an epoch's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caps {
     members: usize,
@@ -24,11 +25,11 @@ pub struct Caps {
 const STATEMENT_BYTES: usize = 256;
 /// A signer's id has 2 bytes, and its signature 64.
 const SIGNATURE_BYTES: usize = 66;
-/// An encoded list begins with the number of its entries, in 8 bytes.
+/// An encoded list begins with its entry count, which takes 8 bytes.
 const LENGTH_BYTES: usize = 8;
 
 impl Caps {
-    /// Computes the caps for these members and parameters.
+    /// Computes the caps for `members` and `parameters`.
     pub fn new(members: &Members, parameters: &Parameters) -> Self {
         let quorums = members.quorums();
         let n = usize::from(members.count());

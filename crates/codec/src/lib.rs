@@ -14,13 +14,13 @@ use quorate_types::{Message, Record};
 /// Why bytes cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// The message is too long. The numbers are its length and the cap, in bytes.
+    /// The message is too long. The fields are the message's length and the cap, in bytes.
     #[error("a frame of {0} bytes exceeds the cap of {1}")]
     TooLong(usize, usize),
-    /// The bytes are not an encoded value. The text is the library's error.
+    /// The bytes are not an encoded value. The text is the error message from `bincode`.
     #[error("malformed: {0}")]
     Malformed(String),
-    /// This many bytes follow the value.
+    /// Extra bytes follow the value. The field says how many.
     #[error("{0} bytes are left over")]
     Trailing(usize),
     /// A list has more entries than the protocol allows.
@@ -59,7 +59,7 @@ pub fn encode_record(record: &Record) -> Vec<u8> {
 }
 
 /// Decodes a log record. Caps are not needed: this replica wrote the record, and the log's
-/// checksums show that it is undamaged. So no list in it is too long.
+/// checksums show that it is undamaged. So no list in the record is too long.
 ///
 /// # Errors
 /// If the bytes are not exactly one record.
@@ -84,8 +84,8 @@ pub fn decode<T: bincode::Decode<()>>(bytes: &[u8]) -> Result<T, DecodeError> {
 
 /// Decodes a value with a limit on memory: at most about 256 bytes for each encoded byte, or 64 KiB
 /// if the encoding is short. A valid value needs about four bytes of memory for each encoded byte.
-/// The library checks the claimed length of a list against this limit before it allocates the list.
-/// So a short message that claims a long list is refused at once. The library needs the limit as a
+/// `bincode` checks the claimed length of a list against this limit before it allocates the list.
+/// So a short message that claims a long list is refused at once. `bincode` needs the limit as a
 /// compile-time constant, so this function picks one of a few fixed limits.
 fn read_within_memory<T: bincode::Decode<()>>(
     bytes: &[u8],

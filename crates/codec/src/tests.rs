@@ -59,7 +59,7 @@ fn largest_view_change(members: &Members, parameters: &Parameters) -> ViewChange
     }
 }
 
-/// The largest valid messages of a ledger with these members.
+/// Builds the largest messages that are valid for `members` and `parameters`.
 fn largest_messages(members: &Members, parameters: &Parameters) -> Vec<(&'static str, Message)> {
     let view_change = Arc::new(largest_view_change(members, parameters));
     let strong = members.quorums().strong();

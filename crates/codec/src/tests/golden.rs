@@ -193,8 +193,8 @@ fn records() -> Vec<(&'static str, Record)> {
     ]
 }
 
-/// The line of `golden.txt` for one value: its name, its length in bytes, and its bytes. If there
-/// are more than 1,024 bytes, the line has their hash instead.
+/// The line of `golden.txt` for one value: its name, its length in bytes, and its bytes. For values
+/// longer than 1,024 bytes, a hash replaces the bytes.
 fn line(name: &str, bytes: &[u8]) -> String {
     let shown = match bytes.len() {
         0..=1024 => hex::encode(bytes),
