@@ -1,5 +1,5 @@
 //! The checks of each kind of message and log record. They recompute every digest (M3), and collect
-//! the signatures, so that one call of the verifier can verify all of them.
+//! the signatures, so that one call of the verifier can verify all the signatures.
 
 use crate::checked::{CheckedBlock, CheckedMessage, CheckedRecord};
 use crate::claim::{Claim, Rule};
@@ -22,9 +22,8 @@ use std::sync::Arc;
 /// changes the members, the signatures inside its payload (G5). If such a payload is malformed,
 /// this function adds only the sender's signature, and the transaction later fails in execution.
 ///
-/// Returns the transaction's id, which is the hash of the bytes that the sender signed (M6). If the
-/// caller has already computed this id, it passes the id as `id`, and this function does not
-/// compute it again.
+/// Returns the transaction's id, which is the hash of the bytes that the sender signed (M6). A
+/// caller that already knows the id can pass it as `id` to avoid hashing the transaction again.
 pub fn add_claims_of(
     signed: &SignedTransaction,
     id: Option<TransactionId>,
@@ -65,7 +64,8 @@ impl Claims<'_> {
         }
         let member = self.members.get(signer).ok_or(Malformed::NotAMember)?;
         let rule = match statement.kind() {
-            // Clients verify these signatures too, with any Ed25519 library (M8).
+            // These signatures need the strict rule because clients also verify them, and may use
+            // any Ed25519 library (M8).
             StatementKind::Attest | StatementKind::Checkpoint => Rule::Strict,
             _ => Rule::Zip215,
         };
@@ -201,8 +201,8 @@ impl Claims<'_> {
         view_change.prepared.iter().try_for_each(|certificate| self.prepared(certificate))
     }
 
-    /// Collects the signatures on a NEW-VIEW, on the PRE-PREPAREs in it, and in the VIEW-CHANGEs
-    /// that come with it (V7).
+    /// Collects all signatures in `new_view`: its own, those of its PRE-PREPAREs, and those in the
+    /// accompanying VIEW-CHANGEs (V7).
     fn new_view(&mut self, new_view: &NewView) -> Result<(), Malformed> {
         self.statement_of(&new_view.statement, &[StatementKind::NewView])?;
         let signed = &new_view.statement;
@@ -345,10 +345,9 @@ impl Attested for Message {
             }
             Message::StateParts(mut state) => {
                 claims.state_parts(&state)?;
-                // `state_parts` does not verify the sender's certificate of the last block of the
-                // previous epoch. But this replica will store the certificate with the state. So
-                // here the verified certificate from the handover replaces the one that the peer
-                // sent.
+                // If the state belongs to the previous epoch's last block, `state_parts` does not
+                // verify the peer's certificate. This replica will store the certificate with the
+                // state, so replace the peer's certificate with the verified one from the handover.
                 if let Some(closing) =
                     members.closing().filter(|known| known.header == state.certificate.header)
                 {

@@ -29,8 +29,8 @@ impl Cache {
         Self { per_generation, generations: Mutex::default() }
     }
 
-    /// Verifies the claims that the cache does not know, and remembers the valid ones. Returns for
-    /// each claim, in order, whether it is valid.
+    /// Verifies the claims that the cache does not know, and remembers the valid ones. Returns the
+    /// validity of each claim, in order.
     pub fn verify(&self, verifier: &dyn Verifier, claims: Vec<Claim>) -> Vec<bool> {
         if self.per_generation == 0 {
             return verifier.verify(&claims);

@@ -29,18 +29,19 @@ pub enum CheckedMessage {
     CommitCertificate(CommitCertificate),
     /// The certificate of a block or checkpoint, without the block.
     BlockCertificate(BlockCertificate),
-    /// A batch for which the replica has asked.
+    /// A batch that the replica has requested.
     Batch(Arc<HashedBatch>),
     /// A block with its certificate.
     Block(Arc<CheckedBlock>),
     /// Transactions that a peer's clients have submitted.
     Forward(Vec<HashedTransaction>),
-    /// Two statements of one signer. The protocol core decides whether they contradict each other.
+    /// Two statements by the same signer. The protocol core decides whether they contradict each
+    /// other.
     Evidence(Box<(SignedStatement, SignedStatement)>),
     /// A notice, which needs no signature.
     Notice(Notice),
-    /// The list of the parts of a state. The certificate in this message proves the header, and the
-    /// hashes of the parts lead to the state root in the header.
+    /// A list of the parts that make up a state. The certificate in this message proves the header,
+    /// and the hashes of the parts lead to the state root in the header.
     StateParts(Box<StateParts>),
     /// The keys and values of one part of a state. They are not checked yet: the check needs the
     /// list of the state's parts.
@@ -86,7 +87,7 @@ impl Verified<CheckedMessage> {
         }
     }
 
-    /// The certificate that came with the parts of a state, as a message of its own.
+    /// If `self` is a `StateParts` message, returns its certificate as a separate message.
     pub fn state_certificate(&self) -> Option<Self> {
         match &**self {
             CheckedMessage::StateParts(state) => {
@@ -114,7 +115,8 @@ pub struct CheckedBlock {
 }
 
 impl CheckedBlock {
-    /// The certificate, if it is this block's own and not that of a later block.
+    /// Returns `certificate` if it certifies this block directly, or `None` if it certifies a later
+    /// block.
     pub fn own_certificate(&self) -> Option<&BlockCertificate> {
         Some(&self.certificate).filter(|certificate| certificate.height == self.header.height)
     }
@@ -142,7 +144,7 @@ pub enum CheckedRecord {
         epoch: Epoch,
         /// The replica's view.
         view: View,
-        /// Whether the replica voted in that view.
+        /// Whether the replica voted in `view`.
         active: bool,
         /// The proof of the stable checkpoint.
         stable_checkpoint: BaseProof,

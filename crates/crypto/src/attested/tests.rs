@@ -36,7 +36,7 @@ fn certificate(header: &Header) -> BlockCertificate {
     certificate
 }
 
-/// Block 5 with three links to block 8, which has the certificate.
+/// Returns block 5, linked by three headers to the certificate of block 8.
 fn linked() -> CertifiedBlock {
     let first = header(5, Digest([9; 32]));
     let mut links: Vec<Header> = Vec::new();
@@ -215,7 +215,7 @@ fn n5_a_prepared_certificate_of_votes_that_differ_proves_nothing() {
     }
 }
 
-/// M3: the receiver computes the digests in a statement again.
+/// M3: the receiver recomputes the digests in a statement.
 #[test]
 fn m3_digests_in_statements_are_recomputed() {
     let proof = BaseProof::Checkpoint(certificate(&header(4, Digest([9; 32]))));
@@ -306,9 +306,9 @@ fn m3_a_new_view_with_any_field_changed_is_refused() {
     assert!(!accepted(Message::NewView(Arc::new(swapped))), "the signatures in O are swapped");
 }
 
-/// In the layout of a transaction, an application name can have at most 65,535 bytes. A replica
-/// must refuse a transaction with a longer name before it computes the layout, whether a client or
-/// a peer sends this transaction.
+/// The signed encoding of a transaction limits the application name to 65,535 bytes. A replica must
+/// refuse a longer name before encoding the transaction, whether the transaction comes from a
+/// client or from a peer.
 #[test]
 fn a_name_without_a_layout_is_refused_before_it_is_hashed() {
     let transaction = quorate_types::Transaction {
@@ -328,9 +328,9 @@ fn a_name_without_a_layout_is_refused_before_it_is_hashed() {
     assert_eq!(submitted.err(), Some(Malformed::TooLarge));
 }
 
-/// A lying peer can send the state with which an epoch begins, together with a false certificate. A
-/// replica of this epoch cannot verify certificates of the previous epoch, so it must use the
-/// certificate from the handover instead.
+/// A lying peer can send an epoch's initial state together with a false certificate. A replica of
+/// this epoch cannot verify certificates of the previous epoch, so it must use the certificate from
+/// the handover instead.
 #[test]
 fn t2_the_certificate_of_the_state_with_which_an_epoch_begins_is_the_known_one() {
     let parts = vec![Part::Empty];
