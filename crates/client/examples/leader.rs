@@ -2,8 +2,8 @@
 //! one.
 //!
 //! Start a ledger as described in the example `put_and_read`, then run this program in several
-//! terminals: `cargo run -p quorate-client --example leader -- mynet/genesis.toml
-//! mynet/keys/client.pem`.
+//! terminals:
+//! `cargo run -p quorate-client --example leader -- mynet/genesis.toml mynet/keys/client.pem`.
 
 use quorate_client::{Client, Operation, Operations};
 use std::error::Error;

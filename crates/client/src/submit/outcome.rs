@@ -79,8 +79,8 @@ pub enum Outcome {
         code: ErrorCode,
     },
     /// Gateways refuse the transaction. Either all gateways that the client knows refuse it, or
-    /// `f + 1` gateways give the same reason. Among `f + 1` gateways, at least one is correct. If the
-    /// client knows only `f` gateways or fewer, all of them may be faulty.
+    /// `f + 1` gateways give the same reason. Among `f + 1` gateways, at least one is correct. If
+    /// the client knows only `f` gateways or fewer, all of them may be faulty.
     /// [`crate::Client::outcome`] can return this variant even if only one gateway refuses. A
     /// refusal is only a hint, not a proof: the transaction may still be executed later.
     Refused {
