@@ -1,12 +1,13 @@
-//! The write-ahead log, which has the votes and proofs that a replica must not contradict after a
+//! The write-ahead log. It stores the votes and proofs that a replica must not contradict after a
 //! restart (D).
 //!
-//! Segments are created with their full size, since a sync is cheaper if the file does not grow.
-//! Each segment begins with a header frame. A *Continue* header says that the segment continues the
-//! log, and where the previous segment ends. A *Begin* header says that the segment starts a
-//! compacted log, and how many records this log has. So after a crash during a compaction, the
-//! restarted replica finds either the old log or the complete new one. Each frame also has a
-//! *mark*: the position up to which the log was synced when the frame was written (D4).
+//! Segments are created at their full size, since a sync is cheaper if the file does not grow. Each
+//! segment begins with a header frame. A *Continue* header means that the segment continues the
+//! log, and records where the previous segment ends. A *Begin* header means that the segment starts
+//! a compacted log, and gives the number of records in that log. The count reveals an interrupted
+//! compaction, so a restarted replica uses either the old log or the complete new one. Each frame
+//! also carries a *mark*: the position up to which the log was synced when the frame was written
+//! (D4).
 
 mod segment;
 
@@ -21,10 +22,10 @@ use std::io;
 
 /// The size of a segment. If the records of one write need more space, they get a larger segment.
 pub const SEGMENT_BYTES: usize = 4 * 1024 * 1024;
-/// The file name under which the log keeps an old segment, to reuse the file for the next one.
+/// The name of an old segment file that the log keeps for reuse as the next segment.
 const SPARE: &str = "spare.log";
-/// The most bytes of records that wait in memory for the next sync. If more bytes wait, the log
-/// writes and syncs the records at once.
+/// How many bytes of records may wait in memory for the next sync. Above this limit, the log writes
+/// and syncs the records immediately.
 const MAX_PENDING_BYTES: usize = 4 * 1024 * 1024;
 
 /// Why the log cannot be used.
@@ -36,7 +37,7 @@ pub enum LogError {
     /// An earlier operation failed, so the content on disk is unknown (D3).
     #[error("the log failed earlier and must not be used any more")]
     Poisoned,
-    /// A frame that was synced is damaged. Such damage counts as a lost disk (D4).
+    /// A synced frame is damaged. Such damage is treated like the loss of the whole disk (D4).
     #[error("segment {segment} is damaged at byte {offset}, in a part that was synced")]
     Corrupt {
         /// The number of the segment.
@@ -44,7 +45,7 @@ pub enum LogError {
         /// The offset of the damaged frame.
         offset: usize,
     },
-    /// A record has a valid checksum but cannot be decoded. An incompatible version has written it.
+    /// A record has a valid checksum but cannot be decoded, so an incompatible version wrote it.
     #[error("segment {segment} has a record at byte {offset} that this version cannot read: {why}")]
     Unreadable {
         /// The number of the segment.
@@ -67,12 +68,12 @@ pub struct RecoveredLog {
     pub cut_bytes: usize,
 }
 
-/// The log in segments on a disk.
+/// A write-ahead log that is stored as a sequence of segment files.
 #[derive(Debug)]
 pub struct SegmentedLog<D> {
     disk: D,
     ledger: LedgerId,
-    /// The number and the size of the current segment.
+    /// The number in the current segment's file name. `segment_bytes` is the size of that file.
     segment: u64,
     segment_bytes: usize,
     /// The offset of the next frame.
@@ -80,22 +81,22 @@ pub struct SegmentedLog<D> {
     /// Appended records that are not written yet.
     pending: Vec<Vec<u8>>,
     pending_bytes: usize,
-    /// The frames of the current write, which will be written from `offset` on.
+    /// The frames that the next `flush` writes, starting at `offset`.
     buffer: Vec<Vec<u8>>,
     /// The position up to which the log is synced.
     synced: Position,
     /// Whether an operation has failed.
     poisoned: bool,
-    /// Whether some frames are synced, but no mark on disk records that yet.
+    /// Whether there are synced frames that no mark on disk covers yet.
     unmarked: bool,
     /// The size of new segments.
     segment_size: usize,
 }
 
 impl<D: Disk> SegmentedLog<D> {
-    /// Opens the log, or creates it. If a frame is damaged and a later mark proves that it was
-    /// synced, this function returns an error. If there is no such mark, this function cuts the
-    /// damage off as a torn tail, and reports how many bytes it cut.
+    /// Opens the log, or creates it. A damaged frame is an error if a later mark proves that the
+    /// frame was synced. Without such a mark, this function treats the damage as a torn tail, cuts
+    /// it off, and reports how many bytes it cut.
     ///
     /// # Errors
     /// If the log is damaged or the disk fails.
@@ -103,7 +104,8 @@ impl<D: Disk> SegmentedLog<D> {
         Self::open_with(disk, ledger, SEGMENT_BYTES)
     }
 
-    /// [`SegmentedLog::open`] with segments of another size, for tests and simulation.
+    /// Like [`SegmentedLog::open`], but with segments of `segment_size` bytes, for tests and
+    /// simulation.
     ///
     /// # Errors
     /// As [`SegmentedLog::open`].
@@ -135,9 +137,8 @@ impl<D: Disk> SegmentedLog<D> {
 
     fn recover(&mut self) -> Result<RecoveredLog, LogError> {
         let (segments, mut obsolete, highest) = self.read_segments()?;
-        // A crash can undo the renaming of spare.log to segment N after frames were written into
-        // the file. If this file became segment N again, these frames would look valid. So this
-        // function removes the file.
+        // Remove spare.log. A crash can undo its renaming to segment N, yet keep the frames written
+        // to it. If the file became segment N again, those stale frames would look valid.
         if self.disk.list()?.iter().any(|name| name == SPARE) {
             obsolete.push(SPARE.to_owned());
         }
@@ -146,7 +147,7 @@ impl<D: Disk> SegmentedLog<D> {
             let written = match segments.get(at + 1).map(|next| &next.header) {
                 None => None,
                 Some(Header::Continue { end }) if end.file == segment.number => Some(end.offset),
-                // A segment is missing after this one, although a later one exists.
+                // There is a gap between `segment` and the next segment on disk.
                 Some(_) => return Err(LogError::Corrupt { segment: segment.number + 1, offset: 0 }),
             };
             self.check_end(segment, written, &mut recovered)?;
@@ -185,13 +186,13 @@ impl<D: Disk> SegmentedLog<D> {
         Ok(recovered)
     }
 
-    /// Makes the frames in `segments` durable. [`SegmentedLog::open`] has just read these frames.
-    /// They must be durable before the log writes a mark that covers them, and before it removes
+    /// Makes the frames in `segments` durable, after [`SegmentedLog::open`] has read them. The
+    /// frames must be durable before the log writes a mark that covers them, and before it removes
     /// the files that they replace. The process that wrote the frames may have been killed before
-    /// it synced them, or the sync may have failed. After a failed sync the operating system treats
-    /// the unwritten pages as clean, so a mere second sync would write nothing. So this function
-    /// rewrites every frame that no later mark covers. These are the frames of the last write to
-    /// each segment.
+    /// it synced them, or the sync may have failed. After a failed sync, the operating system
+    /// treats the unwritten pages as clean, so simply syncing again would write nothing. This
+    /// function therefore rewrites every frame that no later mark covers, which means the last
+    /// write to each segment.
     fn make_durable(&mut self, segments: &[Segment]) -> Result<(), LogError> {
         for segment in segments.iter().filter(|_| !mutant(Mutant::TrustUnsyncedLog)) {
             let name = name_of(segment.number);
@@ -214,8 +215,8 @@ impl<D: Disk> SegmentedLog<D> {
         }
         let mut segments: Vec<Segment> = Vec::new();
         let mut obsolete = Vec::new();
-        // Remains of an older log whose removal was interrupted by a crash. These segments can be
-        // ignored if a complete log follows them.
+        // Segments of an older log, left behind because a crash interrupted their removal. They can
+        // be ignored if a complete log follows them.
         let mut remains = Vec::new();
         for number in numbers {
             let last = number == highest;
@@ -251,9 +252,9 @@ impl<D: Disk> SegmentedLog<D> {
 
     /// Reads a segment; `None` if its header was never completely written.
     ///
-    /// `alone` means that no earlier segment exists. In that case the header was synced in one of
-    /// two ways: before any other frame was written, or as part of a compacted log before the older
-    /// log was removed. So a damaged header followed by intact frames means corruption, not an
+    /// `alone` means that no earlier segment exists. The header of such a segment was synced either
+    /// before any other frame was written or, in a compaction, before the older log was removed. So
+    /// if the header is damaged and intact frames follow it, the cause is corruption, not an
     /// interrupted write.
     fn read_segment(&self, number: u64, alone: bool) -> Result<Option<Segment>, LogError> {
         let bytes = self.disk.read(&name_of(number))?;
@@ -281,7 +282,7 @@ impl<D: Disk> SegmentedLog<D> {
         Ok(Some(Segment { number, header, payloads, proven, end, bytes }))
     }
 
-    /// D4: checks that the intact frames reach up to the highest mark.
+    /// Checks that the frames of `segment` are intact up to the highest mark (D4).
     fn check_end(
         &self,
         segment: &Segment,
@@ -373,7 +374,7 @@ impl<D: Disk> SegmentedLog<D> {
         }
     }
 
-    /// Runs one operation. After an operation has failed, every later one returns an error (D3).
+    /// Runs `operation`. Once an operation has failed, every later call returns an error (D3).
     fn guarded<T>(
         &mut self,
         operation: impl FnOnce(&mut Self) -> Result<T, LogError>,
@@ -386,9 +387,9 @@ impl<D: Disk> SegmentedLog<D> {
         result
     }
 
-    /// Writes a mark that covers everything synced so far. If one of the synced frames is damaged
-    /// later, the next start then reports the damage and does not take it for a torn tail. The node
-    /// calls this function when the log is idle, and at a graceful stop.
+    /// Writes a mark that covers everything synced so far. If a synced frame is damaged later, the
+    /// mark lets recovery report the damage instead of mistaking it for a torn tail. The node calls
+    /// this function when the log is idle, and during a graceful shutdown.
     ///
     /// # Errors
     /// When the disk fails.

@@ -19,7 +19,7 @@ use std::sync::Arc;
 pub use epoch::{OpenedEpoch, open_epoch};
 pub use takeover::take_over;
 
-/// The number of log records that one call of the verifier gets.
+/// How many log records are passed to the verifier in one call.
 const RECORDS_PER_CALL: usize = 64;
 
 /// Why a replica cannot start from its stores.
@@ -61,19 +61,21 @@ impl RecoveryError {
 pub enum Opened {
     /// The blocks were intact.
     Intact,
-    /// A crash had interrupted the installation of a fetched state. This start has completed the
+    /// A crash had interrupted the installation of a fetched state, and recovery has completed the
     /// installation (T3).
     Installed,
-    /// The blocks were damaged and set aside. The block store continues with the block after the
-    /// stored state. The text describes the damage.
+    /// The blocks were damaged and have been set aside. The block store resumes at the first height
+    /// above the stored state. The string describes the damage.
     SetAside(String),
 }
 
-/// Opens the blocks of a replica. The replica's log and state are open already, and show which
-/// blocks were durable. If a durable block is damaged or missing, and the stored state has a proof,
-/// this function sets all blocks aside, and the store continues after the stored state.
+/// Opens a replica's block store. The log's `records` and the state in `store` show which blocks
+/// were durable. If a durable block is damaged or missing, and the stored state has a proof, this
+/// function sets all blocks aside. The block store then resumes at the first height above the
+/// stored state.
 ///
-/// `opening` is the last block before the epoch of the log: [`crate::Handovers::opening`].
+/// `opening` is the height of the last block before the log's epoch; see
+/// [`crate::Handovers::opening`].
 ///
 /// # Errors
 /// If a store cannot be read or written, or blocks are damaged and no stored state can replace
@@ -87,8 +89,9 @@ pub fn open_blocks<D: Disk, S: StateStore>(
     let state = |error: S::Error| RecoveryError::State(error.to_string());
     let local = local_checkpoint_in(records);
     let position = store.position().map_err(state)?.unwrap_or(Seq::ZERO);
-    // If a crash interrupts the installation of a fetched state, the blocks end below this state
-    // without being damaged (T3). So only the blocks up to the local checkpoint must be there.
+    // If a crash interrupts the installation of a fetched state, the block store is intact but ends
+    // below the height of that state (T3). In that case, only the blocks up to the local checkpoint
+    // are required.
     let durable = if was_fetched(records, opening, position) { local } else { local.max(position) };
     let open = |durable| disk().and_then(|disk| BlockStore::open_with(disk, ledger, file_bytes, durable));
     let (mut blocks, aside) = match open(durable) {
@@ -109,12 +112,12 @@ pub fn open_blocks<D: Disk, S: StateStore>(
     Ok((blocks, opened))
 }
 
-/// Whether the stored state came from other replicas and not from this replica's own execution.
-/// When a replica computes a state itself, it first logs the local checkpoint and then stores the
-/// state (K2). So a stored state above the local checkpoint was fetched. There is one other case:
-/// if a replica misses the end of an epoch, its log begins again with a later epoch and has no
-/// local checkpoint. The replica itself has then executed only blocks below `opening`, the last
-/// block before that epoch (G2). So a stored state at `opening` or above was fetched.
+/// Whether the state stored at height `position` was fetched from other replicas rather than
+/// computed locally. When a replica computes a state itself, it logs the local checkpoint before it
+/// stores the state (K2). So a stored state above the local checkpoint was fetched. If a replica
+/// misses the end of an epoch, however, it starts a new log for a later epoch, without a local
+/// checkpoint. `opening` is the last block before the later epoch, and such a replica has executed
+/// only blocks below `opening` (G2). So a stored state at or above `opening` was fetched.
 fn was_fetched(records: &[Record], opening: Seq, position: Seq) -> bool {
     match local_checkpoint_in(records) {
         Seq::ZERO if opening > Seq::ZERO => position >= opening,
@@ -122,8 +125,9 @@ fn was_fetched(records: &[Record], opening: Seq, position: Seq) -> bool {
     }
 }
 
-/// Completes the installation of a fetched state that a crash has interrupted (T3): the new state
-/// is stored, but the block store still ends below it. Returns whether this was necessary.
+/// Finishes installing a fetched state if a crash interrupted the installation (T3). After such a
+/// crash, the new state is stored, but the block store still ends at a lower height. Returns
+/// whether there was an installation to finish.
 ///
 /// # Errors
 /// If a store cannot be read or written.
@@ -142,7 +146,7 @@ fn finish_install<D: Disk, S: StateStore>(
     }
 }
 
-/// A machine in the state after the last stored block.
+/// The result of `replay`: a machine that has executed all stored blocks.
 #[derive(Debug)]
 pub struct Replayed {
     /// The machine.
@@ -151,16 +155,15 @@ pub struct Replayed {
     pub disputed: Option<Disputed>,
 }
 
-/// Makes a machine in the state after the last stored block: loads the stored state, and executes
-/// the blocks above this state again (K1). `on_block` gets each of these blocks, to update the
-/// indexes.
+/// Rebuilds the machine by loading the stored state and re-executing all later blocks (K1). Calls
+/// `on_block` for each re-executed block, so that the caller can update the indexes.
 ///
-/// If the new header of a block differs from the stored one, one of the two executions was wrong.
-/// If no certificate proves the stored header, this function sets the block and all later ones
-/// aside, and the replica fetches them from the members (K4).
+/// If a block's recomputed header differs from its stored header, one of the two executions was
+/// wrong. Unless a certificate proves the stored header, this function then sets aside that block
+/// and all later ones. The replica fetches them again from the members (K4).
 ///
 /// # Errors
-/// If a store cannot be read, or if the new header of a block differs from the certified one.
+/// If a store cannot be read, or if a recomputed header differs from the certified one.
 pub fn replay<D: Disk, S: StateStore>(
     genesis: &Genesis,
     blocks: &mut BlockStore<D>,
@@ -201,12 +204,12 @@ fn differs(height: Seq) -> RecoveryError {
     RecoveryError::Corrupt(format!("block {height} got another header when this replica executed it again"))
 }
 
-/// While a starting replica replays blocks, it stores the state at intervals of this many blocks.
+/// How many blocks a starting replica replays between two commits of the state.
 const BLOCKS_PER_COMMIT: u64 = 1_024;
 
 /// The result of executing the stored blocks again.
 enum Again {
-    /// Every block got the same header as the stored one.
+    /// Every recomputed header matches the stored header.
     Same(Machine),
     /// The height of the first block whose header differs from the stored one.
     Differs(Seq),
@@ -230,9 +233,8 @@ fn execute_again<D: Disk, S: StateStore>(
             return Ok(Again::Differs(height));
         }
         on_block(store, &executed);
-        // The changes of very many blocks could be too large for the memory, so this function
-        // stores the state from time to time. If this start is interrupted, the next start
-        // continues from that state.
+        // Store the state periodically, since the changes from a long replay might not fit in
+        // memory. If the replay is interrupted, the next one resumes from the stored state.
         if height <= local && height.get().is_multiple_of(BLOCKS_PER_COMMIT) {
             machine
                 .commit_to(store, height, None)
@@ -242,7 +244,7 @@ fn execute_again<D: Disk, S: StateStore>(
     Ok(Again::Same(machine))
 }
 
-/// A machine in the stored state. If no state is stored, the machine is in the state after block 0.
+/// Loads a machine from the stored state, or from the genesis if no state is stored.
 fn stored_machine<D: Disk, S: StateStore>(
     (program, genesis): (&Program, &Genesis),
     blocks: &BlockStore<D>,
@@ -274,10 +276,10 @@ fn stored_machine<D: Disk, S: StateStore>(
 /// Makes the protocol core's input: the verified log and the range of the stored blocks.
 ///
 /// # Errors
-/// If a record does not verify, or if the blocks end below the local checkpoint. Also if a stored
-/// block is above the window that begins at the log's stable checkpoint. A replica executes such a
-/// block only after the log has a later checkpoint, so the block shows that the end of the log is
-/// lost (D4).
+/// If a record fails verification, if the blocks end below the local checkpoint, or if a stored
+/// block is more than `window` blocks above the log's stable checkpoint. A replica executes such a
+/// block only after logging a later checkpoint, so the block shows that the end of the log is lost
+/// (D4).
 pub fn recover<D: Disk>(
     members: &Members,
     window: u64,
@@ -294,9 +296,9 @@ pub fn recover<D: Disk>(
     }
     not_cut_short(&records, machine.height(), window)?;
     let verified = verify_records(members, verifier, records)?;
-    // The replica no longer votes on blocks up to `settled`. Normally this is the local checkpoint.
-    // But if the replica still lacks blocks from before this epoch, all blocks that it has executed
-    // belong to earlier epochs, so it votes on none of them.
+    // The replica has finished voting on the blocks up to `settled`, which is normally the local
+    // checkpoint. But if the replica still lacks blocks from before this epoch, all blocks that it
+    // has executed belong to earlier epochs, so it votes on none of them.
     let settled = if machine.height() < members.after() { machine.height() } else { local };
     // Blocks far below the local checkpoint count as certified even without their own certificates,
     // since the headers up to the checkpoint prove them (M8).

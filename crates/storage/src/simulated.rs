@@ -1,11 +1,11 @@
 //! A simulated disk in memory. It behaves like a real disk behind a page cache, and tests can make
 //! it fail.
 //!
-//! Until a power cut, every process reads all writes, whether synced or not. A power cut can remove
-//! unsynced writes, completely or in part, and unsynced operations on the directory. If a sync
-//! fails, the disk treats the pending writes as clean: later syncs succeed without making these
-//! writes durable. Only bytes that are written again become durable. Linux behaves like this too:
-//! it reports each failure once, and then treats the unwritten pages as clean.
+//! Until a power cut, all writes are visible to every process, whether or not they were synced. A
+//! power cut can undo unsynced directory operations, and all or part of each unsynced write. If a
+//! sync fails, the disk treats the pending writes as clean: later syncs succeed without making them
+//! durable. The affected bytes become durable only if they are written again. Linux behaves the
+//! same way: it reports each failure once, and then treats the unwritten pages as clean.
 
 use crate::disk::Disk;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,13 +20,13 @@ struct Content {
     pending: Vec<Change>,
 }
 
-/// A change of a file's content that a power cut can undo.
+/// A change to a file that is not durable yet, so a power cut can undo it.
 #[derive(Clone, Debug)]
 enum Change {
     Write {
         offset: usize,
         bytes: Vec<u8>,
-        /// Whether a sync of this write has failed, so that no later sync writes it.
+        /// Whether a sync of this write has failed. If so, later syncs skip the write.
         clean: bool,
     },
     /// The file was cut to this length. Since file systems journal this change, a later sync makes
@@ -130,11 +130,10 @@ impl SimulatedDisk {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Cuts the power. `choose` decides which unsynced changes survive. This function first calls
-    /// `choose` with the number of unsynced operations on the directory, if there are any. Then it
-    /// calls `choose` with the length of each unsynced write, and with 1 for each unsynced
-    /// truncation. `choose` returns how many of these operations or bytes survive, counted from the
-    /// first one.
+    /// Cuts the power. `choose` decides which unsynced changes survive. If there are unsynced
+    /// directory operations, `choose` is first called with their count. It is then called with the
+    /// length of each unsynced write, and with 1 for each unsynced truncation. If it returns `n`,
+    /// the first `n` operations or bytes survive.
     pub fn crash(&self, mut choose: impl FnMut(usize) -> usize) {
         let mut files = self.files();
         let unsynced = std::mem::take(&mut files.unsynced_names);
@@ -161,14 +160,14 @@ impl SimulatedDisk {
         files.mend();
     }
 
-    /// Ends all simulated faults. All writes stay, whether synced or not. So a test can simulate
-    /// that a process was killed and a new one uses the disk.
+    /// Clears all simulated faults and keeps all writes, whether synced or not. Tests call this
+    /// method to simulate a new process that takes over the disk from a killed one.
     pub fn mend(&self) {
         self.files().mend();
     }
 
-    /// Lets the first `operation` operations succeed, counted from the creation of the disk. All
-    /// later operations fail.
+    /// Makes every operation fail once the disk has performed `operation` operations since its
+    /// creation.
     pub fn fail_at(&self, operation: u64) {
         self.files().fail_at = Some(operation);
     }
@@ -288,7 +287,7 @@ impl Files {
         }
     }
 
-    /// Notes an unsynced operation on the directory.
+    /// Records an unsynced directory operation.
     fn renamed(&mut self) {
         self.unsynced_names.push(self.names.clone());
     }

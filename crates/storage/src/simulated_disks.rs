@@ -3,7 +3,7 @@
 use crate::simulated::SimulatedDisk;
 use quorate_ledger::MemoryStateStore;
 
-/// The stored data of a replica, which it still has after its process ends.
+/// The data of a replica that outlives its process.
 #[derive(Clone, Debug, Default)]
 pub struct SimulatedDisks {
     pub log: SimulatedDisk,

@@ -34,7 +34,7 @@ const ENTRIES: TableDefinition<'_, (&[u8], u64), (u64, u32, u32)> = TableDefinit
 /// need the cache.
 const CACHE_BYTES: usize = 32 << 20;
 
-/// An error of redb. After such an error, the process stops (D3).
+/// An error from redb. The process stops after such an error (D3).
 #[derive(Debug, thiserror::Error)]
 #[error("the state file failed: {0}")]
 pub struct StateError(#[from] redb::Error);
@@ -97,12 +97,12 @@ impl RedbStateStore {
 
     fn open_if_whole(path: &Path) -> Result<Self, StateError> {
         make_durable(path)?;
-        // Only its owner may read a new file, even if other users may enter the directory.
+        // Make a new file readable only by its owner, even if other users may enter the directory.
         let mut options = std::fs::OpenOptions::new();
         options.write(true).create(true).truncate(false).mode(0o600).open(path).map_err(redb::Error::Io)?;
         let mut database = Database::builder().set_cache_size(CACHE_BYTES).create(path)?;
-        // This check reads all pages. So a node refuses a damaged file with a clear error when it
-        // starts, and does not fail later while it runs.
+        // The integrity check reads every page, so that a node rejects a damaged file at startup
+        // with a clear error instead of failing later.
         if !database.check_integrity()? {
             return Err(StateError(redb::Error::Corrupted("a page does not match its checksum".to_owned())));
         }
@@ -113,27 +113,27 @@ impl RedbStateStore {
         write.open_table(NUMBERS)?;
         write.open_table(ENTRIES)?;
         write.commit()?;
-        // If the file is new, its name must become durable: the node may prune blocks once their
-        // changes are in this file.
+        // The directory entry of a new file must be durable, since the node may prune blocks once
+        // their changes are in the file.
         folder_of(path).and_then(|mut folder| folder.sync_directory()).map_err(redb::Error::Io)?;
         let folder = parent_of(path).to_owned();
         Ok(Self { database: Arc::new(database), index: Arc::default(), folder })
     }
 
     fn index(&self) -> MutexGuard<'_, Index> {
-        // A panic of another thread leaves the index usable, since entries are added and removed
-        // one by one.
+        // The index stays usable if another thread panics, since entries are added and removed one
+        // at a time.
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds the index entries of a block. The entries become durable when the state after this
-    /// block or a later one is committed.
+    /// Adds `entries` to the index for the block at `height`. They become durable with the next
+    /// commit of a state at or above `height`.
     pub fn index_block(&self, height: Seq, entries: Vec<IndexEntry>) {
         self.index().add(height, entries);
     }
 
-    /// The height of a transaction's block, and the transaction's index in this block. `None` if
-    /// the transaction has not committed or failed in any stored block.
+    /// Finds the transaction `id`, and returns the height of its block and its index in that block.
+    /// Returns `None` if no stored block records the transaction as committed or failed.
     ///
     /// # Errors
     /// If the disk fails.
@@ -160,8 +160,8 @@ impl RedbStateStore {
         Ok(found.map(|(height, index)| (Seq::new(height), index)))
     }
 
-    /// The position of a topic's entry: height of the block, index of the transaction in the block,
-    /// and index of the operation in the transaction.
+    /// Finds the operation that appended entry number `entry` to `topic`. Returns the block height,
+    /// the transaction's index in the block, and the operation's index in the transaction.
     ///
     /// # Errors
     /// If the disk fails.
@@ -174,8 +174,8 @@ impl RedbStateStore {
         Ok(found.map(|(height, index, operation)| (Seq::new(height), index, operation)))
     }
 
-    /// Cuts the stored state into parts, which are kept in an unnamed temporary file beside the
-    /// state file; `None` if no state is stored.
+    /// Splits the stored state into parts, and keeps them in an unnamed temporary file next to the
+    /// state file. Returns `None` if no state is stored.
     ///
     /// # Errors
     /// If the disk fails.
@@ -227,9 +227,9 @@ fn folder_of(path: &Path) -> std::io::Result<RealDisk> {
 }
 
 /// Makes the state file durable if it was not closed properly. A killed process may have left a
-/// commit that is only in the page cache. redb syncs the file before it continues from such a
-/// commit. But if a sync of the killed process has failed, this new sync does not write the lost
-/// pages, and nothing shows which pages these are. So this function writes the whole file again.
+/// commit that exists only in the page cache. redb syncs the file before it relies on such a
+/// commit. But if a sync had already failed in the killed process, syncing again skips the affected
+/// pages. There is no way to identify those pages, so this function rewrites the whole file.
 fn make_durable(path: &Path) -> Result<(), StateError> {
     if !path.exists() || !matches!(ReadOnlyDatabase::open(path), Err(DatabaseError::RepairAborted)) {
         return Ok(());
@@ -286,7 +286,7 @@ pub enum StateFile {
     Empty,
     /// The state, with its proof if it has one.
     State(StoredState, Option<StateProof>),
-    /// Another process uses the file, for example a running node.
+    /// Another process, such as a running node, is using the file.
     InUse,
     /// The file was not closed properly. The node repairs it at its next start.
     NotClosed,

@@ -1,6 +1,5 @@
-//! Functions with which a running replica reads and changes its stores. The threads of the node and
-//! the event loop of the simulator call the same functions, so the simulator tests the released
-//! code.
+//! The operations that a running replica performs on its stores. The node's threads and the
+//! simulator's event loop call the same functions, so the simulator tests the production code.
 
 use crate::blocks::{BlockStore, StoredBlock};
 use crate::disk::Disk;
@@ -22,8 +21,8 @@ pub fn append_executed<D: Disk>(blocks: &mut BlockStore<D>, block: &ExecutedBloc
     blocks.append(StoredBlock { block: block.block(), results: block.results.clone() })
 }
 
-/// The proof of the state after a block: the block's header with this certificate. `None` if the
-/// header or the certificate is missing.
+/// Builds the proof of the state at `height` from that block's header and `certificate`. Returns
+/// `None` if either is missing.
 ///
 /// # Errors
 /// If the block cannot be read.
@@ -36,9 +35,9 @@ pub fn proof_of_state<D: Disk>(
     Ok(blocks.header(height)?.map(|header| StateProof { header, certificate }))
 }
 
-/// Removes old blocks. Keeps the blocks that a restart needs: those above the durable state, and
-/// those that the replica must still certify or vote on. Below those, it keeps `retain` more
-/// blocks. Returns whether any block was removed.
+/// Removes old blocks, and returns whether any were removed. The blocks that a restart needs are
+/// kept: those above `durable_state`, and those that the replica must still certify or vote on.
+/// Another `retain` blocks are kept below the oldest needed block.
 ///
 /// # Errors
 /// If the disk fails; the process must then stop (D3).
@@ -55,8 +54,8 @@ pub fn prune<D: Disk>(
 /// The answer to a peer that asks for blocks.
 #[derive(Debug)]
 pub enum PeerBlocks {
-    /// The wanted blocks, but at most as many as one answer may have. The list is empty if this
-    /// replica does not have the first block or its proof yet.
+    /// The requested blocks, up to the limit for one answer. The list is empty if this replica
+    /// still lacks the first requested block or its proof.
     Blocks(Vec<Arc<CertifiedBlock>>),
     /// This replica has removed the first block that the peer asks for.
     Gone {
@@ -83,8 +82,8 @@ pub fn blocks_for_peer<D: Disk>(
     Ok(PeerBlocks::Blocks(found.into_iter().map(Arc::new).collect()))
 }
 
-/// A pending change to the block store. The caller must apply it. The change removes all blocks, so
-/// that the store continues after the block of a fetched state.
+/// A pending change to the block store, which the caller must apply. The change removes all blocks,
+/// and makes the store resume at the first height above a fetched state.
 #[derive(Debug)]
 pub struct BlockStoreRestart {
     header: Header,
@@ -101,20 +100,20 @@ impl BlockStoreRestart {
     }
 }
 
-/// Replaces the executed state by a fetched one (T3). First replaces the stored state and its
-/// proof, then the blocks, then the state of the machine. If the process ends after the first step,
-/// the next start finds that the blocks end below the stored state, and does the second step.
+/// Replaces the replica's state with `fetched` (T3). This function first replaces the stored state
+/// and its proof, then resets the block store, and finally updates `machine`. If the process exits
+/// after the first step, recovery finds that the blocks end below the stored state, and resets the
+/// block store itself.
 ///
-/// `replace_state` must return only after the new state is durable. `begin_blocks` must return only
-/// after the change of the blocks is durable.
+/// `replace_state` and `begin_blocks` must each make their change durable before they return.
 ///
 /// # Errors
 /// The first error that `replace_state` or `begin_blocks` returns; the process must then stop (D3).
 ///
 /// # Panics
-/// If the hash of the state is not the root in its header; the transfer has already checked this.
-/// Also if the program does not know the rules that the state follows; the caller must check this
-/// with [`Machine::check_rules_of`].
+/// If the fetched state does not hash to the state root in its header, which the state transfer has
+/// already ruled out. Also panics if the program does not know the state's rules, so the caller
+/// must call [`Machine::check_rules_of`] first.
 pub fn install<E>(
     fetched: Fetched,
     machine: &mut Machine,

@@ -10,8 +10,8 @@ use quorate_types::{BlockCertificate, Fetch, Header, Message, Seq, StateLeaves, 
 use std::collections::VecDeque;
 use std::io;
 
-/// The most states that are kept for peers. When a new state is stored, the previous one is kept,
-/// so that peers can fetch the parts that they still lack.
+/// The maximum number of states kept for peers. When a new state is stored, the previous one is
+/// kept, so that peers can fetch the parts that they still lack.
 const MAX_STATES: usize = 2;
 
 /// A copy of a stored state, cut into parts.
@@ -22,7 +22,7 @@ pub trait Parts: std::fmt::Debug + Send {
     /// All parts.
     fn parts(&self) -> &[StatePart];
 
-    /// The keys and values of one part; `None` if there is no such part.
+    /// The keys and values of the part at `index`, or `None` if there is no such part.
     ///
     /// # Errors
     /// If the disk fails.
@@ -31,7 +31,7 @@ pub trait Parts: std::fmt::Debug + Send {
 
 /// A store that can cut its state into parts.
 pub trait SupplyStore: StateStore {
-    /// A copy of the stored state in parts; `None` if no state is stored.
+    /// Returns a copy of the stored state, split into parts, or `None` if no state is stored.
     ///
     /// # Errors
     /// If the store cannot be read, or the copy cannot be written.
@@ -66,7 +66,7 @@ impl Parts for StateInParts {
     }
 }
 
-/// The simulator has its states in memory.
+/// Used by the simulator, which keeps its states in memory.
 impl SupplyStore for MemoryStateStore {
     fn in_parts(&self) -> Result<Option<Box<dyn Parts>>, Interrupted> {
         Ok(self.load()?.map(|stored| Box::new(PartedState::new(stored)) as Box<dyn Parts>))
@@ -83,7 +83,7 @@ fn position<S: StateStore>(store: &S) -> Result<Option<Seq>, SupplyError> {
     store.position().map_err(|error| SupplyError::State(error.to_string()))
 }
 
-/// The states that peers fetch. Each state is a copy, made when the first peer asks for its parts.
+/// The states that peers can fetch. The stored state is copied the first time a peer requests it.
 #[derive(Debug, Default)]
 pub struct StateSupply {
     /// The copies, the newest one last.
@@ -110,7 +110,8 @@ pub enum SupplyError {
 
 /// A source of block headers and block certificates.
 pub trait CertifiedHeaders {
-    /// The header of a stored block, and its certificate if it has one of its own.
+    /// Returns the header of the block at `height`, and the block's own certificate if there is
+    /// one.
     ///
     /// # Errors
     /// If the header or the certificate cannot be read.
@@ -125,10 +126,10 @@ impl<D: Disk> CertifiedHeaders for BlockStore<D> {
 }
 
 impl StateSupply {
-    /// The answer to a FETCH, if this replica has one. The answer to [`Fetch::StateParts`] is the
-    /// list of the parts of the stored state, if this state is above the height in the FETCH and
-    /// has a certificate. The answer to [`Fetch::StateLeaves`] is the leaves of one part, if the
-    /// wanted state is stored or still kept.
+    /// Answers `fetch`, or returns `None` if this replica cannot. For [`Fetch::StateParts`], the
+    /// answer lists the stored state's parts, provided that the state is certified and is above the
+    /// height in `fetch`. For [`Fetch::StateLeaves`], the answer contains the leaves of one part,
+    /// provided that the requested state is in `store` or is still kept as a copy.
     ///
     /// # Errors
     /// If a store cannot be read.
@@ -157,20 +158,21 @@ impl StateSupply {
         }
     }
 
-    /// Keeps a copy of the stored state in parts, unless there is a copy of this state already.
+    /// Copies the stored state into `kept`, split into parts, unless `kept` already holds that
+    /// state.
     fn load<S: SupplyStore>(&mut self, blocks: &impl CertifiedHeaders, store: &S) -> Result<(), SupplyError> {
         let newest = self.kept.back().map(|kept| kept.state.height());
         let Some(height) = position(store)?.filter(|height| newest < Some(*height)) else { return Ok(()) };
         let Some((header, own)) = blocks.certified_header(height)? else { return Ok(()) };
-        // A certificate of CHECKPOINTs is better than one of ATTESTs, since it proves that a quorum
-        // has made the blocks up to this state durable.
+        // Prefer a certificate of CHECKPOINTs to one of ATTESTs. Only CHECKPOINTs prove that a
+        // quorum has durably stored the blocks up to `height`.
         let proof = store.proof().map_err(|error| SupplyError::State(error.to_string()))?;
         let known =
             proof.filter(|proof| proof.header == header && proof.certificate.header == header_hash(&header));
         let Some(certificate) = known.map(|proof| proof.certificate).or(own) else { return Ok(()) };
         let parts = store.in_parts().map_err(|error| SupplyError::State(error.to_string()))?;
-        // Another thread may have stored a later state since this function read the height. The
-        // header and the certificate then do not belong to these parts.
+        // Another thread may have stored a later state since `height` was read. In that case,
+        // `header` and `certificate` do not match `parts`.
         let Some(state) = parts.filter(|parts| parts.height() == height) else { return Ok(()) };
         self.kept.push_back(ServedState { state, header, certificate });
         if self.kept.len() > MAX_STATES {
@@ -179,7 +181,7 @@ impl StateSupply {
         Ok(())
     }
 
-    /// Drops all copies. The caller does this when no peer has asked for parts for some time.
+    /// Drops all copies. Call this method when no peer has requested parts for a while.
     pub fn forget(&mut self) {
         self.kept.clear();
     }

@@ -1,10 +1,10 @@
-//! A file with the parts of a state that a replica has fetched so far (T2). With this file, the
-//! replica can continue the transfer after a restart.
+//! A file that stores the state parts that a replica has fetched so far (T2), so that the replica
+//! can resume the state transfer after a restart.
 //!
-//! The file has the messages of peers, each with its length in front. The replica verifies the
-//! messages again when it reads them. So if the file is damaged, the replica only has to fetch some
-//! parts again, and the file is therefore synced rarely. If the process is killed, nothing is lost;
-//! a power cut can lose a few parts.
+//! The file contains messages from peers, each prefixed with its length. The replica verifies the
+//! messages again when it reads them, so damage to the file only forces it to fetch some parts
+//! again. The file is therefore rarely synced. Killing the process loses nothing, but a power cut
+//! can lose a few parts.
 
 use crate::disk::{Disk, replace_file};
 use quorate_codec::{Caps, decode_message, encode_message};
@@ -14,8 +14,7 @@ use std::io;
 
 const FILE: &str = "transfer";
 const DRAFT: &str = "transfer.new";
-/// The number of new bytes after which the file is synced. A power cut loses only about this many
-/// bytes.
+/// How many bytes are written between two syncs. A power cut loses at most about this many bytes.
 const SYNC_EVERY_BYTES: u64 = 2 << 20;
 /// The size of the length field in front of each message, in bytes.
 const LENGTH_BYTES: usize = 4;
@@ -31,7 +30,7 @@ pub struct TransferFile<D> {
 }
 
 impl<D: Disk> TransferFile<D> {
-    /// Opens the file on this disk, if there is one. Returns the messages in the file, without
+    /// Opens the transfer file on `disk`, if the file exists. Returns its messages without
     /// verifying them.
     ///
     /// # Errors
@@ -46,8 +45,8 @@ impl<D: Disk> TransferFile<D> {
         Ok((file, messages))
     }
 
-    /// Begins the transfer of a state, and drops the parts of an earlier one. `messages` has the
-    /// parts of this state that the replica already has.
+    /// Begins a state transfer, and discards the parts from any earlier transfer. `messages`
+    /// contains whatever parts of the new state the replica already has.
     ///
     /// # Errors
     /// If the disk fails.
@@ -59,7 +58,7 @@ impl<D: Disk> TransferFile<D> {
         Ok(())
     }
 
-    /// Adds a part. If no transfer has begun, this does nothing.
+    /// Appends the part in `message`. Does nothing if no transfer has begun.
     ///
     /// # Errors
     /// If the disk fails.
@@ -101,7 +100,8 @@ fn entry(message: &Message) -> Vec<u8> {
     [&length.to_be_bytes()[..], &encoded].concat()
 }
 
-/// The messages before the first damaged one, and the offset at which the last of them ends.
+/// Decodes messages from `bytes`, stopping at the first damaged one. Returns the intact messages
+/// and the offset at which they end.
 fn read(bytes: &[u8], caps: &Caps) -> (Vec<Message>, u64) {
     let mut messages = Vec::new();
     let mut at = 0;

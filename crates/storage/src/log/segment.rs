@@ -42,7 +42,8 @@ pub(super) fn name_of(segment: u64) -> String {
     format!("{segment:016}.log")
 }
 
-/// The number of the segment in a file with this name; `None` for other files.
+/// Parses the segment number from the file name `name`. Returns `None` if the file is not a
+/// segment.
 pub(super) fn number_of(name: &str) -> Option<u64> {
     let number = name.strip_suffix(".log")?.parse().ok()?;
     (name_of(number) == name).then_some(number)
@@ -61,15 +62,16 @@ pub(super) struct Segment {
     pub(super) bytes: Vec<u8>,
 }
 
-/// The lowest mark that a frame after the header of a segment can have. A mark is the position up
-/// to which the log was synced when the frame was written. At that time, this segment or the
-/// previous one was already synced up to some offset.
+/// The lowest possible mark in any frame that follows the header of `segment`. A mark is the
+/// position up to which the log was synced when the frame was written. That position is always in
+/// `segment` or in the previous segment.
 pub(super) fn lowest_mark(segment: u64) -> Position {
     Position { file: segment.saturating_sub(1), offset: 0 }
 }
 
-/// The size of an incomplete frame after the intact ones. If the segment is a reused file, its old
-/// content does not count, since the marks in old frames are positions in older segments.
+/// The size of the incomplete frame, if any, that follows the intact frames of `segment`. Stale
+/// frames in a reused file do not count. They are recognized by their marks, which point into older
+/// segments.
 pub(super) fn torn_bytes(segment: &Segment) -> usize {
     let tail = segment.bytes.get(segment.end..).unwrap_or_default();
     let Some(mark) = tail.get(4..12).and_then(|bytes| bytes.try_into().ok()).map(u64::from_be_bytes) else {

@@ -1,5 +1,4 @@
-//! Determines the epoch with which a replica continues after a restart or after the end of an epoch
-//! (G2).
+//! Determines which epoch a replica runs in after it restarts or after an epoch ends (G2).
 
 use super::RecoveryError;
 use crate::blocks::BlockStore;
@@ -11,7 +10,7 @@ use quorate_ledger::Machine;
 use quorate_pbft::Log;
 use quorate_types::{BaseProof, BlockCertificate, CertificateKind, Epoch, Handover, Members, Record, View};
 
-/// The epoch with which a replica continues.
+/// The epoch that a replica is about to run in.
 #[derive(Debug)]
 pub struct OpenedEpoch {
     /// The members of this epoch. The statements in `records` are signed with the members' keys.
@@ -20,14 +19,14 @@ pub struct OpenedEpoch {
     pub records: Vec<Record>,
 }
 
-/// Continues with the epoch of the log, or with the next one if the log's epoch has ended for this
-/// replica (G2). An epoch has ended for a replica if the replica can restore the state after the
-/// epoch's last block from its disk, and the executed state names the next members. This function
+/// Opens the log's epoch, or the next epoch if the log's epoch has ended for this replica (G2). An
+/// epoch has ended for a replica once two conditions hold: the replica's disk has enough data to
+/// restore the epoch's final state, and the executed state names the next members. This function
 /// then stores the handover, and replaces the log with a new one for the next epoch.
 ///
-/// A replica can get handovers from peers before it has the blocks of these epochs. This function
-/// then replaces the log with a new one for the latest known epoch, and the replica later fetches a
-/// state instead of the missing blocks.
+/// A replica can receive an epoch's handover from its peers before it has that epoch's blocks. In
+/// that case, this function replaces the log with a new one for the latest known epoch. The replica
+/// later fetches a state instead of the missing blocks.
 ///
 /// # Errors
 /// If a store cannot be read or written, or if the stores contradict each other.
@@ -108,8 +107,8 @@ fn handover<D: Disk>(
         let why = format!("the stored block {last} is not the block {last} with which epoch {epoch} ended");
         return Err(RecoveryError::Corrupt(why));
     }
-    // Peers that are still in the ending epoch accept this block only with a certificate by the
-    // members of that epoch.
+    // Peers that are still in the old epoch accept its last block only with a certificate signed by
+    // that epoch's members.
     if blocks.certificate(last)?.is_none() {
         blocks.append_certificate(certificate.clone())?;
         blocks.sync()?;

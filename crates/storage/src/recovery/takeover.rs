@@ -8,11 +8,10 @@ use quorate_crypto::header_hash;
 use quorate_ledger::{Machine, StateStore};
 use quorate_types::Record;
 
-/// Whether the next epoch may begin with the block store, the state store and the machine of the
-/// ended epoch. If the result is `true`, the stores and the machine equal what
-/// [`open_blocks`](super::open_blocks) and [`replay`](super::replay) would load from disk. If the
-/// result is `false`, the caller must drop the stores and the machine, and recover them from disk.
-/// `records` are the records that the log has on disk.
+/// Returns whether the next epoch can reuse `blocks`, `store` and `machine` from the epoch that has
+/// ended. If so, all three match what [`open_blocks`](super::open_blocks) and
+/// [`replay`](super::replay) would load from disk. If not, the caller must drop them and recover
+/// from disk. `records` is the content of the log on disk.
 ///
 /// The caller must have made all blocks durable, and must not call this function after a disk has
 /// failed in this process (D3).
@@ -21,14 +20,14 @@ use quorate_types::Record;
 /// header of that block. [`open_epoch`](super::open_epoch) verifies that a quorum has signed this
 /// certificate. So this function can leave out the other checks of a recovery:
 ///
-/// - A recovery hashes the whole state, to compare it with the header. This machine already knows
-///   the root of its state, which this function compares with the header. If faulty memory has
-///   corrupted the state, a later header will differ from those of the other members. Such a fault
-///   shows in the same way within an epoch (K4).
-/// - A recovery executes blocks again, to find wrong headers (K4). Here the certificate proves the
-///   last header, and thereby all earlier ones.
-/// - A recovery looks for torn or unsynced files and for interrupted installations of a state. Only
-///   a process that has ended leaves such remains, and this process still runs.
+/// - Recovery hashes the whole state and compares the root with the header. This function compares
+///   the root that `machine` already knows. If faulty memory has corrupted the state, a later
+///   header will differ from the other members' headers, which is also how such a fault is detected
+///   within an epoch (K4).
+/// - Recovery re-executes blocks to find wrong headers (K4). In a takeover, the certificate proves
+///   the last header, and thereby all earlier ones.
+/// - Recovery looks for torn or unsynced files and for partly installed states. A process leaves
+///   those behind only when it exits, and the current process is still running.
 pub fn take_over<D: Disk, S: StateStore>(
     blocks: &BlockStore<D>,
     store: &S,
@@ -48,8 +47,8 @@ pub fn take_over<D: Disk, S: StateStore>(
     if !fits || machine.check_rules().is_err() {
         return false;
     }
-    // The stored state may be older than the last block. The machine must keep the changes of
-    // exactly the blocks above the stored state, as after a recovery.
+    // The stored state may be older than the last block. The machine must keep only the changes
+    // made since the stored state, and all of them, as it would after recovery.
     machine.committed(stored);
     true
 }

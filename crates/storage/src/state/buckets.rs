@@ -1,23 +1,23 @@
-//! Sorts bytes into numbered buckets. What does not fit into memory goes to a temporary file.
+//! Sorts bytes into numbered buckets, which spill to a temporary file to limit memory use.
 
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-/// How many bytes stay in memory before they are written.
+/// How many bytes are buffered in memory before they are written to the file.
 const BYTES_PER_WRITE: usize = if cfg!(test) { 64 << 10 } else { 16 << 20 };
 
 #[derive(Clone, Debug, Default)]
 struct Bucket {
-    /// The offset and the length of each stretch of the file that belongs to this bucket.
+    /// The ranges of the file that hold this bucket's bytes, as pairs of offset and length.
     written: Vec<(u64, usize)>,
-    /// The bytes that follow these stretches.
+    /// The rest of the bucket's bytes, which are still in memory.
     pending: Vec<u8>,
 }
 
-/// The buckets. Their file has no name, so its space is free again as soon as this value is dropped
-/// or the process ends.
+/// A set of buckets, backed by an unnamed file. The disk space is freed as soon as the set is
+/// dropped or the process exits.
 #[derive(Debug)]
 pub(super) struct Buckets {
     folder: PathBuf,
@@ -35,7 +35,7 @@ impl Buckets {
         Self { folder: folder.to_owned(), file: None, file_bytes: 0, pending_bytes: 0, buckets }
     }
 
-    /// Appends these fields to a bucket.
+    /// Appends `fields` to the bucket at `index`.
     pub(super) fn add(&mut self, index: usize, fields: &[&[u8]]) -> io::Result<()> {
         for field in fields {
             self.buckets[index].pending.extend_from_slice(field);
@@ -67,7 +67,7 @@ impl Buckets {
         Ok(())
     }
 
-    /// All bytes of a bucket, in the order in which they were added.
+    /// Returns the bytes of the bucket at `index`, in the order in which they were added.
     pub(super) fn read(&self, index: usize) -> io::Result<Vec<u8>> {
         let (bucket, mut bytes) = (&self.buckets[index], Vec::new());
         if let Some(file) = &self.file {

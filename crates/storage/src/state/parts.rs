@@ -1,4 +1,4 @@
-//! Cuts a stored state into parts, with little memory: the parts are in a temporary file.
+//! Splits a stored state into parts, which are kept in a temporary file to save memory.
 
 use super::buckets::Buckets;
 use super::{LEAVES, META, StateError, position_from};
@@ -25,7 +25,7 @@ pub struct StateInParts {
 }
 
 impl StateInParts {
-    /// Reads the state from one snapshot of the database, while others may write to the database.
+    /// Reads the state from a single snapshot of `database`, so concurrent writes do no harm.
     pub(super) fn new(database: &impl ReadableDatabase, folder: &Path) -> Result<Option<Self>, StateError> {
         let read = database.begin_read()?;
         let position = read.open_table(META)?.get("position")?;
@@ -67,7 +67,7 @@ impl StateInParts {
         &self.parts
     }
 
-    /// The keys and values of one part; `None` if there is no such part.
+    /// The keys and values of the part at `index`, or `None` if there is no such part.
     ///
     /// # Errors
     /// If the disk fails.
@@ -101,8 +101,8 @@ fn key_twice() -> StateError {
     redb::Error::Corrupted("a key occurs twice".to_owned()).into()
 }
 
-/// The root of the stored state. This function sorts the hashes of the leaves into parts, but not
-/// the leaves themselves.
+/// Computes the root hash of the stored state. Only the hashes of the leaves are sorted into parts,
+/// not the leaves themselves.
 pub(super) fn root(database: &impl ReadableDatabase, folder: &Path) -> Result<Digest, StateError> {
     let leaves = database.begin_read()?.open_table(LEAVES)?;
     let count = usize::try_from(leaves.len()?).unwrap_or(usize::MAX);

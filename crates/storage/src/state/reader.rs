@@ -1,4 +1,4 @@
-//! Reads a state file of another process, without changing it.
+//! Read-only access to a state file that another process wrote.
 
 use super::{LEAVES, StateError, StateInParts, caught, stored_position, stored_proof, stored_state};
 use quorate_ledger::{StateProof, StoredState};
@@ -20,7 +20,7 @@ pub enum OpenedState {
     Empty,
     /// The file has a state.
     Open(StateReader),
-    /// Another process uses the file, for example a running node.
+    /// Another process, such as a running node, is using the file.
     InUse,
     /// The file was not closed properly. The node repairs it at its next start.
     NotClosed,
@@ -98,7 +98,7 @@ impl StateReader {
         Ok(std::iter::from_fn(move || caught(&mut next).transpose()))
     }
 
-    /// Whether the state has this key.
+    /// Whether the state contains `key`.
     ///
     /// # Errors
     /// If the file is damaged or cannot be read.

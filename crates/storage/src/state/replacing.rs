@@ -12,7 +12,7 @@ const BYTES_PER_WRITE: usize = if cfg!(test) { 64 << 10 } else { 16 << 20 };
 /// [`StateDraft::finish`]. Until then, nothing else can be written to the state file.
 pub struct StateDraft {
     write: WriteTransaction,
-    /// Keys with their values that still have to be written.
+    /// The key-value pairs that have not been written yet.
     pending: Vec<(Vec<u8>, Vec<u8>)>,
     /// The size of `pending`.
     bytes: usize,
@@ -38,7 +38,7 @@ impl RedbStateStore {
 }
 
 impl StateDraft {
-    /// Adds keys with their values, in any order.
+    /// Adds the key-value pairs in `leaves`, which may be in any order.
     ///
     /// # Errors
     /// If the disk fails.
@@ -64,8 +64,8 @@ impl StateDraft {
         Ok(())
     }
 
-    /// Replaces the stored state, atomically and durably. `position` has the height and the header
-    /// hash of the last block applied to the new state.
+    /// Replaces the stored state, atomically and durably. `height` and `header_hash` identify the
+    /// last block applied to the new state.
     ///
     /// # Errors
     /// If the disk fails; a node must then stop (D3).

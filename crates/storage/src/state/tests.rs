@@ -77,7 +77,7 @@ fn a_state_file_can_be_read_without_changing_it() {
     let mut store = RedbStateStore::open(&path).unwrap();
     assert_eq!(read_state_file(&path).unwrap(), StateFile::InUse);
     store.commit(after(3, 7), &changes(&[("a", Some("1"))])).unwrap();
-    // This copy is like the file that a killed node leaves, since the store is still open.
+    // The store is still open, so the copy looks like a file left behind by a killed node.
     let killed = place.path().join("killed.redb");
     std::fs::copy(&path, &killed).unwrap();
     drop(store);
@@ -89,8 +89,8 @@ fn a_state_file_can_be_read_without_changing_it() {
     assert!(read_state_file(&path).is_err());
 }
 
-/// `quorate verify` reads a state file. A node that starts meanwhile must not take this file for
-/// damaged.
+/// If a node starts while `quorate verify` is reading its state file, the node must not report the
+/// file as damaged.
 #[test]
 fn a_state_file_with_a_reader_is_in_use_and_not_damaged() {
     let place = tempfile::tempdir().unwrap();
@@ -104,8 +104,8 @@ fn a_state_file_with_a_reader_is_in_use_and_not_damaged() {
     assert!(!error.is_in_use() && !error.is_of_disk(), "{error}");
 }
 
-/// A killed process does not close its file. The next start writes the same content into the file
-/// again before it uses the file.
+/// A killed process does not close its state file. The next process rewrites the file before using
+/// it, which must not change the content.
 #[test]
 fn k1_a_state_file_that_was_not_closed_keeps_its_content() {
     let place = tempfile::tempdir().unwrap();
@@ -145,7 +145,8 @@ fn a_state_is_cut_and_replaced_without_being_in_memory() {
     assert_eq!(reader.in_parts(place.path()).unwrap().unwrap().parts(), in_memory.parts());
 }
 
-/// The hashes of 3,000 leaves do not fit into the memory that tests allow.
+/// The hashes of 3,000 leaves exceed the memory buffer of a test build, so the last case exercises
+/// the temporary file.
 #[test]
 fn the_root_of_a_state_file_is_that_of_its_tree() {
     for count in [0, 1, 2, 3_000_u32] {

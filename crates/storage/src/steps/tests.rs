@@ -44,7 +44,7 @@ fn replica(count: u64) -> Replica {
     Replica { disk, blocks, machine, headers }
 }
 
-/// The state after all blocks of another replica, as if it was fetched from there.
+/// The state that would be fetched from a peer that has executed `count` blocks.
 fn fetched(count: u64) -> Fetched {
     let Replica { mut machine, headers, .. } = replica(count);
     let mut store = MemoryStateStore::new();
@@ -53,8 +53,8 @@ fn fetched(count: u64) -> Fetched {
     Fetched { certificate: checkpoint(&header), header, state: store.load().unwrap().unwrap() }
 }
 
-/// The installation of a fetched state changes first the state on disk and then the blocks. The
-/// process is killed between these changes. The order matters: a start can complete the
+/// Installing a fetched state updates the state store first and the block store second. The test
+/// kills the process between the two updates. The order matters: recovery can complete the
 /// installation if the blocks end below the stored state, but not if they begin above it.
 #[test]
 fn t3_a_state_is_durable_before_its_blocks_change() {

@@ -31,8 +31,8 @@ fn chain(tip: u64, certified: &[u64]) -> (BlockStore<SimulatedDisk>, Vec<StoredS
     (blocks, states)
 }
 
-/// Stores this state with the certificate of block 5. For other blocks this certificate is wrong,
-/// so the supply must use the certificate in the block store.
+/// Stores `state` with the certificate of block 5. For a state at any other height, that
+/// certificate is wrong, so `StateSupply` must use the one in the block store.
 fn put(store: &mut MemoryStateStore, state: &StoredState, blocks: &BlockStore<SimulatedDisk>) {
     let header = blocks.header(state.height).unwrap().unwrap();
     let certificate = blocks.certificate(Seq::new(5)).unwrap().unwrap();

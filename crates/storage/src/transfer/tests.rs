@@ -54,9 +54,9 @@ fn indices(messages: &[Message]) -> Vec<u32> {
     messages.iter().map(index).collect()
 }
 
-/// Cuts the power at each disk operation in turn. Afterwards the file must have the first few
-/// messages, in order and without gaps, and accept further ones. The last message in the file may
-/// contain wrong leaves, which the replica detects when it checks the part against the state root.
+/// Cuts the power at each disk operation in turn. Afterwards the file must contain a prefix of the
+/// written messages, and must accept further messages. The last message in the file may contain
+/// wrong leaves, which the replica detects when it checks the part against the state root.
 #[test]
 fn t2_a_crash_leaves_the_first_parts() {
     let keep = |disk: &SimulatedDisk| -> std::io::Result<()> {

@@ -32,7 +32,7 @@ fn genesis() -> Genesis {
     genesis
 }
 
-/// A batch that names another data directory for a member. This ends the epoch.
+/// A batch that ends the epoch by assigning a new data directory to a member.
 fn change(genesis: &Genesis) -> Arc<HashedBatch> {
     let (vote, store, signature) = (genesis.members[0].vote, StoreId([7; 16]), Signature([0; 64]));
     let ready = Ready { vote, store, height: Seq::ZERO, signature };
@@ -81,7 +81,8 @@ impl Replica {
         Self { disk, blocks, store: MemoryStateStore::new(), machine }
     }
 
-    /// Stores the state after a block. The machine is not told that this state is durable.
+    /// Stores the state as of block `height`, without telling the machine that the state is
+    /// durable.
     fn store_state(&mut self, height: u64) {
         let height = Seq::new(height);
         let (header_hash, changes) = self.machine.changes_since_commit(height).unwrap();
@@ -96,7 +97,7 @@ impl Replica {
         take_over(&self.blocks, &self.store, &mut self.machine, records)
     }
 
-    /// The replica that a restart recovers from the disks of this one.
+    /// Simulates a restart: recovers a new replica from the disks of `self`.
     fn recovered(&self, records: &[Record]) -> Self {
         let (genesis, disk, mut store) = (genesis(), self.disk.clone(), self.store.clone());
         let place = (genesis_ledger_id(&genesis), 1 << 20);
@@ -144,8 +145,8 @@ fn g2_an_epoch_that_takes_over_the_state_begins_like_one_that_recovers_it() {
     }
 }
 
-/// If opening the next epoch finds damaged files, the node recovers from disk. If the disk itself
-/// fails, the process must end instead.
+/// If the node finds damaged files while opening the next epoch, it recovers from disk. If the disk
+/// itself fails, the process must exit instead.
 #[test]
 fn d3_an_epoch_does_not_begin_again_after_a_failed_sync() {
     let begin = |harm: fn(&SimulatedDisk, &SimulatedDisk)| {
@@ -171,8 +172,7 @@ fn d3_an_epoch_does_not_begin_again_after_a_failed_sync() {
     assert!(damaged.iter().all(RecoveryError::is_damage), "{damaged:?}");
 }
 
-/// A replica that lacked blocks has fetched the state after the last block of the epoch from its
-/// peers.
+/// A replica that lacked blocks has fetched the epoch's final state from its peers.
 #[test]
 fn g2_a_fetched_state_is_taken_over_like_an_executed_one() {
     let mut ahead = Replica::after(LAST);
