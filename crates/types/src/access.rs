@@ -1,7 +1,7 @@
-//! Changes of clients and operators (A): the payloads of the ledger's own application, and their
-//! leaves in the state.
+//! Changes to clients and operators (A): the payloads that request such changes from the ledger's
+//! built-in application, and the state leaves that record the changes.
 //!
-//! Only ledgers that follow version 3 of the rules or a later one accept these payloads.
+//! A ledger accepts these payloads only under rules version 3 or later.
 
 use crate::bytes::{LedgerId, PublicKey, Signature};
 use crate::genesis::{NamedKey, RegistryMode};
@@ -16,38 +16,39 @@ const PROPOSE: u8 = 6;
 /// The first byte of a rotation's payload.
 const ROTATE: u8 = 7;
 
-/// The most changes that a program decodes in one list. The rules have a lower limit:
-/// [`crate::rules::AccessRules::max_changes`].
+/// The maximum number of changes that the decoder accepts in one list. The rules set a stricter
+/// limit, [`crate::rules::AccessRules::max_changes`].
 ///
-/// If a list is longer or has an unknown kind of change, replicas record the transaction as
-/// malformed. All replicas must record the same result. A later program may be able to decode such
-/// a list. But as long as the ledger follows rules that older programs know, the later program must
-/// still record the transaction as malformed.
+/// If a list exceeds `MAX_CHANGES` or contains an unknown kind of change, replicas record the
+/// transaction as malformed. A future release may be able to decode such a list, but all replicas
+/// must record the same result. So that release must still record the transaction as malformed
+/// while the ledger follows rules that older releases know.
 const MAX_CHANGES: usize = 10_000;
 
-/// A request of an operator or a client to change who may do what.
+/// A request from an operator or a client to change access rights.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum AccessRequest {
-    /// An operator proposes changes and approves them. The ledger makes all of them or none. The
-    /// transaction's id becomes the proposal's id, with which other operators approve or withdraw
-    /// the proposal: see [`crate::Governance::Approve`].
+    /// An operator proposes changes and thereby approves them. The ledger applies either all of the
+    /// changes or none. The transaction's id becomes the proposal's id, which later approvals or a
+    /// withdrawal refer to; see [`crate::Governance::Approve`].
     Propose {
         /// The changes, in order.
         changes: Vec<AccessChange>,
     },
     /// A client replaces its own key. The client signs this transaction with the old key.
     Rotate {
-        /// The client's next key.
+        /// The client's new key.
         new: PublicKey,
-        /// The next key's signature on [`rotation_bytes`].
+        /// The new key's signature on [`rotation_bytes`].
         proof: Signature,
-        /// If true, the old key expires with this block. If false, it expires an hour later.
+        /// If true, the old key expires in the block that executes the rotation. If false, the old
+        /// key expires an hour later.
         at_once: bool,
     },
 }
 
-/// One change of who may do what, or of another setting of the ledger. Any key of a client
-/// identifies the client: the change applies to all keys that the client ever had.
+/// One change to access rights or to another ledger setting. A change may identify a client by any
+/// of its keys, and applies to every key that the client has ever had.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum AccessChange {
     /// Adds a client, which can then send transactions.
@@ -62,37 +63,38 @@ pub enum AccessChange {
     AddOperator {
         /// The operator's name and key.
         operator: NamedKey,
-        /// If the new key is a spare: another operator key of the same person. Approvals with
-        /// several keys of one person count as one approval.
+        /// Marks the new key as a spare, by naming another operator key that the same person owns.
+        /// Each person counts as one approval, however many of their keys approve.
         spare_of: Option<PublicKey>,
     },
     /// An operator leaves.
     RemoveOperator(PublicKey),
-    /// How many operators must approve a change.
+    /// Sets how many operators must approve a change.
     SetApprovals(u16),
-    /// Who may send transactions and read the ledger.
+    /// Sets who may send transactions and who may read the ledger.
     SetRegistry(RegistryMode),
     /// Changes the addresses of a member. A field that is `None` leaves that address unchanged.
     SetMemberAddress {
         /// The member's name.
         member: String,
-        /// `host:port` of the QUIC endpoint, a hint.
+        /// The `host:port` of the QUIC endpoint. This address is only a hint.
         peer: Option<String>,
-        /// URL of the client API, a hint.
+        /// The URL of the client API. This address is only a hint.
         api: Option<String>,
     },
-    /// How long replicas wait for a primary (V6): see [`ViewTimeouts`].
+    /// Sets how long replicas wait for a primary (V6); see [`ViewTimeouts`].
     SetViewTimeouts {
         /// The first view timeout, in milliseconds.
         first_ms: u64,
         /// The longest view timeout, in milliseconds.
         longest_ms: u64,
     },
-    /// Ends the lease with this name. Any client can then acquire the lease.
+    /// Ends the named lease. Any client can then acquire it.
     EndLease(Vec<u8>),
 }
 
-/// How long replicas wait for a primary before they change the view (V6): a leaf of the state.
+/// The state leaf that records how long replicas wait for a primary before they start a view change
+/// (V6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ViewTimeouts {
     /// The first view timeout, in milliseconds.
@@ -101,21 +103,21 @@ pub struct ViewTimeouts {
     pub longest_ms: u64,
 }
 
-/// What the ledger knows about a key of a client, beyond the client's name: a leaf of the state. A
-/// key without this leaf has never been replaced, frozen or removed.
+/// The state leaf that records the history and status of a client key. A key without such a leaf
+/// has never been replaced, frozen or removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRecord {
     /// The client's first key. It identifies the client.
     pub first: PublicKey,
     /// The client's newest key. This field is up to date only in the record of the first key.
     pub newest: PublicKey,
-    /// The key that this key has replaced.
+    /// This key's predecessor, if any.
     pub previous: Option<PublicKey>,
     /// The height of the last block that changed the status of this key.
     pub changed: Seq,
     /// The ledger time at which this key replaced another one.
     pub since: LedgerTime,
-    /// If another key has replaced this key: the ledger time at which this key expires.
+    /// The ledger time at which this key expires. Set only once the key has been replaced.
     pub ends: Option<LedgerTime>,
     /// Whether an operator has frozen the client, which then cannot send transactions.
     pub frozen: bool,
@@ -126,7 +128,7 @@ pub struct KeyRecord {
     pub name: String,
 }
 
-/// What the ledger knows about an operator's key, beyond the operator's name: a leaf of the state.
+/// The state leaf that records the owner and status of an operator key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OperatorRecord {
     /// The first key of the person who owns this key. It identifies the person.
@@ -137,7 +139,7 @@ pub struct OperatorRecord {
     pub name: String,
 }
 
-/// Proposed changes of who may do what, which wait for approvals: a leaf of the state.
+/// The state leaf for a proposal of access changes that is waiting for approvals.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingAccess {
     /// The operator that proposed the changes.
@@ -153,7 +155,7 @@ pub struct PendingAccess {
 /// The domain tag of [`rotation_bytes`].
 pub const ROTATION_TAG: &str = "quorate/rotation/v1";
 
-/// The bytes that a client's next key signs: tag ‖ ledger ‖ old key ‖ new key.
+/// The bytes that a client signs with its new key: tag ‖ ledger ‖ old key ‖ new key.
 pub fn rotation_bytes(ledger: &LedgerId, old: &PublicKey, new: &PublicKey) -> Vec<u8> {
     Writer::tagged(ROTATION_TAG).fixed(&ledger.0).fixed(&old.0).fixed(&new.0).finish()
 }
@@ -323,8 +325,8 @@ impl AccessRequest {
 }
 
 impl KeyRecord {
-    /// The record of `key`, a client's first key that has never been replaced, frozen or removed.
-    /// The caller adds the client's name.
+    /// Creates the record for a client's first key, assuming that `key` has never been replaced,
+    /// frozen or removed. The caller fills in the client's name.
     pub fn of_first(key: PublicKey) -> Self {
         Self {
             first: key,
@@ -339,7 +341,8 @@ impl KeyRecord {
         }
     }
 
-    /// Whether the key, if it is registered, may send transactions in a block whose time is `time`.
+    /// Whether the key may send transactions at ledger time `time`. Assumes that the key is
+    /// registered.
     pub fn may_send_at(&self, time: LedgerTime) -> bool {
         !self.frozen && !self.removed && self.ends.is_none_or(|ends| time < ends)
     }
@@ -417,8 +420,8 @@ impl PendingAccess {
         writer.finish()
     }
 
-    /// Reads a leaf, but not the list of changes in it. Execution needs this list only to make the
-    /// changes.
+    /// Reads a leaf, but skips `changes`. The ledger needs that list only when it applies the
+    /// proposal.
     ///
     /// # Errors
     /// If the bytes do not begin like a leaf.

@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
-/// A text is not the hexadecimal form of the expected byte string.
+/// The error returned when a string is not valid hexadecimal of the expected length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BadHex {
     /// The expected number of bytes. The text must have twice as many digits.
@@ -29,9 +29,9 @@ macro_rules! byte_string {
 
         const _: () = assert!($len % 8 == 0);
 
-        // This gives the same order as a comparison byte by byte, but compares eight bytes at a
-        // time. Maps with ids as keys spend most of their time in this comparison, and two ids
-        // nearly always differ in the first eight bytes.
+        // Comparing eight bytes at a time is faster than comparing single bytes, and gives the same
+        // order. Maps keyed by id spend most of their time in `cmp`, and two ids nearly always
+        // differ in the first eight bytes.
         impl Ord for $name {
             fn cmp(&self, other: &Self) -> Ordering {
                 let (own, _) = self.0.as_chunks::<8>();

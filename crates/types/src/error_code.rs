@@ -15,7 +15,7 @@ pub struct ErrorText {
     pub why: &'static str,
     /// What the user can do.
     pub fix: &'static str,
-    /// The exit code of the command line.
+    /// The exit code that the CLI returns for this error.
     pub exit: u8,
 }
 
@@ -116,7 +116,7 @@ impl ErrorCode {
         self.text().code
     }
 
-    /// The exit code of the command line.
+    /// The exit code that the CLI returns for this error.
     pub const fn exit(self) -> u8 {
         self.text().exit
     }

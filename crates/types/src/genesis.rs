@@ -16,10 +16,11 @@ use std::time::Duration;
 
 pub mod address;
 
-/// A genesis. The addresses of its members are hints and not part of the hash.
+/// The initial configuration of a ledger. The members' addresses are only hints, and are not
+/// hashed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Genesis {
-    /// The name of the ledger, for people.
+    /// The ledger's human-readable name.
     pub name: String,
     /// The time of block 0.
     pub created: LedgerTime,
@@ -37,16 +38,16 @@ pub struct Genesis {
     pub clients: Vec<NamedKey>,
     /// The operators, who can change the members (G0).
     pub operators: Vec<NamedKey>,
-    /// How many operators must approve a change of the members (G0).
+    /// How many operators must approve a membership change (G0).
     pub approvals: u16,
     /// Which clients may send transactions, and which may read the ledger.
     pub registry: RegistryMode,
 }
 
-/// A member of the genesis, with its addresses.
+/// A member as listed in the genesis, including its addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GenesisMember {
-    /// The member's name for people.
+    /// The member's human-readable name.
     pub name: String,
     /// The key that verifies the member's statements.
     pub vote: PublicKey,
@@ -60,7 +61,7 @@ pub struct GenesisMember {
     pub api: String,
 }
 
-/// A registered key with a name for people.
+/// A registered key with a human-readable name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct NamedKey {
     /// The name of the key's owner.
@@ -81,7 +82,7 @@ pub enum RegistryMode {
 }
 
 impl RegistryMode {
-    /// The byte for this mode in the genesis hash and in the state.
+    /// The byte that encodes this mode in the canonical genesis and in the state.
     pub const fn to_byte(self) -> u8 {
         match self {
             Self::Closed => 0,
@@ -90,7 +91,7 @@ impl RegistryMode {
         }
     }
 
-    /// The mode that this byte stands for, if there is one.
+    /// The mode that `byte` encodes, if any.
     pub const fn from_byte(byte: u8) -> Option<Self> {
         match byte {
             0 => Some(Self::Closed),
@@ -109,7 +110,7 @@ impl RegistryMode {
         }
     }
 
-    /// The mode with this name, if there is one.
+    /// The mode called `name`, if any.
     pub fn from_name(name: &str) -> Option<Self> {
         [Self::Closed, Self::Open, Self::Private].into_iter().find(|mode| mode.name() == name)
     }
@@ -118,16 +119,16 @@ impl RegistryMode {
 /// Configuration that is the same on all replicas, since the genesis fixes it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Parameters {
-    /// The most transactions in a batch.
+    /// The maximum number of transactions in a batch.
     pub block_max_transactions: u32,
-    /// The most bytes of a batch.
+    /// The maximum size of a batch, in bytes.
     pub block_max_bytes: u32,
-    /// The most bytes of a transaction with its signature.
+    /// The maximum size of a transaction, including its signature, in bytes.
     pub max_transaction_bytes: u32,
     /// K: the number of slots from one checkpoint to the next.
     pub checkpoint_every: u64,
-    /// L: how many slots above the stable checkpoint members vote on. This is a multiple of K, and
-    /// at least 2K.
+    /// L: the size of the voting window. Members vote on up to L slots above the stable checkpoint.
+    /// L is a multiple of K, and at least 2K.
     pub window: u64,
     /// How many uncommitted proposals a primary may have at the same time (N1).
     pub depth: u64,
@@ -135,18 +136,18 @@ pub struct Parameters {
     pub view_timeout_ms: u64,
     /// The longest view timeout (V6).
     pub view_timeout_max_ms: u64,
-    /// How far ahead of a backup's clock the time of a batch may be (N2).
+    /// How far a batch's timestamp may be ahead of a backup's clock (N2).
     pub max_clock_skew_ms: u64,
-    /// The time between two empty batches. A primary proposes empty batches if no requests wait,
-    /// but the state needs blocks, for example because a key expires (K6).
+    /// The interval between empty batches. A primary proposes empty batches when no requests are
+    /// waiting but the state still needs blocks, for example to let a key expire (K6).
     pub tick_ms: u64,
     /// How far the `valid_until` of a transaction may be ahead of the time of its block (C1).
     pub max_validity_ms: u64,
     /// How long the state keeps an idle session (C1). This is at least twice `max_validity_ms` plus
     /// `tick_ms`.
     pub evict_after_ms: u64,
-    /// How many numbers the window of a session has. The window begins with the lowest unused
-    /// number (C1).
+    /// How many consecutive transaction numbers a session's window spans, starting at the lowest
+    /// unused number (C1).
     pub session_window: u32,
     /// How many sessions one client may have at the same time (C1). Newer versions of the rules
     /// allow more: see [`crate::rules::RuleSet::extra_sessions`].
@@ -177,7 +178,7 @@ impl Default for Parameters {
 /// Why a genesis is invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GenesisError {
-    /// This number of members cannot tolerate this number of faults.
+    /// The number of members does not allow the requested `faults`.
     Quorum(QuorumError),
     /// `faults` is 0, but `allow_crash_only` is not set (Q6).
     CrashOnlyNotAllowed {
@@ -218,12 +219,11 @@ impl std::fmt::Display for GenesisError {
 
 impl std::error::Error for GenesisError {}
 
-/// Checks a name that somebody chooses for a new ledger or member. [`Genesis::check`] is less
-/// strict: it allows control characters, since existing ledgers may have such characters in their
-/// names.
+/// Checks the name of a new ledger or a new member. [`Genesis::check`] is less strict: it allows
+/// control characters, since the names in existing ledgers may contain them.
 ///
 /// # Errors
-/// If the name is empty or too long, or has characters that a terminal acts on.
+/// If `name` is empty, is too long, or contains control characters.
 pub fn check_new_name(name: &str) -> Result<(), GenesisError> {
     if name.chars().any(is_control) {
         return Err(GenesisError::Name(format!(
@@ -242,24 +242,25 @@ fn check_length(name: &str) -> Result<(), GenesisError> {
 }
 
 impl Parameters {
-    /// The most headers that a proof may have between a block and a later certificate (M8).
+    /// The maximum number of headers that a proof may use to link a block to a later block's
+    /// certificate (M8).
     pub fn most_links(&self) -> u64 {
         u64::from(limits::LINK_WINDOWS) * self.window
     }
 
-    /// Whether the state at ledger time `time` still shows if the ledger has executed a transaction
-    /// that expires at `valid_until`. The earliest possible execution is at
-    /// `valid_until − max_validity_ms`. After the execution, the state keeps the transaction's
-    /// session for at least `evict_after_ms` (C3, F5).
+    /// Given a transaction that expires at `valid_until`, returns whether the state at ledger time
+    /// `time` would still record its execution. The transaction cannot execute before
+    /// `valid_until − max_validity_ms`, and the state keeps its session for at least
+    /// `evict_after_ms` after the execution (C3, F5).
     pub fn remembers(&self, valid_until: LedgerTime, time: LedgerTime) -> bool {
         let forgotten =
             valid_until.0.saturating_sub(self.max_validity_ms).saturating_add(self.evict_after_ms);
         time.0 < forgotten || mutant(Mutant::ProveExpiryTooLate)
     }
 
-    /// Suppose that a transaction expires at `valid_until`, and that another transaction used the
-    /// same number at ledger time `used_at`. Returns whether that proves that the first transaction
-    /// was never executed and never will be (C3).
+    /// Suppose that transaction A expires at `valid_until`, and that transaction B used the same
+    /// number in the same session at ledger time `used_at`. Returns whether B proves that A was
+    /// never executed and never will be (C3).
     pub fn excludes(&self, valid_until: LedgerTime, used_at: LedgerTime) -> bool {
         self.remembers(valid_until, used_at) && valid_until < used_at.plus_millis(self.evict_after_ms)
     }
@@ -279,7 +280,7 @@ impl Parameters {
         ViewTimeouts { first_ms: self.view_timeout_ms, longest_ms: self.view_timeout_max_ms }
     }
 
-    /// The time between two empty batches of an idle primary (K6).
+    /// The interval at which an idle primary proposes empty batches (K6).
     pub fn tick(&self) -> Duration {
         Duration::from_millis(self.tick_ms)
     }
@@ -354,7 +355,7 @@ impl GenesisMember {
 }
 
 impl Genesis {
-    /// A genesis with these members, the application `kv` and default parameters. This genesis
+    /// Creates a genesis with `members`, the `kv` application and default parameters. The ledger
     /// tolerates as many faults as the number of members allows, and has no clients or operators
     /// yet.
     pub fn new(name: &str, created: LedgerTime, members: Vec<GenesisMember>) -> Self {
@@ -374,7 +375,7 @@ impl Genesis {
         }
     }
 
-    /// The domain tag of the bytes whose hash is the ledger id.
+    /// The domain tag of `canonical_bytes`.
     pub const TAG: &'static str = "quorate/genesis/v1";
 
     /// The canonical bytes whose hash is the ledger id (M1). These bytes do not contain the
@@ -409,15 +410,15 @@ impl Genesis {
         writer.finish()
     }
 
-    /// The names in the genesis: of the ledger, its members, clients and operators.
+    /// The names of the ledger and of all its members, clients and operators.
     pub fn names(&self) -> impl Iterator<Item = &String> {
         let members = self.members.iter().map(|member| &member.name);
         let keys = self.clients.iter().chain(&self.operators).map(|named| &named.name);
         std::iter::once(&self.name).chain(members).chain(keys)
     }
 
-    /// Checks the names and numbers, and that no key is listed twice. Does not check whether each
-    /// key is valid: `check_public_key` of `quorate-crypto` does this.
+    /// Checks that the names and numeric settings are valid, and that no key is listed twice.
+    /// Validating the keys themselves is left to `check_public_key` in `quorate-crypto`.
     ///
     /// # Errors
     /// The error describes the first rule that the genesis breaks.
@@ -482,7 +483,7 @@ impl Genesis {
     /// The members of epoch 0.
     ///
     /// # Errors
-    /// If this number of members cannot tolerate this number of faults.
+    /// If the number of members does not allow `self.faults` faults.
     pub fn members_of_epoch_0(&self, ledger: LedgerId) -> Result<Members, QuorumError> {
         let members = self
             .members

@@ -1,5 +1,5 @@
-//! Changes of the members (G): the payloads of the ledger's own application, and their leaves in
-//! the state.
+//! Membership changes (G): the payloads that request such changes from the ledger's built-in
+//! application, and the state leaves that record the changes.
 
 use crate::bytes::{LedgerId, PublicKey, Signature, StoreId, TransactionId};
 use crate::genesis::{Genesis, GenesisMember};
@@ -12,11 +12,12 @@ use crate::quorum::QuorumError;
 use crate::time::LedgerTime;
 use bincode::{Decode, Encode};
 
-/// The name of the ledger's own application. No genesis may give this name to another application.
+/// The name of the ledger's built-in application. No genesis may give this name to another
+/// application.
 pub const APP: &str = "members";
 
-/// A request to change the members, or the data directory of a member. It is the payload of a
-/// transaction for the ledger's own application.
+/// A request to change the membership or to replace a member's data directory. The request is sent
+/// as a transaction payload to the ledger's built-in application.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Governance {
     /// An operator proposes a change and approves it (G0). The transaction's id becomes the
@@ -42,16 +43,16 @@ pub enum Governance {
         /// The id of the proposal.
         proposal: TransactionId,
     },
-    /// A member continues with another data directory (L2). The READY is signed with the member's
-    /// vote key, so no operator has to approve.
+    /// A member switches to a new data directory (L2). The READY is signed with the member's vote
+    /// key, so no operator has to approve.
     Recover {
-        /// The member's READY with the new data directory.
+        /// The member's READY, which names the new data directory.
         ready: Ready,
     },
 }
 
-/// A change of the members (G0). The operator always states the number of tolerated faults, so that
-/// nobody lowers that number by accident.
+/// A membership change (G0). The operator must always state `faults`, so that nobody lowers the
+/// fault tolerance by accident.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Change {
     /// The name of the member that leaves, if any.
@@ -62,10 +63,11 @@ pub struct Change {
     pub faults: u16,
 }
 
-/// A joining member, with proofs that its owner has both private keys (G5).
+/// A joining member, with proofs that its owner holds the private keys for `vote` and `transport`
+/// (G5).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Joiner {
-    /// The member's name for people.
+    /// The member's human-readable name.
     pub name: String,
     /// The key that verifies the member's statements.
     pub vote: PublicKey,
@@ -73,13 +75,13 @@ pub struct Joiner {
     pub transport: PublicKey,
     /// The id of the data directory with which the member may vote (L2).
     pub store: StoreId,
-    /// `host:port` of the QUIC endpoint, a hint.
+    /// The `host:port` of the QUIC endpoint. This address is only a hint.
     pub peer: String,
-    /// URL of the client API, a hint.
+    /// The URL of the client API. This address is only a hint.
     pub api: String,
     /// The vote key's signature on [`Joiner::signed_bytes`].
     pub vote_proof: Signature,
-    /// The transport key's signature on the same bytes.
+    /// The transport key's signature on `Joiner::signed_bytes`.
     pub transport_proof: Signature,
 }
 
@@ -97,8 +99,8 @@ pub struct Ready {
     pub signature: Signature,
 }
 
-/// Why the ledger refuses a change of the members. The output of the failed transaction is one
-/// byte: the code of this reason.
+/// Why the ledger refuses a membership change. The failed transaction outputs the reason as a
+/// one-byte code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Refusal {
     /// The sender is not an operator.
@@ -109,33 +111,32 @@ pub enum Refusal {
     NotTheProposer,
     /// This operator has already approved the proposal.
     AlreadyApproved,
-    /// Another change takes effect at the next checkpoint. After that checkpoint, an operator can
-    /// request this change again (G1).
+    /// An earlier change is waiting to take effect at the next checkpoint. An operator can retry
+    /// the refused change after that checkpoint (G1).
     ChangePending,
-    /// Too many proposals wait for approvals.
+    /// Too many proposals are waiting for approvals.
     TooManyProposals,
     /// The proposal changes nothing.
     Empty,
-    /// No member has this name.
+    /// No member has the given name.
     NoSuchMember,
     /// The name is taken, empty or too long, or has control characters.
     BadName,
     /// The key belongs or once belonged to a member, client or operator (A3). Or the data directory
     /// belongs or once belonged to a member (G5).
     KeyInUse,
-    /// The number of members does not allow this number of faults, or there are too many members.
+    /// The number of members does not allow the requested `faults`, or there are too many members.
     BadQuorum,
-    /// After the change, the ledger would tolerate no faulty member, which the genesis does not
-    /// allow (Q6).
+    /// The change would reduce `faults` to 0, and the genesis does not set `allow_crash_only` (Q6).
     CrashOnly,
     /// An address is too long or has control characters.
     BadAddress,
     /// The READY is missing, belongs to another member, or is too old (G3).
     NotReady,
-    /// The member has changed its data directory too often in a short time (L2). Each such change
-    /// ends an epoch, so the ledger limits how often a member can do this.
+    /// The member has changed its data directory too often in a short time (L2). The ledger
+    /// rate-limits such changes, since each one ends an epoch.
     RecoveredTooOften,
-    /// No client has this key.
+    /// No client has the given key.
     NoSuchClient,
     /// The key also belongs to an operator, who must leave first.
     StillOperator,
@@ -143,18 +144,18 @@ pub enum Refusal {
     TooFewOperators,
     /// The ledger would have too many operators.
     TooManyOperators,
-    /// The client has replaced its key less than an hour ago, or has already tried to replace it in
-    /// the same block.
+    /// The client replaced its key less than an hour ago, or has already tried to replace it in the
+    /// same block.
     RotatedTooOften,
     /// Only the newest key of a client can be replaced.
     NotNewestKey,
     /// The signature of the new key does not verify.
     BadProof,
-    /// Too many proposals of this operator wait for approvals.
+    /// The sender already has too many proposals waiting for approvals.
     TooManyOwnProposals,
     /// A view timeout is out of range.
     BadTimeouts,
-    /// Nobody has a lease with this name.
+    /// Nobody holds a lease with the given name.
     NoSuchLease,
     /// A new key is weak: signatures under it would prove nothing.
     WeakKey,
@@ -196,7 +197,7 @@ impl Refusal {
         u8::try_from(index + 1).expect("few")
     }
 
-    /// The reason with this code.
+    /// The reason that `code` stands for, if any.
     pub fn from_code(code: u8) -> Option<Self> {
         Self::ALL.get(usize::from(code).checked_sub(1)?).copied()
     }
@@ -262,10 +263,11 @@ fn optional<T>(
 }
 
 impl Joiner {
-    /// The domain tag of the proofs for both keys.
+    /// The domain tag for `vote_proof` and `transport_proof`.
     pub const TAG: &'static str = "quorate/joiner/v1";
 
-    /// The bytes that both keys sign: tag ‖ ledger ‖ name ‖ vote ‖ transport ‖ store.
+    /// The bytes that the vote key and the transport key each sign: tag ‖ ledger ‖ name ‖ vote ‖
+    /// transport ‖ store.
     pub fn signed_bytes(&self, ledger: &LedgerId) -> Vec<u8> {
         let mut writer = Writer::tagged(Self::TAG);
         writer.fixed(&ledger.0).short(self.name.as_bytes());
@@ -387,8 +389,8 @@ impl Governance {
         Ok(asked)
     }
 
-    /// The signatures inside the payload, each as key, signed bytes and signature. The sender's
-    /// signature on the transaction is not in the payload.
+    /// Returns a `(key, signed bytes, signature)` tuple for each signature inside the payload. The
+    /// sender's signature on the transaction is not part of the payload.
     pub fn proofs(&self, ledger: &LedgerId) -> Vec<(PublicKey, Vec<u8>, Signature)> {
         let (add, ready) = match self {
             Self::Propose { change, ready } => (change.add.as_ref(), ready.as_ref()),
@@ -407,7 +409,7 @@ impl Governance {
     }
 }
 
-/// A proposed change that waits for approvals (G0): a leaf of the state.
+/// The state leaf for a proposed change that is waiting for approvals (G0).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pending {
     /// The proposed change.
@@ -448,35 +450,37 @@ impl Pending {
     }
 }
 
-/// A member with its addresses. A member of the genesis has empty addresses here, since the genesis
-/// file lists its addresses.
+/// A member with its addresses. For the initial members, `peer` and `api` start out empty, since
+/// the genesis file lists their addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct Seat {
     /// The member.
     pub member: Member,
-    /// `host:port` of the QUIC endpoint, a hint.
+    /// The `host:port` of the QUIC endpoint. This address is only a hint.
     pub peer: String,
-    /// URL of the client API, a hint.
+    /// The URL of the client API. This address is only a hint.
     pub api: String,
 }
 
-/// The proof of an epoch's last block and of the members of the next epoch (G2). The last header of
-/// the epoch has the hash of the next members. Clients and replicas know the first members from the
-/// genesis, and learn the members of each later epoch from a handover.
+/// Proves which block ends an epoch and who the next epoch's members are (G2). The epoch's last
+/// header contains the hash of the next member set. Clients and replicas know the initial members
+/// from the genesis, and learn the members of each later epoch from a handover.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct Handover {
     /// The last header of the epoch.
     pub header: Header,
-    /// The certificate of that header: q CHECKPOINTs by members of the epoch.
+    /// The certificate for `header`, made of CHECKPOINTs from a quorum of the epoch's members.
     pub certificate: BlockCertificate,
     /// The members of the next epoch.
     pub next: MemberSet,
 }
 
-/// The members of an epoch: a leaf of the state. The state keeps the leaves of all epochs.
+/// The state leaf that lists the members of an epoch. The state keeps one such leaf for every
+/// epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct MemberSet {
-    /// The last block of the previous epoch. These members vote on the slots above this block (G2).
+    /// The last block of the previous epoch. The members in `seats` vote on the slots after it
+    /// (G2).
     pub after: Seq,
     /// How many members may be Byzantine.
     pub faults: u16,
@@ -485,8 +489,8 @@ pub struct MemberSet {
 }
 
 impl MemberSet {
-    /// The members of a genesis, without their addresses. The hash of the genesis does not cover
-    /// the addresses, so the genesis files of two replicas can have different addresses.
+    /// The members listed in `genesis`. Their addresses are left out, because the genesis hash does
+    /// not cover addresses, so two replicas' genesis files may disagree on them.
     pub fn of_genesis(genesis: &Genesis) -> Self {
         let seat = |member: &GenesisMember| Seat {
             member: Member {
@@ -504,7 +508,7 @@ impl MemberSet {
     /// The [`Members`] of `epoch`, made from this set.
     ///
     /// # Errors
-    /// If this number of members cannot tolerate this number of faults.
+    /// If the number of members does not allow `self.faults` faults.
     pub fn members(&self, ledger: LedgerId, epoch: Epoch) -> Result<Members, QuorumError> {
         let members = self.seats.iter().map(|seat| seat.member.clone()).collect();
         Ok(Members::new(ledger, epoch, self.faults, members)?.opened_after(self.after))

@@ -41,9 +41,9 @@ impl Header {
     /// The domain tag of a header's hash.
     pub const TAG: &'static str = "quorate/header/v1";
 
-    /// A header for tests, in epoch 0. Its time is the height, and its digests are made up and
-    /// differ from each other. A test can set the fields that it needs: `Header { state_root,
-    /// ..Header::for_tests(ledger, height) }`.
+    /// Creates a header for tests, in epoch 0. Its time equals `height`, and its digests are
+    /// distinct dummy values. A test can override the fields that it needs:
+    /// `Header { state_root, ..Header::for_tests(ledger, height) }`.
     pub fn for_tests(ledger: LedgerId, height: Seq) -> Self {
         Self {
             ledger,
@@ -78,14 +78,15 @@ impl Header {
     }
 }
 
-/// Why the ledger needs more blocks after this one, even if no client sends a transaction.
+/// The work that remains after a block, and that requires further blocks even if no client sends a
+/// transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct PendingWork {
     /// The earliest ledger time at which the state needs another block, for example to let a key
     /// expire (K6).
     pub obligation: Option<LedgerTime>,
-    /// The last block of this block's epoch. `None` until a change of the members determines where
-    /// the epoch ends (G1).
+    /// The height at which the current epoch ends. `None` until a membership change determines that
+    /// height (G1).
     pub closes: Option<Seq>,
 }
 
@@ -98,8 +99,8 @@ pub enum CertificateKind {
     Checkpoint,
 }
 
-/// Proves a block: the signatures of a quorum on the hash of its header, each valid by strict RFC
-/// 8032 (M8).
+/// A quorum of signatures on a block's header hash, which together prove the block. Each signature
+/// must pass strict RFC 8032 verification (M8).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct BlockCertificate {
     /// The epoch of the signers.
@@ -115,7 +116,7 @@ pub struct BlockCertificate {
 }
 
 impl BlockCertificate {
-    /// The statement that each signature signs.
+    /// The statement that each signer signed.
     pub fn statement(&self) -> Statement {
         match self.kind {
             CertificateKind::Attest => Statement::Attest { seq: self.height, header: self.header },

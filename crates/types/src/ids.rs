@@ -66,15 +66,15 @@ macro_rules! number {
 }
 
 number!(
-    /// A sequence number: the slot of a batch, and the height of the block that it becomes.
+    /// A sequence number. It is both the slot of a batch and the height of the resulting block.
     Seq
 );
 number!(
-    /// The number of a view, in which one member is the primary.
+    /// A view number. Each view has one member as its primary.
     View
 );
 number!(
-    /// The number of an epoch, in which one set of members runs the ledger.
+    /// An epoch number. The set of members is fixed for the duration of an epoch.
     Epoch
 );
 number!(
@@ -88,8 +88,8 @@ number!(
 );
 
 impl Seq {
-    /// Whether the block at this height is a checkpoint: the height is a multiple of `every`, but
-    /// not zero.
+    /// Whether the block at this height is a checkpoint, meaning that the height is a non-zero
+    /// multiple of `every`.
     pub const fn is_checkpoint(self, every: u64) -> bool {
         self.0 != 0 && self.0.is_multiple_of(every)
     }

@@ -2,7 +2,7 @@
 //! its hash (M1). Numbers are big-endian. This crate writes these layouts without a serialisation
 //! library, since another version of such a library could write other bytes.
 
-/// The bytes that a writer reserves at first. Most layouts need no more.
+/// The initial capacity of a writer, which is enough for most layouts.
 const INITIAL_BYTES: usize = 160;
 
 /// Writes a fixed layout.
@@ -49,8 +49,8 @@ impl Writer {
         self
     }
 
-    /// Writes bytes without their length. The length must always be the same, or the bytes must be
-    /// the last field.
+    /// Writes `bytes` without a length prefix. The field must either have a fixed length or come
+    /// last.
     pub fn fixed(&mut self, bytes: &[u8]) -> &mut Self {
         self.bytes.extend_from_slice(bytes);
         self

@@ -1,6 +1,6 @@
-//! Leases. A lease reserves a name for one holder until a ledger time. Each new grant has a higher
-//! fencing token than the previous one. So a resource needs no clock to refuse former holders: it
-//! only has to remember the highest token that it has seen.
+//! Leases. A lease reserves a name for one holder until a given ledger time. Each grant has a
+//! higher fencing token than the previous one. So a resource that the lease protects can reject
+//! former holders without a clock, by remembering the highest token that it has seen.
 
 use crate::bytes::PublicKey;
 use crate::layout::{LayoutError, Reader, Writer};
@@ -11,10 +11,10 @@ use std::time::Duration;
 /// Ledger time can run ahead of real time by up to `MARGIN_SKEWS * max_clock_skew` (N11).
 const MARGIN_SKEWS: u32 = 4;
 
-/// How long before the end of its lease a holder must stop its work (N11). The holder measures the
-/// duration of the lease with its own clock, from the moment at which it asked for the lease. If
-/// the holder keeps this margin, it stops before another holder can get the lease. This guarantee
-/// needs clocks that differ by at most `max_clock_skew` and run at about the same rate.
+/// How long before the end of its lease a holder must stop working (N11). The holder times the
+/// lease on its own clock, starting when it sent its request. A holder that observes the margin
+/// stops before anyone else can acquire the lease. This guarantee assumes that clocks differ by at
+/// most `max_clock_skew` and run at about the same rate.
 pub fn margin(lasts: Duration, max_clock_skew: Duration) -> Duration {
     (max_clock_skew * MARGIN_SKEWS).max(lasts / 5)
 }
@@ -50,15 +50,15 @@ pub struct Lease {
     pub sender: PublicKey,
     /// The holder.
     pub holder: Holder,
-    /// The ledger time at which the lease ends. At this time, the lease is no longer valid.
+    /// The earliest ledger time at which the lease is no longer valid.
     pub expires: LedgerTime,
-    /// The holder's description of itself, for people.
+    /// The holder's human-readable description of itself.
     pub about: Vec<u8>,
 }
 
 impl Lease {
-    /// The fencing token of a lease that transaction `index` of block `height` grants. Tokens of
-    /// later transactions are higher, since a block has fewer than 2^20 transactions.
+    /// The fencing token for a lease granted by transaction `index` of block `height`. Later
+    /// transactions always get higher tokens, since a block has fewer than 2^20 transactions.
     pub fn fence_at(height: u64, index: u32) -> u64 {
         height << 20 | u64::from(index)
     }
@@ -90,7 +90,8 @@ impl Lease {
     /// The bytes of the leaf: fence ‖ sender ‖ holder ‖ expires ‖ short(about).
     ///
     /// # Panics
-    /// If `about` is longer than 65,535 bytes. [`crate::limits::MAX_ABOUT_BYTES`] is less.
+    /// If `about` is longer than 65,535 bytes, which [`crate::limits::MAX_ABOUT_BYTES`] rules out
+    /// for valid leases.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::untagged();
         self.write_to(&mut writer);

@@ -4,7 +4,7 @@
 //! This crate reads no clock and computes no hashes. Only [`text_file`] reads files. This crate
 //! defines which bytes are signed and hashed; `quorate-crypto` hashes, signs and verifies them.
 //!
-//! Names in brackets in the comments, such as C1, refer to clauses of `docs/protocol.md`.
+//! Labels such as (C1) in the comments refer to clauses of `docs/protocol.md`.
 //!
 //! # Glossary
 //!
@@ -16,22 +16,22 @@
 //! - **view**: the time during which one member of an epoch is the primary.
 //! - **primary**: the member that proposes batches in a view. The other members are **backups**.
 //! - **view change**: the replacement of a primary, by VIEW-CHANGE messages and a NEW-VIEW.
-//! - **handover**: the proof of an epoch's last block and of the members of the next epoch.
-//! - **quorum**: a set of members that is so large that any two quorums share a correct member. Its
-//!   size is written q.
+//! - **handover**: the proof of which block ends an epoch and who the next epoch's members are.
+//! - **quorum**: a set of at least q members, where q is large enough that any two quorums share a
+//!   correct member.
 //!
 //! Agreement:
 //! - **transaction**: a client's signed request, which the ledger executes.
-//! - **batch**: a list of transactions with a time. The primary proposes one batch for each slot.
-//! - **null batch**: a batch without transactions and time. A new primary fills a slot with the
-//!   null batch if no batch was prepared for this slot.
+//! - **batch**: a timestamped list of transactions. The primary proposes one batch for each slot.
+//! - **null batch**: a batch with neither transactions nor a timestamp. A new primary uses it to
+//!   fill slots for which no batch was prepared.
 //! - **slot**: a place in the order of batches; its sequence number is the height of its block.
 //! - **statement**: a message that a member signs and must not contradict, such as a PREPARE.
-//! - **notice**: a message without a signature, such as a STATUS, which does not bind its sender.
+//! - **notice**: an unsigned message, such as a STATUS. A notice does not bind its sender.
 //! - **prepared**: a slot is prepared if a quorum has accepted the same batch for it in one view.
 //! - **committed**: a slot is committed if a quorum has sent COMMIT for the same batch. This batch
 //!   is then final.
-//! - **window**: the slots above the stable checkpoint in which members vote.
+//! - **window**: the range of slots that members vote on. It begins above the stable checkpoint.
 //! - **request pool**: the transactions that a replica holds until they are executed.
 //!
 //! The ledger:
@@ -52,11 +52,11 @@
 //!
 //! Clients:
 //! - **gateway**: the replica to which a client talks. The client need not trust its gateway.
-//! - **session**: a client's sequence of numbers. The ledger executes at most one transaction with
-//!   each number.
+//! - **session**: a sequence in which a client numbers its transactions. The ledger executes at
+//!   most one transaction for each number.
 //! - **receipt**: the proof that a transaction was executed, with its result.
-//! - **genesis**: the file with the first members and the parameters of a ledger. Everybody who
-//!   verifies a proof begins with this file.
+//! - **genesis**: the file that lists a ledger's initial members and its parameters. It is the root
+//!   of trust for every proof.
 
 #![warn(missing_docs)]
 

@@ -11,7 +11,7 @@ use bincode::{Decode, Encode};
 /// A member of an epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct Member {
-    /// The member's name for people, unique in its epoch.
+    /// The member's human-readable name, which is unique within the epoch.
     pub name: String,
     /// The key that verifies the member's statements.
     pub vote: PublicKey,
@@ -27,9 +27,9 @@ pub struct Member {
 pub struct Members {
     ledger: LedgerId,
     epoch: Epoch,
-    /// The last block of the previous epoch. These members vote on the slots above this block (G2).
+    /// The last block of the previous epoch. The members vote on the slots after it (G2).
     after: Seq,
-    /// The certificate of block `after`. `None` if these members do not come from a handover.
+    /// The certificate of block `after`. `None` unless the member set came from a handover.
     closing: Option<BlockCertificate>,
     quorums: Quorums,
     members: Vec<Member>,
@@ -39,10 +39,10 @@ impl Members {
     /// The domain tag of the member set's hash (M7).
     pub const TAG: &'static str = "quorate/members/v1";
 
-    /// The members of `epoch`, of which `faults` may be Byzantine.
+    /// Creates the member set for `epoch`, tolerating up to `faults` Byzantine members.
     ///
     /// # Errors
-    /// If this number of members cannot tolerate this number of faults.
+    /// If the number of members does not allow `faults` faults.
     pub fn new(
         ledger: LedgerId,
         epoch: Epoch,
@@ -60,8 +60,8 @@ impl Members {
         })
     }
 
-    /// Sets the last block of the previous epoch. These members vote on the slots above this block
-    /// (G2).
+    /// Records `after` as the previous epoch's last block. The members vote on the slots above
+    /// `after` (G2).
     #[must_use]
     pub fn opened_after(self, after: Seq) -> Self {
         Self { after, ..self }
@@ -77,18 +77,18 @@ impl Members {
         self.epoch
     }
 
-    /// Sets the certificate of the last block of the previous epoch.
+    /// Records `closing` as the certificate for the previous epoch's last block.
     #[must_use]
     pub fn opened_with(self, closing: BlockCertificate) -> Self {
         Self { closing: Some(closing), ..self }
     }
 
-    /// The certificate of the last block of the previous epoch, if it is known.
+    /// The certificate for the previous epoch's last block, if known.
     pub fn closing(&self) -> Option<&BlockCertificate> {
         self.closing.as_ref()
     }
 
-    /// The hash of the header of the last block of the previous epoch, if it is known.
+    /// The header hash of the previous epoch's last block, if known.
     pub fn after_header(&self) -> Option<Digest> {
         self.closing.as_ref().map(|certificate| certificate.header)
     }
@@ -98,8 +98,7 @@ impl Members {
         self.after
     }
 
-    /// The proof of the last block before the epoch. This block is the epoch's first stable
-    /// checkpoint.
+    /// The proof of the epoch's first stable checkpoint, which is the last block before the epoch.
     pub fn opening(&self) -> BaseProof {
         if self.epoch == Epoch::ZERO { BaseProof::Genesis } else { BaseProof::Opening(self.after) }
     }
@@ -114,7 +113,7 @@ impl Members {
         self.quorums.members()
     }
 
-    /// The member with this index, if there is one.
+    /// The member at index `id`, if there is one.
     pub fn get(&self, id: ReplicaId) -> Option<&Member> {
         self.members.get(id.index())
     }
@@ -124,12 +123,12 @@ impl Members {
         ReplicaId::all(self.count()).zip(&self.members)
     }
 
-    /// The member that owns this transport key.
+    /// The member whose transport key is `key`.
     pub fn by_transport_key(&self, key: &PublicKey) -> Option<ReplicaId> {
         self.iter().find(|(_, member)| member.transport == *key).map(|(id, _)| id)
     }
 
-    /// The member that owns this vote key.
+    /// The member whose vote key is `key`.
     pub fn by_vote_key(&self, key: &PublicKey) -> Option<ReplicaId> {
         self.iter().find(|(_, member)| member.vote == *key).map(|(id, _)| id)
     }
@@ -141,8 +140,8 @@ impl Members {
         ReplicaId::new(u16::try_from(index).expect("the index must be below the number of members"))
     }
 
-    /// The bytes whose hash is in headers (M7): ledger, epoch, f, n, then each member with its keys
-    /// and its store id.
+    /// The bytes that are hashed into a header's `members_hash` (M7): ledger, epoch, f, n, then
+    /// each member with its keys and its store id.
     pub fn hashed_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::tagged(Self::TAG);
         writer.fixed(&self.ledger.0).u64(self.epoch.get()).u16(self.quorums.faults()).u16(self.count());

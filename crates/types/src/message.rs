@@ -12,8 +12,8 @@ use crate::transaction::{Batch, SignedTransaction};
 use bincode::{Decode, Encode};
 use std::sync::Arc;
 
-/// A PRE-PREPARE with its batch. A primary can propose the null batch only in a NEW-VIEW, and not
-/// with this message (V7).
+/// A PRE-PREPARE with its batch. The batch is never the null batch, which a primary can propose
+/// only in a NEW-VIEW (V7).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Proposal {
     /// The primary's signed statement.
@@ -22,8 +22,8 @@ pub struct Proposal {
     pub batch: Arc<Batch>,
 }
 
-/// Proves that a slot is prepared (N5): the signature of the view's primary on the PRE-PREPARE, and
-/// those of q−1 distinct backups on the PREPARE.
+/// Proves that a slot is prepared (N5). Contains the primary's signature on the PRE-PREPARE, and
+/// PREPARE signatures from q−1 distinct backups.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct PreparedCertificate {
     /// The epoch of all signatures.
@@ -40,8 +40,8 @@ pub struct PreparedCertificate {
     pub prepares: Vec<(ReplicaId, Signature)>,
 }
 
-/// Proves that a batch is committed in a slot: the signatures of q distinct members on the COMMIT
-/// (N8).
+/// Proves that a batch is committed in a slot (N8). Contains COMMIT signatures from q distinct
+/// members.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct CommitCertificate {
     /// The epoch of all signatures.
@@ -64,13 +64,12 @@ pub enum BaseProof {
     Genesis,
     /// The base is a checkpoint, for which q members have signed a CHECKPOINT (K2).
     Checkpoint(BlockCertificate),
-    /// The base is the last block of the previous epoch, at this height. This proof needs no
-    /// certificate, since each member of this epoch already has the block's certificate from the
-    /// handover (G2).
+    /// The base is the previous epoch's last block, whose height is given. No certificate is
+    /// included, since every member of the current epoch already has it from the handover (G2).
     Opening(Seq),
 }
 
-/// A VIEW-CHANGE with the certificates whose hashes its sender has signed (V2).
+/// A VIEW-CHANGE with its supporting certificates. The sender signs only their hashes (V2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct ViewChange {
     /// The signed statement, which contains the hashes of the other two fields.
@@ -88,31 +87,30 @@ pub struct ViewChange {
 pub struct NewView {
     /// The new primary's signed statement.
     pub statement: SignedStatement,
-    /// The new primary's signatures on the PRE-PREPAREs that begin the view, in the order of slots.
-    /// The list `proposals` in the statement has the digests of their batches.
+    /// The new primary's signatures on the PRE-PREPAREs that begin the view, in slot order. The
+    /// corresponding batch digests are in the `proposals` field of `statement`.
     pub proposals: Vec<Signature>,
-    /// The VIEW-CHANGEs that the statement names, if the receiver lacks some of them. Otherwise
-    /// this list is empty.
+    /// The VIEW-CHANGEs that `statement` refers to. Empty unless the receiver lacks some of them.
     pub view_changes: Vec<Arc<ViewChange>>,
 }
 
-/// The list of the parts of a certified state (T2): the header of a block, its certificate, and the
-/// hashes of the parts of the state after this block.
+/// Lists the parts that make up a certified state (T2). Contains a block's header and certificate,
+/// and the part hashes for the state after that block.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct StateParts {
     /// The header of the block.
     pub header: Header,
-    /// The certificate of exactly this block.
+    /// The certificate for `header` itself, not for a later block.
     pub certificate: BlockCertificate,
     /// All subtrees of the state tree at one depth, in order. The number of subtrees is a power of
-    /// two. Their hashes lead to the state root in the header.
+    /// two. Their hashes combine into the state root in `header`.
     pub parts: Vec<StatePart>,
 }
 
-/// The keys and values of one part of the state after a block (T2).
+/// The keys and values in one part of a state (T2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct StateLeaves {
-    /// The height of the block.
+    /// The height of the last block applied to the state.
     pub height: Seq,
     /// The part's index in [`StateParts::parts`].
     pub index: u32,
@@ -120,8 +118,7 @@ pub struct StateLeaves {
     pub leaves: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
-/// A message from one replica to another. Replicas send these messages after the preface of their
-/// connection.
+/// A message from one replica to another. Messages follow the preface that opens each connection.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Message {
     /// A PRE-PREPARE with its batch.
@@ -142,12 +139,12 @@ pub enum Message {
     Block(Arc<CertifiedBlock>),
     /// Transactions from the sender's request pool (C2).
     Forward(Vec<SignedTransaction>),
-    /// Two statements of one signer that contradict each other. They prove to every receiver that
-    /// the signer is faulty (V1).
+    /// Two contradictory statements from the same signer. They prove to every receiver that the
+    /// signer is faulty (V1).
     Evidence(Box<(SignedStatement, SignedStatement)>),
     /// A notice, which is not signed.
     Notice(Notice),
-    /// The list of the parts of a certified state.
+    /// The list of parts that make up a certified state.
     StateParts(Box<StateParts>),
     /// The keys and values of one part of a state.
     StateLeaves(Box<StateLeaves>),
@@ -155,8 +152,8 @@ pub enum Message {
 
 impl Message {
     /// Calls `visit` with each signature that a receiver must verify: those on the transactions, in
-    /// the certificates, and on the message itself. With this function, callers estimate how much
-    /// work the message causes.
+    /// the certificates, and on the message itself. Callers use this method to estimate the cost of
+    /// verifying the message.
     pub fn for_each_signature(&self, mut visit: impl FnMut(&Signature)) {
         match self {
             Self::Proposal(proposal) => {
@@ -210,12 +207,12 @@ impl ViewChange {
 }
 
 impl PreparedCertificate {
-    /// The statement that `proposal` signs.
+    /// The statement that the primary signed to produce `proposal`.
     pub fn pre_prepare(&self) -> Statement {
         Statement::PrePrepare { view: self.view, seq: self.seq, digest: self.digest }
     }
 
-    /// The statement that each signature in `prepares` signs.
+    /// The statement that each backup in `prepares` signed.
     pub fn prepare(&self) -> Statement {
         Statement::Prepare { view: self.view, seq: self.seq, digest: self.digest }
     }
@@ -228,7 +225,7 @@ impl PreparedCertificate {
 }
 
 impl CommitCertificate {
-    /// The statement that each signature in `commits` signs.
+    /// The statement that each member in `commits` signed.
     pub fn commit(&self) -> Statement {
         Statement::Commit { view: self.view, seq: self.seq, digest: self.digest }
     }
@@ -242,7 +239,7 @@ fn write_signatures(writer: &mut Writer, signatures: &[(ReplicaId, Signature)]) 
 }
 
 impl BaseProof {
-    /// The domain tag of the hash of this proof. A VIEW-CHANGE has this hash as H(C) (V2).
+    /// The domain tag for H(C), the hash of the base proof in a VIEW-CHANGE (V2).
     pub const TAG: &'static str = "quorate/base-proof/v1";
 
     /// The encoding of this proof. A VIEW-CHANGE contains the hash of these bytes as H(C).
@@ -278,8 +275,7 @@ impl BaseProof {
 }
 
 impl ViewChange {
-    /// The domain tag of the hash of the prepared certificates. A VIEW-CHANGE has this hash as H(P)
-    /// (V2).
+    /// The domain tag for H(P), the hash of the prepared certificates in a VIEW-CHANGE (V2).
     pub const PREPARED_TAG: &'static str = "quorate/prepared-set/v1";
     /// The domain tag of the digest by which a NEW-VIEW names a VIEW-CHANGE.
     pub const DIGEST_TAG: &'static str = "quorate/view-change-digest/v1";
@@ -294,9 +290,8 @@ impl ViewChange {
         writer.finish()
     }
 
-    /// The bytes whose hash names this VIEW-CHANGE in a NEW-VIEW. They contain the bytes that the
-    /// sender has signed, and thereby the hashes of the base proof and of the prepared
-    /// certificates.
+    /// The bytes that are hashed to identify this VIEW-CHANGE in a NEW-VIEW. They include the
+    /// statement's signed bytes, so they also cover the hashes of `base_proof` and `prepared`.
     pub fn digest_bytes(&self, ledger: &LedgerId) -> Vec<u8> {
         Writer::tagged(Self::DIGEST_TAG)
             .u16(self.statement.signer.get())

@@ -1,5 +1,5 @@
-//! Mutants: deliberate mistakes in the code. For each of them, some test must fail. Only builds
-//! with the feature `mutants` can switch a mutant on. No release has this feature.
+//! Mutants are deliberate mistakes in the code, each of which must make some test fail. Only builds
+//! with the `mutants` feature can switch a mutant on. Releases never enable the feature.
 
 // Release profiles have no debug assertions, so this error keeps mutants out of releases.
 #[cfg(all(feature = "mutants", not(debug_assertions)))]
@@ -22,12 +22,12 @@ macro_rules! mutants {
                 match self { $(Self::$name => $id,)* }
             }
 
-            /// The mistake with this id.
+            /// The mutant whose id is `id`, if any.
             pub fn of_id(id: &str) -> Option<Self> {
                 Self::ALL.iter().copied().find(|mutant| mutant.id() == id)
             }
 
-            /// Describes the mistake for people.
+            /// A human-readable description of the mistake.
             pub const fn mistake(self) -> &'static str {
                 match self { $(Self::$name => $mistake,)* }
             }
@@ -117,20 +117,21 @@ thread_local! {
     static ACTIVE: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
 }
 
-/// Whether the replicas of this thread make the mistake `mutant`.
+/// Whether `mutant` is switched on for the replicas that run on the current thread.
 #[cfg(feature = "mutants")]
 pub fn mutant(mutant: Mutant) -> bool {
     ACTIVE.get() == Some(mutant)
 }
 
-/// Returns `false`, since this build has no feature `mutants`.
+/// Returns `false`, since the `mutants` feature is disabled.
 #[cfg(not(feature = "mutants"))]
 #[inline(always)]
 pub const fn mutant(_mutant: Mutant) -> bool {
     false
 }
 
-/// Switches `mutant` on for the replicas of this thread. `None` switches all mutants off.
+/// Switches `mutant` on for the replicas that run on the current thread. `None` switches all
+/// mutants off.
 #[cfg(feature = "mutants")]
 pub fn activate(mutant: Option<Mutant>) {
     ACTIVE.set(mutant);

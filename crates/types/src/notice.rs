@@ -11,7 +11,7 @@ use bincode::{Decode, Encode};
 /// transactions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Notice {
-    /// The sender's progress, and which messages it has.
+    /// Reports the sender's progress and the messages that it has received.
     Status(Status),
     /// Asks for a PONG with the same number, to measure the round trip.
     Ping {
@@ -25,21 +25,21 @@ pub enum Notice {
     },
     /// Asks for a batch, blocks or other data that the sender lacks.
     Fetch(Fetch),
-    /// Asks a peer for the statements that the peer has received from the sender. Replicas do this
-    /// after each start (D6).
+    /// Asks a peer to send back the sender's own earlier statements. A replica sends a HELLO every
+    /// time it starts (D6).
     Hello(Hello),
     /// Answers a HELLO. The reply is boxed, since it is rare and twice as large as any other
     /// notice.
     HelloReply(Box<HelloReply>),
-    /// Answers a FETCH of blocks that the answering replica has removed (T1).
+    /// Answers a FETCH for blocks that have already been pruned (T1).
     Pruned {
         /// The first block that the answering replica still has.
         first: Seq,
     },
 }
 
-/// A replica's progress, and which messages it has (R1). Its peers respond with messages that the
-/// replica lacks.
+/// Reports a replica's progress and the messages that it holds (R1). Its peers respond with the
+/// messages that it lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Status {
     /// The sender's epoch.
@@ -59,16 +59,15 @@ pub struct Status {
     pub executed: Seq,
     /// The sender has certificates of all blocks up to and including this height.
     pub certified: Seq,
-    /// The members from which the sender has a VIEW-CHANGE for `view` or a higher view. Like all
-    /// sets of members in this file, this is a bitmap by member index.
+    /// The members from which the sender has a VIEW-CHANGE for `view` or a higher view. Like every
+    /// member set in this file, the field is a bitmap with one bit per member index.
     pub view_changes: u128,
-    /// The next slots above `executed`. If the NEW-VIEW of `view` proposes the batch of an executed
-    /// slot again, the list also has that slot, until the sender has sent its COMMIT for the slot
-    /// in `view` (R1). The list is sorted by slot and has at most [`crate::limits::STATUS_SLOTS`]
-    /// slots.
+    /// The status of the slots that follow `executed`. If the NEW-VIEW for `view` re-proposes a
+    /// slot that the sender has already executed, that slot is listed too, until the sender has
+    /// sent a COMMIT for it in `view` (R1). The list is sorted by slot and has at most
+    /// [`crate::limits::STATUS_SLOTS`] entries.
     pub slots: Vec<SlotStatus>,
-    /// The members from which the sender has a CHECKPOINT for the lowest checkpoint that has no
-    /// certificate yet.
+    /// The members whose CHECKPOINT for the lowest uncertified checkpoint has reached the sender.
     pub checkpoints: u128,
     /// The members from which the sender has an ATTEST for block `certified + 1`.
     pub attests: u128,
@@ -79,13 +78,13 @@ pub struct Status {
 pub enum Suspicion {
     /// The request timer expired (V10).
     RequestTimeout,
-    /// The primary sends nothing while requests wait (V1).
+    /// The primary is silent although requests are waiting (V1).
     Silence,
     /// Two statements of the primary contradict each other.
     Misbehaviour,
-    /// The times in the primary's proposals are wrong: they are behind this replica's clock by more
-    /// than the view timeout plus twice `max-clock-skew` (N2). Or less than half a `tick` passes
-    /// between two empty batches (K6).
+    /// The primary's proposals have bad timestamps. Either they lag this replica's clock by more
+    /// than the sum of the view timeout and twice `max-clock-skew` (N2), or two empty batches are
+    /// less than half a `tick` apart (K6).
     BadTime,
     /// The replica has restarted in this view, and its log may lack PREPAREs that it sent before
     /// the restart. So it sends no PREPARE for slots in which it may already have voted (D7).
@@ -93,8 +92,7 @@ pub enum Suspicion {
     /// A request has waited several times as long as a batch usually takes to commit, and the
     /// primary has still not proposed it (V12).
     Slow,
-    /// A member already waits in the next view, so that member's vote is missing in this view
-    /// (V13).
+    /// A member has already moved on to the next view, so the current view lacks its vote (V13).
     LeftBehind,
 }
 
@@ -111,13 +109,13 @@ impl Suspicion {
 pub struct SlotStatus {
     /// The slot.
     pub seq: Seq,
-    /// Whether the sender has the proposal of the current view with its batch.
+    /// Whether the sender has both the current view's proposal and the proposed batch.
     pub proposal: bool,
     /// Whether the sender knows that the slot is committed. The sender may still lack earlier
     /// slots, which it must execute first.
     pub committed: bool,
-    /// The digest of the slot's batch, if the sender knows that members have agreed on this batch
-    /// but lacks the batch itself.
+    /// The digest of a batch that the sender lacks. Set only if the sender knows that the members
+    /// have agreed on that batch for the slot.
     pub wants_batch: Option<Digest>,
     /// The members from which the sender has a PREPARE, as a bitmap by member index.
     pub prepares: u128,
@@ -147,22 +145,22 @@ pub enum Fetch {
         /// The first block wanted.
         from: Seq,
     },
-    /// The list of the parts of a certified state (T2).
+    /// The list of parts that make up a certified state (T2).
     StateParts {
         /// The sender wants the state only if it belongs to a block above this height.
         above: Seq,
     },
     /// The keys and values of one part of a state (T2).
     StateLeaves {
-        /// The state is the one after the block at this height.
+        /// The height of the last block applied to the requested state.
         height: Seq,
         /// The part's index.
         index: u32,
     },
 }
 
-/// After each start, a replica asks its peers for the statements that they have received from it
-/// (D6). The answers show whether the replica's disk has lost votes.
+/// Every time a replica starts, it asks its peers to send back its own earlier statements (D6). The
+/// answers show whether the replica's disk has lost votes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Hello {
     /// A random number that the replica draws at each start. The replica ignores answers with a
@@ -179,8 +177,8 @@ pub struct HelloReply {
     pub view: Option<SignedStatement>,
     /// The asking replica's PRE-PREPARE, PREPARE or COMMIT with the highest epoch, view and slot.
     pub vote: Option<SignedStatement>,
-    /// All COMMITs of the asking replica that the answering replica still has, sorted by slot. The
-    /// highest one would not be enough: a replica can send its COMMITs in any order of slots, and
-    /// any COMMIT that is missing from its log proves that it has lost votes.
+    /// All of the asking replica's COMMITs that the answering replica still has, sorted by slot.
+    /// The highest COMMIT would not be enough, since a replica can commit slots out of order. If
+    /// any of the COMMITs is missing from the asking replica's log, that replica has lost votes.
     pub commits: Vec<SignedStatement>,
 }

@@ -8,14 +8,14 @@ use crate::{LedgerTime, limits};
 /// The name of the built-in application.
 pub const APP: &str = "kv";
 
-/// The kind of an operation that sets a key to [`TRIAL_VALUE`]. Only the trial version of the rules
-/// has this operation. Tests raise a ledger to this version.
+/// The kind byte of the trial operation, which sets a key to [`TRIAL_VALUE`]. The operation exists
+/// only in the trial version of the rules, which is used to test upgrades.
 #[cfg(feature = "trial-rules")]
 pub const TRIAL_KIND: u8 = 12;
 /// The value that the trial operation sets.
 #[cfg(feature = "trial-rules")]
 pub const TRIAL_VALUE: &[u8] = b"set by the trial operation";
-/// If a key has this prefix, a put of this key is encoded as the trial operation.
+/// A put is encoded as the trial operation if its key starts with this prefix.
 #[cfg(feature = "trial-rules")]
 pub const TRIAL_PREFIX: &[u8] = b"trial:";
 
@@ -62,8 +62,8 @@ pub enum Operation {
         /// The new entry.
         entry: Vec<u8>,
     },
-    /// Grants a lease that begins with this block, or renews the holder's lease. The transaction
-    /// fails if another holder has the lease.
+    /// Grants the lease `name` to `holder`, starting at the current block, or renews the lease if
+    /// `holder` already has it. The transaction fails if someone else holds the lease.
     Acquire {
         /// The name of the lease.
         name: Vec<u8>,
@@ -71,10 +71,10 @@ pub enum Operation {
         holder: Holder,
         /// The duration, in milliseconds of ledger time.
         lasts_ms: u64,
-        /// The holder's description of itself, for people.
+        /// The holder's human-readable description of itself.
         about: Vec<u8>,
     },
-    /// Ends a lease. If this holder does not have the lease, the operation succeeds and changes
+    /// Ends the lease `name`. If `holder` does not hold it, the operation succeeds and changes
     /// nothing.
     Release {
         /// The name of the lease.
@@ -91,28 +91,28 @@ pub enum Operation {
         /// The fencing token.
         fence: u64,
     },
-    /// Reads the current lease with this name.
+    /// Reads the current lease on `name`.
     Holds {
         /// The name of the lease.
         name: Vec<u8>,
     },
-    /// Makes a key expire after some time. If the key is set again before that time, it does not
-    /// expire.
+    /// Makes `key` expire after `lasts_ms`. Setting the key again in the meantime cancels the
+    /// expiry.
     Expire {
         /// The key.
         key: Vec<u8>,
-        /// The time from this block until the key expires, in milliseconds of ledger time.
+        /// The key's time to live, in milliseconds of ledger time from the current block.
         lasts_ms: u64,
     },
 }
 
-/// The operations of one transaction. The list may be empty: such a transaction only uses up its
-/// number. `quorate tx cancel` sends an empty list (C3).
+/// The operations of one transaction. A transaction with an empty list only uses up its number in
+/// the session, which is how `quorate tx cancel` works (C3).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Operations(pub Vec<Operation>);
 
-/// The output of one operation of a committed transaction. A failed transaction has at most one
-/// output: the value or lease that the failed operation found instead of the expected one.
+/// The output of one operation in a committed transaction. A failed transaction has at most one
+/// output: the unexpected value or lease that made it fail.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum OperationOutput {
     /// The output of `Put`, `Delete`, `Cas`, `PutIfAbsent`, `Expire`, `Release` and `Guard`.
@@ -125,7 +125,7 @@ pub enum OperationOutput {
     Value(Option<StoredValue>),
     /// The output of `Append`.
     Appended {
-        /// The index of the new entry, from zero on.
+        /// The zero-based index of the new entry.
         index: u64,
     },
     /// The output of `Acquire` and `Holds`: the current lease, or `None` if the name has no holder.
@@ -137,7 +137,7 @@ pub enum OperationOutput {
 pub struct StoredValue {
     /// The value.
     pub value: Vec<u8>,
-    /// The height of the block with the transaction.
+    /// The height of the block in which the key was last set.
     pub height: u64,
     /// The transaction's index in the block.
     pub index: u32,

@@ -1,5 +1,5 @@
-//! Probes: rare events that simulations must reach, so that the code for these events is tested.
-//! Only builds with the feature `probes` count these events. No release has this feature.
+//! Probes mark rare events that simulations must reach in order to test how the events are handled.
+//! Only builds with the `probes` feature count the events. Releases never enable the feature.
 
 /// The names of all probes. Exactly one place in the code hits each probe.
 pub const ALL: &[&str] = &[
@@ -60,7 +60,7 @@ thread_local! {
         const { std::cell::RefCell::new(std::collections::BTreeMap::new()) };
 }
 
-/// Counts the event with this name.
+/// Counts one hit of the probe `name`.
 ///
 /// # Panics
 /// If `name` is not one of [`ALL`].
@@ -70,7 +70,7 @@ pub fn hit(name: &'static str) {
     HITS.with_borrow_mut(|hits| *hits.entry(name).or_default() += 1);
 }
 
-/// Does nothing, since this build has no feature `probes`.
+/// Does nothing, since the `probes` feature is disabled.
 #[cfg(not(feature = "probes"))]
 #[inline(always)]
 pub const fn hit(_name: &'static str) {}

@@ -56,7 +56,7 @@ impl Quorums {
     /// The quorums of `n` members with the largest `f` that they tolerate, `⌊(n − 1) / 3⌋` (Q1).
     ///
     /// # Errors
-    /// If `n` is 0 or above the supported number.
+    /// If `n` is 0 or exceeds `MAX_MEMBERS`.
     pub fn new(n: u16) -> Result<Self, QuorumError> {
         Self::declared(n, n.saturating_sub(1) / 3)
     }
@@ -64,7 +64,7 @@ impl Quorums {
     /// The quorums of `n` members with a declared `f` (Q1).
     ///
     /// # Errors
-    /// If `n` is 0 or above the supported number, or `n < 3f + 1`.
+    /// If `n` is 0 or exceeds `MAX_MEMBERS`, or if `n < 3f + 1`.
     pub fn declared(n: u16, f: u16) -> Result<Self, QuorumError> {
         if n == 0 {
             return Err(QuorumError::NoMembers);
@@ -122,7 +122,7 @@ impl Quorums {
         self.f == 0
     }
 
-    /// Describes these quorum sizes in one sentence, for people.
+    /// Describes the quorum sizes in one human-readable sentence.
     pub fn explain(&self) -> String {
         let Self { n, f, strong } = self;
         if self.is_crash_only() {

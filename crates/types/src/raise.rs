@@ -1,10 +1,10 @@
-//! A raise is a transaction that makes a ledger follow the next version of its rules. This file has
-//! the transaction's payload, with the statements that operators and members sign for a raise.
+//! A raise is a transaction that upgrades a ledger to the next version of its rules. This module
+//! defines the payload of a raise, and the statements that operators and members sign for it.
 //!
-//! Older programs, which do not know raises, record this transaction as malformed. Newer programs
-//! also record a raise as malformed if one of its conditions does not hold, for example if a
-//! member's declaration is missing. So if some members still run an old program, the raise changes
-//! nothing, and all programs agree on its result.
+//! A program that does not support raises records every raise as malformed. A newer program does
+//! the same if a precondition fails, for example if a member's declaration is missing. A member
+//! that still runs an old program signs no declaration, so the raise changes nothing, and all
+//! programs agree on its result.
 
 use crate::bytes::{LedgerId, PublicKey, Signature, StoreId};
 use crate::ids::Epoch;
@@ -12,18 +12,18 @@ use crate::layout::{LayoutError, Reader, Writer};
 use crate::limits;
 use crate::time::LedgerTime;
 
-/// A field that names an application uses this empty name to mean the ledger's own rules.
+/// The empty application name, which refers to the rules of the ledger itself.
 pub const LEDGER: &str = "";
 
-/// The longest time from the current ledger time to the deadline of a raise
-/// ([`RaiseTarget::until`]), in milliseconds. A member that has signed a declaration cannot return
-/// to an older program before this deadline.
+/// How far a raise's deadline ([`RaiseTarget::until`]) may be ahead of the current ledger time, in
+/// milliseconds. A member that has signed a declaration cannot downgrade its program before the
+/// deadline.
 pub const LONGEST_MS: u64 = 86_400_000;
 
 /// The first byte of the payload. No [`crate::Governance`] payload begins with this byte.
 const KIND: u8 = 5;
 
-/// The rules that a raise changes, their new version, and the deadline.
+/// Specifies which rules to raise, to which version, and by what deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RaiseTarget {
     /// The name of an application, or [`LEDGER`].
@@ -44,7 +44,7 @@ pub struct Approval {
 }
 
 /// A member's declaration that its program knows the new version, and that no older program will
-/// open its data directory.
+/// open the member's data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Declaration {
     /// The member's vote key.
@@ -72,14 +72,15 @@ impl RaiseTarget {
     /// The domain tag of declarations.
     pub const DECLARATION_TAG: &'static str = "quorate/rules-declaration/v1";
 
-    /// The bytes that an approval signs: tag ‖ ledger ‖ target.
+    /// The bytes that an operator signs to approve the raise: tag ‖ ledger ‖ target.
     pub fn approved_bytes(&self, ledger: &LedgerId) -> Vec<u8> {
         let mut writer = Writer::tagged(Self::APPROVAL_TAG);
         self.write(writer.fixed(&ledger.0));
         writer.finish()
     }
 
-    /// The bytes that a declaration signs: tag ‖ ledger ‖ epoch ‖ vote key ‖ store ‖ target.
+    /// The bytes that a member signs for its declaration: tag ‖ ledger ‖ epoch ‖ vote key ‖ store ‖
+    /// target.
     pub fn declared_bytes(
         &self,
         ledger: &LedgerId,
@@ -114,8 +115,8 @@ impl RaiseTarget {
     }
 }
 
-/// Says whose rules `application` stands for, in a message for people: "the ledger" or "application
-/// NAME".
+/// Formats `application` for a message to the user: "the ledger" for `LEDGER`, and "application
+/// NAME" for any other name.
 pub fn subject(application: &str) -> String {
     if application == LEDGER { "the ledger".to_owned() } else { format!("application {application}") }
 }

@@ -11,15 +11,15 @@ use std::sync::Arc;
 
 /// Allows a replica to send PRE-PREPAREs and PREPAREs of one view before they are durable (D7).
 ///
-/// After a restart, the replica sends a PRE-PREPARE or PREPARE for a reserved slot only if its log
-/// has this statement.
+/// After a restart, the replica sends a PRE-PREPARE or PREPARE for a reserved slot only if it finds
+/// the same statement in its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct Reservation {
     /// The epoch of the reserved statements.
     pub epoch: Epoch,
     /// The view of the reserved statements.
     pub view: View,
-    /// The last slot for which the replica may send such a statement.
+    /// The highest reserved slot.
     pub up_to: Seq,
 }
 
@@ -52,14 +52,15 @@ pub enum Record {
         epoch: Epoch,
         /// The replica's view.
         view: View,
-        /// Whether the replica voted in this view. If not, it waited for the NEW-VIEW of the view.
+        /// Whether the replica was voting in `view`. If not, it was waiting for that view's
+        /// NEW-VIEW.
         active: bool,
         /// The proof of the stable checkpoint.
         stable_checkpoint: BaseProof,
         /// The proof of the local checkpoint.
         local_checkpoint: BaseProof,
     },
-    /// A proposal with its batch, which the replica has accepted or made itself (table D:
+    /// A proposal that the replica has accepted or made itself, including the batch (table D:
     /// PRE-PREPARE, PREPARE).
     Proposal(Proposal),
     /// A batch that the replica has received without its proposal (V9, N8).
@@ -69,15 +70,15 @@ pub enum Record {
     Vote(SignedStatement),
     /// The prepared certificate of a slot (table D: COMMIT).
     Prepared(PreparedCertificate),
-    /// The commit certificate of a slot whose prepared certificate the log lacks (N7, N8).
+    /// The commit certificate for a slot that has no prepared certificate in the log (N7, N8).
     Committed(CommitCertificate),
     /// A block that the replica has received with its certificate (N8, T1).
     Block(Arc<CertifiedBlock>),
-    /// The replica's own VIEW-CHANGE. By this message, the replica has left all lower views, and it
-    /// does not vote before the next NEW-VIEW (table D).
+    /// The replica's own VIEW-CHANGE. By sending it, the replica leaves all lower views and stops
+    /// voting until the next NEW-VIEW (table D).
     ViewChange(Arc<ViewChange>),
-    /// An accepted NEW-VIEW with the VIEW-CHANGEs that it names. From here on, the replica votes in
-    /// the new view (table D).
+    /// An accepted NEW-VIEW with the VIEW-CHANGEs that it names. After logging this record, the
+    /// replica votes in the new view (table D).
     NewView(Arc<NewView>),
     /// The certificate of a checkpoint. This checkpoint becomes the stable checkpoint (K2).
     StableCheckpoint(BlockCertificate),

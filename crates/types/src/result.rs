@@ -1,4 +1,4 @@
-//! The result of a transaction that is included in a block: a leaf of the result tree (C1, M7).
+//! The results of the transactions in a block. Each result is a leaf of the result tree (C1, M7).
 
 use crate::bytes::TransactionId;
 use crate::error_code::ErrorCode;
@@ -34,17 +34,17 @@ pub enum VoidReason {
     Expired,
     /// `valid_until` is more than V (`max-validity`) after the block's time.
     ValidTooLong,
-    /// The number is below the session's window. All numbers below the window are used.
+    /// The transaction's number is below the session's window, and so has already been used.
     NumberBelowWindow,
-    /// The number is above the session's window.
+    /// The transaction's number is above the session's window.
     NumberAboveWindow,
-    /// The number is in the session's window, and an earlier transaction has used it.
+    /// The transaction's number is within the session's window, but has already been used.
     NumberUsed,
     /// The sender already has as many sessions as it may have.
     TooManySessions,
 }
 
-/// The result of one inclusion of a transaction in a block.
+/// The result that one block records for a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum TransactionResult {
     /// The transaction took effect.
@@ -57,14 +57,14 @@ pub enum TransactionResult {
     Failed {
         /// Why it failed.
         reason: FailReason,
-        /// The index of the operation that failed, from zero on.
+        /// The zero-based index of the operation that failed.
         operation: u32,
         /// The application's output.
         output: Vec<u8>,
     },
     /// The block includes the transaction but does not execute it.
     Void {
-        /// Why the inclusion is void.
+        /// Why the transaction is void in the block.
         reason: VoidReason,
     },
 }
@@ -72,12 +72,12 @@ pub enum TransactionResult {
 macro_rules! byte_code {
     ($name:ident { $($variant:ident = $code:literal),* $(,)? }) => {
         impl $name {
-            /// The byte that stands for the reason in layouts.
+            /// The byte that encodes this reason.
             pub const fn code(self) -> u8 {
                 match self { $(Self::$variant => $code),* }
             }
 
-            /// The reason with this byte, if there is one.
+            /// The reason that `code` encodes, if any.
             pub const fn from_code(code: u8) -> Option<Self> {
                 match code { $($code => Some(Self::$variant),)* _ => None }
             }
@@ -95,7 +95,7 @@ byte_code!(VoidReason {
     TooManySessions = 7,
 });
 
-/// The error that explains a failure to people.
+/// The error code that users see for a failed transaction.
 impl From<FailReason> for ErrorCode {
     fn from(reason: FailReason) -> Self {
         match reason {
@@ -110,7 +110,7 @@ impl From<FailReason> for ErrorCode {
     }
 }
 
-/// The error that explains a void inclusion to people.
+/// The error code that users see for a void transaction.
 impl From<VoidReason> for ErrorCode {
     fn from(reason: VoidReason) -> Self {
         match reason {

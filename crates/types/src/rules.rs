@@ -1,14 +1,14 @@
 //! Versions of the rules by which replicas execute transactions.
 //!
-//! The version that a ledger follows is a part of its state, so all replicas change to a new
-//! version at the same block. A program knows all versions up to [`NEWEST`], and executes each old
-//! block by the version that the ledger followed at that block. The genesis limits sessions and
-//! validity times. All other limits of execution are in the [`RuleSet`] of the version.
+//! A ledger's rules version is part of its state, so all replicas switch to a new version at the
+//! same block. A program knows all versions up to [`NEWEST`], and executes each old block under the
+//! version that was in force at the time. The limits on sessions and validity times come from the
+//! genesis. All other execution limits are in the version's [`RuleSet`].
 //!
-//! A published rule set never changes, not even to correct a mistake, since replicas execute old
-//! blocks again. To add an operation, change a limit or correct a mistake, add a version here, and
-//! a line in `docs/upgrading.md`. Replicas also check a transaction before they order it. Those
-//! checks must not depend on the version, or replicas would refuse each other's proposals.
+//! A published rule set never changes, not even to correct a mistake, since replicas re-execute old
+//! blocks. To add an operation, change a limit or correct a mistake, add a version to `TABLE` and a
+//! line to `docs/upgrading.md`. The checks that replicas run before ordering a transaction must not
+//! depend on the version, or replicas would refuse each other's proposals.
 
 use std::ops::RangeInclusive;
 
@@ -23,93 +23,92 @@ pub const NEWEST: u32 = TABLE[TABLE.len() - 1].version;
 pub struct RuleSet {
     /// The number of the version.
     pub version: u32,
-    /// What is new in the version, for operators.
+    /// A summary that tells operators what is new in this version.
     pub summary: &'static str,
     /// The highest kind byte that a `kv` operation may have. Kinds are numbered from 1.
     pub last_operation_kind: u8,
-    /// The most operations of one transaction. This bounds its execution time.
+    /// The maximum number of operations in a transaction. The limit bounds the execution time.
     pub max_operations: usize,
-    /// The most bytes of a key.
+    /// The maximum length of a key, in bytes.
     pub max_key_bytes: usize,
-    /// The most bytes of a topic's name.
+    /// The maximum length of a topic's name, in bytes.
     pub max_topic_bytes: usize,
-    /// The most bytes of a lease's name.
+    /// The maximum length of a lease's name, in bytes.
     pub max_lease_name_bytes: usize,
-    /// The most bytes of the text in which a lease holder describes itself.
+    /// The maximum length of a lease holder's description of itself, in bytes.
     pub max_lease_about_bytes: usize,
     /// The shortest and the longest duration of a lease, in milliseconds of ledger time.
     pub lease_ms: RangeInclusive<u64>,
-    /// The shortest and the longest time after which a key can expire, in milliseconds of ledger
-    /// time.
+    /// The allowed range for a key's time to live, in milliseconds of ledger time.
     pub expire_ms: RangeInclusive<u64>,
-    /// The most bytes of output of one transaction. This is enough for a `get` of any value that
-    /// one transaction can set.
+    /// The maximum size of a transaction's output. It is large enough for a `get` to return any
+    /// value that a transaction can set.
     pub max_output_bytes: usize,
-    /// The most bytes of output of all transactions of one block. Replicas store this output with
-    /// the block. The limit on the size of batches does not bound the output, since a short `get`
-    /// can return a long value.
+    /// The maximum total size of the transaction outputs in one block. Replicas store the outputs
+    /// with the block. The batch size limit does not bound them, since a short `get` can return a
+    /// long value.
     pub max_block_output_bytes: usize,
-    /// The bytes of output that each transaction may have, even if earlier transactions in the
-    /// block have used up `max_block_output_bytes`. This is enough for `max_operations` outputs
-    /// without values.
+    /// The output size that every transaction is allowed, even if earlier transactions in the block
+    /// have used up `max_block_output_bytes`. It is large enough for `max_operations` outputs that
+    /// carry no values.
     pub min_output_bytes: usize,
-    /// The most sessions that one block examines for eviction. This is twice the number of sessions
-    /// that one block can open.
+    /// The maximum number of sessions that one block checks for eviction. The limit is twice the
+    /// number of sessions that one block can open.
     pub max_session_reviews: usize,
-    /// The most proposed changes of the members that may wait for approvals at the same time. Each
-    /// waiting proposal is a leaf of the state.
+    /// How many membership proposals may wait for approvals at the same time. Each waiting proposal
+    /// occupies a leaf of the state.
     pub max_proposals: usize,
-    /// How long operators can approve a proposed change, in milliseconds of ledger time.
+    /// How long a proposal stays open for approval, in milliseconds of ledger time.
     pub proposal_lasts_ms: u64,
-    /// How often in a row a member may change its data directory (L2). Such a change needs no
+    /// How many times in a row a member may change its data directory (L2). Such a change needs no
     /// approval, but it ends an epoch. Each epoch adds work for every client that verifies the
     /// ledger, so the changes need a limit.
     pub recoveries_in_a_row: u64,
-    /// After `recoveries_in_a_row` changes, the time until the member may change its data directory
-    /// once more, in milliseconds of ledger time.
+    /// How long a member that has used up `recoveries_in_a_row` must wait for each further change,
+    /// in milliseconds of ledger time.
     pub recovery_interval_ms: u64,
-    /// The most bytes of a member's name.
+    /// The maximum length of a member's name, in bytes.
     pub max_member_name_bytes: usize,
-    /// The most bytes of a member's address.
+    /// The maximum length of a member's address, in bytes.
     pub max_address_bytes: usize,
-    /// The number of leases that each write examines, to remove those that have ended.
+    /// How many leases each write checks for expiry. The write removes the expired ones.
     pub lease_reviews_per_write: usize,
-    /// The most sessions that a sender may open beyond `sessions-per-client`.
+    /// The rate limit on sessions that a sender opens beyond `sessions-per-client`.
     pub extra_sessions: Option<ExtraSessions>,
-    /// How clients and operators change; `None` if the genesis fixes them.
+    /// The rules for changing clients and operators, or `None` if they are fixed by the genesis.
     pub access: Option<AccessRules>,
 }
 
-/// How clients, operators and settings change while the ledger runs (A).
+/// The rules for changing clients, operators and settings on a running ledger (A).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AccessRules {
-    /// The most changes in one proposal.
+    /// The maximum number of changes in one proposal.
     pub max_changes: usize,
-    /// The most proposals of one operator that may wait for approvals at the same time.
+    /// How many proposals each operator may have waiting for approvals at the same time.
     pub max_proposals_each: usize,
-    /// The most operators that a ledger may have after an operator joins. Each spare key counts as
-    /// an operator.
+    /// The maximum number of operators, enforced whenever an operator is added. Each spare key
+    /// counts as an operator.
     pub max_operators: usize,
-    /// The time after which a client may replace its key again, in milliseconds of ledger time.
+    /// How long a client must wait between two key rotations, in milliseconds of ledger time.
     pub rotation_interval_ms: u64,
     /// How long a replaced key may still send transactions, in milliseconds of ledger time.
     pub replaced_key_lasts_ms: u64,
-    /// The most replaced keys that one block removes.
+    /// The maximum number of replaced keys that one block removes.
     pub max_key_ends: usize,
-    /// The lowest value to which operators may set the longest view timeout, in milliseconds. With
-    /// a lower value, slow members could change views for ever. Then not even a transaction that
+    /// The minimum that operators may choose for `ViewTimeouts::longest_ms`. With a shorter
+    /// timeout, slow members could keep changing views forever, and not even a transaction that
     /// corrects the timeout could commit.
     pub shortest_cap_ms: u64,
 }
 
-/// How many sessions a sender may open beyond `sessions-per-client`: first a burst, and then one in
-/// each interval of ledger time.
+/// The rate limit on sessions that a sender opens beyond `sessions-per-client`. The sender may open
+/// `burst` such sessions at once, and then one every `interval_ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExtraSessions {
-    /// How many sessions beyond its limit a sender may open at once.
+    /// How many sessions beyond `sessions-per-client` a sender may open at once.
     pub burst: u64,
-    /// After the burst, the time until the sender may open one more session, in milliseconds of
-    /// ledger time.
+    /// How long a sender that has used up `burst` must wait for each further session, in
+    /// milliseconds of ledger time.
     pub interval_ms: u64,
 }
 
@@ -161,14 +160,14 @@ const VERSION_3: RuleSet = RuleSet {
         // at any time.
         rotation_interval_ms: 3_600_000,
         replaced_key_lasts_ms: 3_600_000,
-        // This is more than the number of keys that clients can replace in one block.
+        // `max_key_ends` exceeds the number of keys that clients can replace in one block.
         max_key_ends: 4_000,
         shortest_cap_ms: 1_000,
     }),
     ..VERSION_2
 };
 
-/// A version for tests, which no release has. Tests raise a ledger to this version.
+/// The trial version, which tests upgrade a ledger to. No release includes it.
 #[cfg(feature = "trial-rules")]
 const VERSION_4: RuleSet = RuleSet {
     version: 4,
@@ -199,7 +198,7 @@ impl RuleSet {
     }
 }
 
-/// The rules of a version, if this program knows it.
+/// The rules for `version`, or `None` if this program does not know that version.
 pub fn rules(version: u32) -> Option<&'static RuleSet> {
     TABLE.get(usize::try_from(version.checked_sub(FIRST)?).ok()?)
 }

@@ -17,45 +17,44 @@ pub const KV_ENTRY: u8 = 1;
 pub const KV_TOPIC: u8 = 2;
 /// The kind byte of a lease within the namespace of the built-in application.
 pub const KV_LEASE: u8 = 3;
-/// The kind byte of a key's expiry within the namespace of the built-in application. The time
-/// follows this byte, so expiries are sorted by time.
+/// The kind byte of a key's expiry within the namespace of the built-in application. In the state
+/// key, the expiry time comes right after the kind byte, so expiries sort by time.
 pub const KV_EXPIRY: u8 = 4;
 /// The kind byte of the lease cursor within the namespace of the built-in application. The cursor
 /// is a leaf that records which lease was examined last. Each write examines the next few leases,
 /// to remove those that have ended.
 pub const KV_LEASE_REVIEW: u8 = 5;
 
-/// A key of the certified state. The bytes of a key begin with a namespace: the length of an
-/// application's name, and the name. The ledger's own namespace has the empty name, which no
+/// A key of the certified state. Every encoded key begins with a namespace, which is a
+/// length-prefixed application name. The ledger's own namespace uses the empty name, which no
 /// application can have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum StateKey<'a> {
-    /// A registered client, by its key; the leaf is the client's name for people.
+    /// A registered client, identified by its key. The leaf is the client's human-readable name.
     Client(PublicKey),
-    /// An operator, by its key (G0); the leaf is the operator's name for people.
+    /// An operator, identified by its key (G0). The leaf is the operator's human-readable name.
     Operator(PublicKey),
-    /// A session, by its sender and id (C1); the leaf is a [`SessionLeaf`].
+    /// A session, identified by its sender and id (C1). The leaf is a [`SessionLeaf`].
     Session(PublicKey, SessionId),
-    /// The number of a sender's sessions; the leaf is a `u32`. There is no leaf if the number is
-    /// zero.
+    /// How many sessions a sender has. The leaf is a `u32`, and is absent if the count is zero.
     SessionCount(PublicKey),
-    /// A review: at this ledger time, the ledger checks whether the session has been idle for too
-    /// long. The leaf is empty.
+    /// A scheduled review of a session. At the given ledger time, the ledger checks whether the
+    /// session has been idle for too long. The leaf is empty.
     Review(LedgerTime, PublicKey, SessionId),
     /// The members of an epoch (G); the leaf is a [`crate::governance::MemberSet`].
     MemberSet(Epoch),
-    /// A proposed change of the members (G0); the leaf is a [`crate::governance::Pending`].
+    /// A proposed membership change (G0); the leaf is a [`crate::governance::Pending`].
     Proposal(TransactionId),
-    /// Limits how often a member, given by its vote key, may change its data directory (L2). The
-    /// leaf is a ledger time, a `u64`. From this time on, the member may again change its data
-    /// directory [`crate::RuleSet::recoveries_in_a_row`] times in a row.
+    /// Limits how often the member with the given vote key may change its data directory (L2). The
+    /// leaf is a `u64`: the ledger time at which the member regains its full allowance of
+    /// [`crate::RuleSet::recoveries_in_a_row`] changes.
     Recovery(PublicKey),
-    /// The version of the rules of the application with this name; the empty name stands for the
-    /// ledger's own rules. The leaf is a `u32`. There is no leaf for version 1.
+    /// The rules version of the named application, or of the ledger itself if the name is empty.
+    /// The leaf is a `u32`, and is absent for version 1.
     RulesVersion(&'a str),
-    /// Limits the sessions that a sender opens beyond `sessions-per-client`. The leaf is a ledger
-    /// time, a `u64`. From this time on, the sender may again open a whole burst of such sessions:
-    /// see [`crate::rules::ExtraSessions`].
+    /// Limits the sessions that a sender opens beyond `sessions-per-client`. The leaf is a `u64`:
+    /// the ledger time at which the sender regains its full burst allowance. See
+    /// [`crate::rules::ExtraSessions`].
     ExtraSessions(PublicKey),
     /// What happened to a client's key after its registration (A); the leaf is a
     /// [`crate::KeyRecord`].
@@ -67,33 +66,33 @@ pub enum StateKey<'a> {
     /// What happened to an operator's key after the genesis (A); the leaf is a
     /// [`crate::OperatorRecord`].
     OperatorRecord(PublicKey),
-    /// The number of operators that must approve a change; the leaf is a `u16`, and absent while
-    /// the number in the genesis applies.
+    /// How many operators must approve a change. The leaf is a `u16`. If it is absent, the value in
+    /// the genesis applies.
     Approvals,
-    /// Who may send transactions and read; the leaf is the byte of a [`crate::RegistryMode`], and
-    /// absent while the mode in the genesis applies.
+    /// Who may send transactions and who may read the ledger. The leaf is a one-byte
+    /// [`crate::RegistryMode`]. If it is absent, the mode in the genesis applies.
     Registry,
-    /// How long replicas wait for a primary (V6); the leaf is a [`crate::ViewTimeouts`], and absent
-    /// while the timeouts in the genesis apply.
+    /// How long replicas wait for a primary (V6). The leaf is a [`crate::ViewTimeouts`]. If it is
+    /// absent, the timeouts in the genesis apply.
     ViewTimeouts,
     /// One operator's proposals to change clients and operators. An operator with several keys is
-    /// identified by the first key. The leaf has the ids of all proposals that still wait for
-    /// approvals, and perhaps of some that have ended.
+    /// identified by its first key. The leaf lists the ids of all the operator's open proposals,
+    /// and may still list some that have ended.
     OwnProposals(PublicKey),
     /// A key of the built-in application; the leaf is a [`operation::StoredValue`].
     Kv(&'a [u8]),
     /// A log topic of the built-in application; the leaf is a [`TopicLeaf`].
     Topic(&'a [u8]),
-    /// A lease of the built-in application, by its name; the leaf is a [`crate::Lease`].
+    /// A lease of the built-in application, identified by its name. The leaf is a [`crate::Lease`].
     Lease(&'a [u8]),
-    /// A key of the application with this name. The application defines the leaf.
+    /// A key in the named application's namespace. The application defines the leaf.
     Of(&'a str, &'a [u8]),
 }
 
 /// A part of a transferred state: one of the 2^depth subtrees of the state tree at some depth (T2).
-/// The hash of a subtree with one leaf does not depend on the depth, so it does not show where the
-/// leaf belongs. Therefore [`StatePart::One`] has separate hashes of the leaf's key and value. The
-/// hash of the key determines the leaf's place in the tree.
+/// A subtree with a single leaf has the same hash at every depth, so that hash does not show where
+/// the leaf belongs. [`StatePart::One`] therefore carries the key hash and the value hash
+/// separately. The key hash determines the leaf's position in the tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum StatePart {
     /// A subtree without leaves.
@@ -109,58 +108,58 @@ pub enum StatePart {
     Many(Digest),
 }
 
-/// The bytes with which every key in an application's namespace begins. The empty name stands for
-/// the ledger's own namespace.
+/// The prefix of every key in the namespace of `application`. The empty name stands for the
+/// ledger's own namespace.
 ///
 /// # Panics
-/// If the name is longer than 255 bytes. [`limits::MAX_APP_BYTES`] is less.
+/// If `application` is longer than 255 bytes, which [`limits::MAX_APP_BYTES`] rules out for valid
+/// names.
 pub fn namespace(application: &str) -> Vec<u8> {
     let len = u8::try_from(application.len()).expect("an application's name must have at most 255 bytes");
     Writer::untagged().u8(len).fixed(application.as_bytes()).finish()
 }
 
 impl StateKey<'_> {
-    /// The beginning of the state key of every client.
+    /// The prefix of all `Client` keys.
     pub const CLIENTS: [u8; 2] = [0, 1];
-    /// The beginning of the state key of every operator.
+    /// The prefix of all `Operator` keys.
     pub const OPERATORS: [u8; 2] = [0, 2];
-    /// The beginning of every session's key.
+    /// The prefix of all `Session` keys.
     pub const SESSIONS: [u8; 2] = [0, 3];
-    /// The beginning of every session count's key.
+    /// The prefix of all `SessionCount` keys.
     pub const SESSION_COUNTS: [u8; 2] = [0, 4];
-    /// The beginning of every review's key.
+    /// The prefix of all `Review` keys.
     pub const REVIEWS: [u8; 2] = [0, 5];
 
-    /// The beginning of every member set's key.
+    /// The prefix of all `MemberSet` keys.
     pub const MEMBER_SETS: [u8; 2] = [0, 6];
-    /// The beginning of every proposal's key.
+    /// The prefix of all `Proposal` keys.
     pub const PROPOSALS: [u8; 2] = [0, 7];
-    /// The beginning of every recovery's key.
+    /// The prefix of all `Recovery` keys.
     pub const RECOVERIES: [u8; 2] = [0, 8];
-    /// The beginning of every rules version's key.
+    /// The prefix of all `RulesVersion` keys.
     pub const RULES_VERSIONS: [u8; 2] = [0, 9];
-    /// The beginning of every key that counts extra sessions.
+    /// The prefix of all `ExtraSessions` keys.
     pub const EXTRA_SESSIONS: [u8; 2] = [0, 10];
-    /// The beginning of the state key of every key record.
+    /// The prefix of all `KeyRecord` keys.
     pub const KEY_RECORDS: [u8; 2] = [0, 11];
-    /// The beginning of the key of every proposal about clients and operators.
+    /// The prefix of all `AccessProposal` keys.
     pub const ACCESS_PROPOSALS: [u8; 2] = [0, 12];
-    /// The beginning of every state key that says when a replaced key expires.
+    /// The prefix of all `KeyEnd` keys.
     pub const KEY_ENDS: [u8; 2] = [0, 13];
-    /// The beginning of every operator record's key.
+    /// The prefix of all `OperatorRecord` keys.
     pub const OPERATOR_RECORDS: [u8; 2] = [0, 14];
-    /// The beginning of the keys of all settings that operators can change.
+    /// The key prefix for the settings that operators can change.
     pub const SETTINGS: [u8; 2] = [0, 15];
-    /// The beginning of every state key whose leaf lists the proposals of one operator.
+    /// The prefix of all `OwnProposals` keys.
     pub const OWN_PROPOSALS: [u8; 2] = [0, 16];
 
-    /// Whether a key is in the ledger's own namespace. The keys of this namespace sort before all
-    /// others.
+    /// Whether `key` is in the ledger's own namespace. Such keys sort before all others.
     pub fn is_own(key: &[u8]) -> bool {
         key.first() == Some(&0)
     }
 
-    /// The key's bytes, whose hash is its position in the state tree.
+    /// Encodes the key. The hash of the encoding is the key's position in the state tree.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::untagged();
         match self {
@@ -196,8 +195,7 @@ impl StateKey<'_> {
         writer.finish()
     }
 
-    /// Reads a state key that says when a replaced key expires. Returns this time and the replaced
-    /// key.
+    /// Decodes a `KeyEnd` key into the expiry time and the replaced public key.
     ///
     /// # Errors
     /// If the bytes are not exactly one such key.
@@ -211,7 +209,7 @@ impl StateKey<'_> {
         Ok(end)
     }
 
-    /// Reads the key of a review.
+    /// Decodes a `Review` key into the review time, the sender and the session id.
     ///
     /// # Errors
     /// If the bytes are not exactly one such key.
@@ -226,10 +224,10 @@ impl StateKey<'_> {
     }
 }
 
-/// Whether a session has used a number (C1).
+/// Whether a transaction number has been used in a session (C1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NumberState {
-    /// The number is below `low`. All numbers below `low` are used.
+    /// The number is below `SessionLeaf::low`, and so has been used.
     BelowLow,
     /// The number is in the window, and a transaction has used it.
     Used,
@@ -239,12 +237,12 @@ pub enum NumberState {
     AboveWindow,
 }
 
-/// A client's session (C1): a leaf of the state.
+/// The state leaf for a client's session (C1).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SessionLeaf {
-    /// The lowest unused number.
+    /// The lowest unused transaction number.
     pub low: Number,
-    /// The time of the last block that used a number of this session.
+    /// The time of the last block that executed a transaction from this session.
     pub last_activity: LedgerTime,
     /// The used numbers from `low` on, as a bitmap. Number `low + i` is used if bit `i % 8` of byte
     /// `i / 8` is set; bit 0 is the lowest. The last byte is never zero.
@@ -294,7 +292,7 @@ impl SessionLeaf {
     }
 }
 
-/// A log topic: a leaf of the state.
+/// The state leaf for a log topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TopicLeaf {
     /// The number of entries.

@@ -1,11 +1,12 @@
 //! Statements: the signed votes of members, in a fixed layout (M1).
 //!
-//! A new kind of statement needs a variant, a tag and a layout in this file, a scenario, a row in
-//! table D of `docs/protocol.md`, and changes of these files in `crates`:
+//! To add a kind of statement, give it a variant, a tag and a layout in this file. Then add a
+//! scenario, add a row to table D of `docs/protocol.md`, and update the following files under
+//! `crates`:
 //! - `crypto/src/attested.rs`: verification
 //! - `codec/src/caps.rs`: maximum length
-//! - `pbft/src/safety_rules.rs`: what it must not contradict
-//! - `pbft/src/recovery.rs`: what restores it after a restart
+//! - `pbft/src/safety_rules.rs`: what the statement must not contradict
+//! - `pbft/src/recovery.rs`: how the statement is restored after a restart
 //! - `simulator/src/checkers/auditor.rs`, `durability.rs`: checks
 
 use crate::bytes::{Digest, LedgerId, Signature};
@@ -14,8 +15,8 @@ use crate::layout::Writer;
 use crate::mutants::{Mutant, mutant};
 use bincode::{Decode, Encode};
 
-/// A vote that a member signs (M1). Only one kind of statement is not a vote: the READ-MARK, which
-/// `quorate-proof` defines.
+/// A vote that a member signs (M1). The enum covers every kind of statement except READ-MARK, which
+/// is not a vote and is defined in `quorate-proof`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum Statement {
     /// The primary proposes a batch. The proposal is also the primary's vote (N1).
@@ -45,21 +46,21 @@ pub enum Statement {
         /// The digest of the batch.
         digest: Digest,
     },
-    /// A member has executed a block, and got this header (N9, M8).
+    /// A member has executed block `seq`, and the resulting header has the hash `header` (N9, M8).
     Attest {
         /// The height of the block.
         seq: Seq,
-        /// The hash of its header.
+        /// The hash of the block's header.
         header: Digest,
     },
-    /// A member can restore the state after this block from its disk (K1).
+    /// A member has enough data on disk to restore the state after block `seq` (K1).
     Checkpoint {
         /// The height of the block.
         seq: Seq,
-        /// The hash of its header.
+        /// The hash of the block's header.
         header: Digest,
     },
-    /// A member has left all lower views (V2).
+    /// A member has left all views below `view` (V2).
     ViewChange {
         /// The view that the member asks for.
         view: View,
@@ -76,7 +77,7 @@ pub enum Statement {
         view: View,
         /// The senders and digests of exactly q VIEW-CHANGEs, sorted by sender.
         chosen: Vec<(ReplicaId, Digest)>,
-        /// The highest base of these VIEW-CHANGEs.
+        /// The highest stable checkpoint among the VIEW-CHANGEs in `chosen`.
         min: Seq,
         /// The digests of the batches that begin the view, for the slots min+1, min+2, …
         /// `docs/protocol.md` calls this list O.
@@ -205,12 +206,11 @@ impl Statement {
 
 /// A statement with its signature.
 ///
-/// A receiver verifies the signature with the vote key of the member `signer`. So if the
-/// verification succeeds, the statement really is from this member, whoever has sent the message
-/// (M3).
+/// A receiver verifies the signature with the vote key of `signer`. A valid signature proves that
+/// the statement comes from `signer`, no matter who relayed it (M3).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct SignedStatement {
-    /// The epoch, which the signed bytes contain.
+    /// The epoch, which the signature also covers.
     pub epoch: Epoch,
     /// The member that signed.
     pub signer: ReplicaId,

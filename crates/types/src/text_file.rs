@@ -1,34 +1,33 @@
-//! Reads text files that people write and send to each other, in all forms in which editors, shells
-//! and mail programs save them.
+//! Reads text files that people edit and exchange. Accepts the various formats that editors, shells
+//! and mail programs produce.
 //!
-//! The text may be UTF-8 or UTF-16, with or without a byte-order mark, and its lines may end as on
-//! Windows. This module refuses other encodings: a wrong guess would change letters in names, and
-//! nobody would notice.
+//! The text may be UTF-8 or UTF-16, with or without a byte-order mark, and may have Windows line
+//! endings. Other encodings are rejected, since guessing the wrong one would silently change
+//! letters in names.
 
 use std::fmt;
 use std::io::{self, Read};
 use std::path::Path;
 
-/// The most bytes of a file that people write, such as a genesis or a configuration. The largest
-/// valid genesis, with the most clients and the longest names, is slightly smaller.
+/// The maximum size of a user-written file, such as a genesis or a configuration. The largest valid
+/// genesis, with the most clients and the longest names, is slightly smaller.
 pub const MAX_BYTES: u64 = 16 * 1024 * 1024;
 
-/// Why a file cannot be read as text. The messages do not name the file.
+/// Why a file cannot be read as text. The error messages do not include the file name.
 #[derive(Debug)]
 pub enum TextFileError {
     /// The operating system refused to read the file.
     Io(io::Error),
     /// The file is larger than the caller allows.
     TooLarge {
-        /// The most bytes that the file may have.
+        /// The size limit, in bytes.
         most: u64,
     },
-    /// The file is not text, but for example a picture.
+    /// The file contains binary data, such as an image.
     Binary,
     /// The text is neither UTF-8 nor UTF-16.
     Encoding {
-        /// The number of the line with the first byte that is not UTF-8. The first line has number
-        /// 1.
+        /// The one-based number of the first line that is not valid UTF-8.
         line: usize,
         /// The first byte that is not UTF-8.
         byte: u8,
@@ -76,8 +75,8 @@ pub fn read(path: &Path, most: u64) -> Result<String, TextFileError> {
     if size > most {
         return Err(TextFileError::TooLarge { most });
     }
-    // The buffer has room for the whole file. If it had to grow, copies of a secret could stay in
-    // memory.
+    // Allocate room for the whole file up front. The file may contain a secret, and growing the
+    // buffer could leave copies of the secret in memory.
     read_into(Vec::with_capacity(usize::try_from(size).unwrap_or(0)), file, most)
 }
 
@@ -135,7 +134,7 @@ fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Vec<u8>, TextFil
     }
 }
 
-/// Turns `\r\n` into `\n`. Does this in place, so that no copy of a secret stays in memory.
+/// Replaces `\r\n` with `\n` in place, so that no copy of a secret is left in memory.
 fn end_lines_with_newline(bytes: &mut Vec<u8>) {
     let mut kept = 0;
     for at in 0..bytes.len() {
@@ -147,9 +146,8 @@ fn end_lines_with_newline(bytes: &mut Vec<u8>) {
     bytes.truncate(kept);
 }
 
-/// Whether a character can hide or reorder other characters on a terminal. Such characters are
-/// control characters, and those that change the direction of writing or end a line. No name needs
-/// them.
+/// Whether `character` can hide or reorder text on a terminal. That is true of control characters,
+/// line separators, and characters that change the writing direction. No name needs any of them.
 pub fn is_control(character: char) -> bool {
     character.is_control()
         || matches!(
@@ -158,8 +156,9 @@ pub fn is_control(character: char) -> bool {
         )
 }
 
-/// Escapes each character of `json` for which [`is_control`] is true, except line ends between
-/// values. The text keeps its meaning, because such characters can only be inside strings.
+/// Escapes each character of `json` for which [`is_control`] is true, except line breaks between
+/// values. The JSON keeps its meaning, because the escaped characters can occur only inside
+/// strings.
 pub fn escaped_json(json: &str) -> String {
     let mut text = String::with_capacity(json.len());
     for character in json.chars() {

@@ -4,8 +4,8 @@
 use bincode::{Decode, Encode};
 use std::time::Duration;
 
-/// A moment on the monotonic clock, in microseconds since an arbitrary moment. Different processes
-/// have different starting points.
+/// A moment on the monotonic clock, in microseconds since an arbitrary origin. The origin differs
+/// between processes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Monotonic(pub u64);
 
@@ -17,8 +17,8 @@ pub struct Wall(pub u64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct LedgerTime(pub u64);
 
-/// The times of both clocks at the same moment. The program that runs the protocol core reads the
-/// clocks.
+/// Simultaneous readings of the monotonic clock and the wall clock. The caller of the protocol core
+/// supplies them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Now {
     /// The monotonic clock.

@@ -68,7 +68,8 @@ impl Transaction {
     /// the id before it signs.
     ///
     /// # Panics
-    /// If `app` is longer than 65,535 bytes; [`Transaction::within_limits`] refuses that first.
+    /// If `app` is longer than 65,535 bytes. [`Transaction::within_limits`] rejects such names
+    /// beforehand.
     pub fn signed_bytes(&self) -> Vec<u8> {
         Writer::tagged(Self::TAG)
             .fixed(&self.ledger.0)
@@ -81,10 +82,10 @@ impl Transaction {
             .finish()
     }
 
-    /// Reads the signed bytes back.
+    /// Decodes a transaction from its signed bytes.
     ///
     /// # Errors
-    /// If the bytes are not exactly one transaction: too few or too many, another domain tag, or an
+    /// If `bytes` is truncated, has trailing bytes, has the wrong domain tag, or contains an
     /// application name that is not UTF-8.
     pub fn from_signed_bytes(bytes: &[u8]) -> Result<Self, LayoutError> {
         let mut reader = Reader::new(bytes);
@@ -116,8 +117,8 @@ impl Transaction {
         Self::FIXED_BYTES + self.app.len() + self.payload.len()
     }
 
-    /// Whether the application's name and the transaction are short enough (N2).
-    /// `max_transaction_bytes` is the ledger's limit and includes the signature.
+    /// Whether `app` and the transaction as a whole are within their size limits (N2). The ledger's
+    /// limit `max_transaction_bytes` includes the signature.
     pub fn within_limits(&self, max_transaction_bytes: u32) -> bool {
         self.app.len() <= limits::MAX_APP_BYTES
             && self.signed_len() + Signature::LEN <= max_transaction_bytes as usize
@@ -125,7 +126,8 @@ impl Transaction {
 }
 
 impl SignedTransaction {
-    /// The size in a batch and in the request pool: signed bytes and signature.
+    /// The length of the signed bytes plus the signature. Batches and the request pool count this
+    /// size against their limits.
     pub fn size(&self) -> usize {
         self.transaction.signed_len() + Signature::LEN
     }
@@ -135,7 +137,7 @@ impl SignedTransaction {
 /// batch* is not a value of this type: it exists only as a digest.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct Batch {
-    /// The primary's wall clock when it proposed the batch.
+    /// The time on the primary's wall clock when the batch was proposed.
     pub time: LedgerTime,
     /// The transactions, in the order of their execution.
     pub transactions: Vec<SignedTransaction>,
@@ -165,7 +167,7 @@ impl Batch {
         writer.finish()
     }
 
-    /// The size of all transactions, for the ledger's limit [`crate::Parameters::block_max_bytes`].
+    /// The total size of the transactions, which [`crate::Parameters::block_max_bytes`] limits.
     pub fn size(&self) -> usize {
         self.transactions.iter().map(SignedTransaction::size).sum()
     }

@@ -18,7 +18,7 @@ fn every_code_is_distinct_in_its_range_and_has_texts() {
     }
 }
 
-/// The sections of `docs/errors.md`: the first characters of their codes, and their headings.
+/// The error code prefix and the heading of each section in `docs/errors.md`.
 const SECTIONS: [(&str, &str); 8] = [
     ("Q01", "Usage and configuration"),
     ("Q02", "Operating system"),

@@ -1,8 +1,7 @@
-//! Finds mistakes in the addresses of members, before other members and clients use these
-//! addresses.
+//! Validates a member's addresses before peers and clients try to use them.
 
-/// Says what is wrong with `address`, at which a member's peers connect to it. Returns `None` if
-/// `address` has the form `HOST:PORT`. This function does not try to connect.
+/// Describes what is wrong with a member's peer address, or returns `None` if `address` has the
+/// form `HOST:PORT`. Does not try to connect.
 pub fn peer_fault(address: &str) -> Option<String> {
     if let Some((scheme, _)) = address.split_once("://") {
         return Some(format!("it begins with {scheme}://; write HOST:PORT"));
@@ -10,8 +9,8 @@ pub fn peer_fault(address: &str) -> Option<String> {
     host_and_port_fault(address)
 }
 
-/// Says what is wrong with the URL of a client API. `None` if the form of the URL is right. A URL
-/// without a port means port 80 or 443, as it does for all clients.
+/// Describes what is wrong with a client API URL, or returns `None` if `url` is well-formed. As in
+/// all clients, the port defaults to 80 for HTTP and to 443 for HTTPS.
 pub fn api_fault(url: &str) -> Option<String> {
     let (address, port) = match url.split_once("://") {
         Some(("http", address)) => (address, 80),

@@ -1,7 +1,7 @@
 use super::*;
 
-/// Compares the quorum size with its definition for every possible n and f up to n = 100, and with
-/// known sizes for some n.
+/// Checks the quorum size against its definition for every valid n and f up to n = 100. Also checks
+/// a few known sizes.
 #[test]
 fn q2_strong_quorum_is_the_smallest_safe_one_for_every_n_and_f() {
     for n in 1..=100u16 {
