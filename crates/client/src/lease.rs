@@ -261,8 +261,8 @@ impl Client {
     /// human-readable description of the candidate, and is truncated to 255 bytes.
     ///
     /// # Errors
-    /// If `name` is empty or too long, or `lasts` is out of range. `lasts` must be at least twice
-    /// the margin for clock error, and at most a day.
+    /// If `name` is empty or too long, or `lasts` is out of range. `lasts` must be at least eight
+    /// times the genesis parameter `max-clock-skew`, and at most a day.
     ///
     /// # Panics
     /// If the system cannot provide random numbers.

@@ -14,8 +14,8 @@ pub(crate) struct PrePrepare {
     pub(crate) signature: Signature,
 }
 
-/// N4: the PREPARE or COMMIT of one member for a slot. The slot keeps one such vote per member: the
-/// first one from that member's highest view.
+/// N4: the PREPARE or COMMIT of one member for a slot. The slot keeps one PREPARE and one COMMIT
+/// per member. Only a vote from a higher view replaces a stored vote.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Vote {
     pub(crate) view: View,

@@ -29,8 +29,8 @@ impl<S: Signer> Replica<S> {
         out.broadcast(Message::Notice(Notice::Status(self.own_status())));
     }
 
-    /// Whether this replica suspects the primary itself. Suspecting the view because too few
-    /// members can vote in it does not count (D7, V13).
+    /// Whether this replica suspects the view for a reason that blames the primary. Suspecting the
+    /// view because too few members can vote in it does not count (D7, V13).
     pub(crate) fn doubts_primary(&self) -> bool {
         self.view.suspicion().is_some_and(Suspicion::is_of_primary)
     }

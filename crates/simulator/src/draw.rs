@@ -128,8 +128,8 @@ fn changes(seed: u64) -> u64 {
     on(&mut Random::new(seed ^ 0x0C4A_96E5), 200, 40)
 }
 
-/// Draws the rate of access changes. The rate is higher in fault-free runs, which check that access
-/// changes cause no view change.
+/// Draws the rate of access changes. Such changes are more likely in fault-free runs, which check
+/// that access changes cause no view change.
 fn access_changes(seed: u64, calm: bool) -> u64 {
     let mut random = Random::new(seed ^ 0x4D24_6B84);
     if random.permille(if calm { 400 } else { 100 }) { random.between(100, 600) } else { 0 }

@@ -329,7 +329,7 @@ impl Parameters {
                 self.evict_after_ms <= 315_360_000_000
                     && self.evict_after_ms
                         >= self.max_validity_ms.saturating_mul(2).saturating_add(self.tick_ms),
-                "evict-after must be at least twice max-validity plus tick, and at most ten years",
+                "evict-after must be at least (2 * max-validity) + tick, and at most ten years",
             ),
             (
                 (1..=limits::MAX_SESSION_WINDOW).contains(&self.session_window),

@@ -1,4 +1,4 @@
-//! 30, for states: the replica answers state transfers with wrong parts and leaves. It alters,
+//! 30: the replica sends wrong hashes, keys and values to peers that fetch a state. It alters,
 //! omits, invents or repeats them, or takes them from a different height or part.
 
 use super::{Held, Liar, at_once, flipped};

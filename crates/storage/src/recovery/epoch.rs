@@ -125,7 +125,7 @@ fn begin(members: &Members, machine: &Machine) -> Result<Record, RecoveryError> 
     let hash = machine.state().header_hash();
     if executed > after || (executed == after && members.after_header() != Some(hash)) {
         let why = format!(
-            "the stored block {executed} is not part of the ledger that epoch {} continues",
+            "epoch {} begins after block {after}, but the stored block {executed} is higher or has another hash",
             members.epoch()
         );
         return Err(RecoveryError::Corrupt(why));

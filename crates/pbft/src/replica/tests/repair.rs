@@ -161,8 +161,9 @@ fn window_filled_without_one() -> Cluster {
 }
 
 /// A quorum has executed a full window above its stable checkpoint. Then the primary dies for good
-/// and the others restart. After that, members 1 and 2 have only prepared certificates for the
-/// committed slots, and need the vote of member 3, which has received no proposal.
+/// and the others restart. After that, members 1 and 2 hold a prepared certificate for each
+/// committed slot, but no commit certificate. They need the vote of member 3, which has received no
+/// proposal.
 #[test]
 fn r1_executed_slots_reach_a_member_after_their_primary_died() {
     let mut cluster = window_filled_without_one();
