@@ -66,7 +66,10 @@ fn measure(program: &Path, keys: u64, size: usize) -> Result<Vec<Figure>, String
     let resident = net.pids()?.into_iter().flatten().map(resident_mib).collect::<Result<Vec<_>, _>>()?;
     add("memory of a replica, MiB", spread(resident).0);
     add("start until ready, s", net.restart(0)?);
-    add("pause at a change of members, s", pause(&net, &runtime, &client)?);
+    // This step must precede all changes of members: a replica fetches no blocks of earlier epochs.
+    add("wiped member executes all blocks, s", refill(&net)?);
+    admit(&net, &runtime, &client)?;
+    add("pause at a change of members, s", pause(&net, &runtime, &client, (keys, size))?);
 
     let (seconds, mib) = peak(net.spawn(&["backup", "create", "copy", "--dir", "node0"])?)?;
     add("`backup create`, s", seconds);
@@ -77,8 +80,6 @@ fn measure(program: &Path, keys: u64, size: usize) -> Result<Vec<Figure>, String
     add("`kv list` of all keys, s", seconds);
     add("`kv list` of all keys, peak MiB", mib);
 
-    add("wiped member executes all blocks, s", refill(&net)?);
-    admit(&net, &runtime, &client)?;
     // The members prune the blocks that filled the ledger, so a wiped member cannot replay them and
     // must fetch the state.
     configure(&net, FEW_BLOCKS)?;
@@ -149,7 +150,7 @@ fn store_state(net: &Net<'_>, runtime: &Runtime, client: &Client) -> Result<(), 
 
 /// Rotates a member's cryptographic keys while one client writes. Returns the longest gap between
 /// commits.
-fn pause(net: &Net<'_>, runtime: &Runtime, client: &Client) -> Result<f64, String> {
+fn pause(net: &Net<'_>, runtime: &Runtime, client: &Client, filled: (u64, usize)) -> Result<f64, String> {
     let epoch = net.status_of(0, "epoch")?;
     let change = || {
         let node = format!("node{CHANGED}");
@@ -168,7 +169,7 @@ fn pause(net: &Net<'_>, runtime: &Runtime, client: &Client) -> Result<f64, Strin
             over.store(true, std::sync::atomic::Ordering::Relaxed);
             changed
         });
-        let longest = runtime.block_on(load::longest_pause(client, &over));
+        let longest = runtime.block_on(load::longest_pause(client, filled, &over));
         changed.join().unwrap_or_else(|_| Err("the thread that changes a member has panicked".to_owned()))?;
         longest
     })

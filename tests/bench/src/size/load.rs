@@ -53,11 +53,20 @@ pub(super) async fn write(client: &Client, count: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// Writes until `over` is set. Returns the longest time between two commits, in seconds.
-pub(super) async fn longest_pause(client: &Client, over: &AtomicBool) -> Result<f64, String> {
+/// Overwrites some of the `keys` keys in each transaction, until `over` is set. Returns the longest
+/// time between two commits, in seconds.
+pub(super) async fn longest_pause(
+    client: &Client,
+    (keys, size): (u64, usize),
+    over: &AtomicBool,
+) -> Result<f64, String> {
+    const KEYS_PER_WRITE: usize = 100;
+    let mut puts =
+        (0..keys).cycle().map(|number| Operation::Put { key: key(number), value: vec![b'y'; size] });
     let (mut longest, mut last) = (0.0, Instant::now());
     while !over.load(Ordering::Relaxed) {
-        write(client, 1).await?;
+        commit(client, Operations(puts.by_ref().take(KEYS_PER_WRITE.min(keys_in_one(size))).collect()))
+            .await?;
         longest = f64::max(longest, last.elapsed().as_secs_f64());
         last = Instant::now();
     }
