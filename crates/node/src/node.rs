@@ -274,16 +274,16 @@ async fn start_network(
     config: quorate_network::Config,
     is_restart: bool,
 ) -> Result<(Network, mpsc::Receiver<quorate_network::Event>), NetworkError> {
-    const RETRY_INTERVAL: Duration = Duration::from_millis(40);
-    const TRIES_PER_WARNING: u32 = 100;
+    const RETRY_INTERVAL: Duration = Duration::from_millis(5);
+    const TRIES_PER_WARNING: u32 = 800;
     let mut tries = 0_u32;
     loop {
         match Network::start(config.clone()) {
             Err(NetworkError::Bind(address, error)) if is_restart => {
+                tries = tries.wrapping_add(1);
                 if tries.is_multiple_of(TRIES_PER_WARNING) {
                     tracing::warn!(event = "port_in_use", %address, %error, "cannot listen on UDP {address} yet, so the node tries again: {error}");
                 }
-                tries = tries.wrapping_add(1);
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
             started => return started,

@@ -9,12 +9,12 @@ use crate::pipeline::reports;
 use crate::pipeline::shared::Shared;
 use bytes::Bytes;
 use quorate_codec::encode_message;
-use quorate_engine::{Action, Class, Event};
+use quorate_engine::{Action, Answer, Class, Event, Refusal};
 use quorate_network::{Network, Stream};
 use quorate_pbft::Effect;
-use quorate_types::{Message, ReplicaId};
+use quorate_types::{ErrorCode, Message, ReplicaId};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How long the node stops reading from a peer for each invalid message.
 const INVALID_MESSAGE_PAUSE: Duration = Duration::from_millis(100);
@@ -67,6 +67,18 @@ fn stream_of(message: &Message) -> Stream {
     }
 }
 
+/// A replica that has just begun an epoch is usually ready within milliseconds. So in the first
+/// second after `started`, it tells refused clients to try again soon.
+fn with_short_retry(mut answer: Answer, started: Instant) -> Answer {
+    const SHORT_RETRY_MS: u32 = 20;
+    if let Answer::Refused(Refusal { code: ErrorCode::NotReady, retry_after_ms }) = &mut answer
+        && started.elapsed() < Duration::from_secs(1)
+    {
+        *retry_after_ms = SHORT_RETRY_MS;
+    }
+    answer
+}
+
 impl Dispatcher {
     pub(crate) fn perform(&self, action: Action) {
         match action {
@@ -77,7 +89,9 @@ impl Dispatcher {
                 let _ = self.state_server.try_send(StateInput::KeepTransfer(record));
             }
             Action::Install(fetched) => post(&self.execution, ExecutionInput::Install(fetched)),
-            Action::Answer { token, answer } => self.shared.waiters.answer(token, answer),
+            Action::Answer { token, answer } => {
+                self.shared.waiters.answer(token, with_short_retry(answer, self.shared.started));
+            }
         }
     }
 
@@ -126,5 +140,24 @@ impl Dispatcher {
             }
             Effect::Report(report) => reports::publish(&self.shared, &report),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_replica_that_has_just_started_asks_for_a_quick_retry() {
+        let retry_ms = |code, age_s| {
+            let refused = Answer::Refused(Refusal { code, retry_after_ms: 200 });
+            match with_short_retry(refused, Instant::now() - Duration::from_secs(age_s)) {
+                Answer::Refused(refusal) => refusal.retry_after_ms,
+                _ => panic!("a refusal must stay one"),
+            }
+        };
+        assert_eq!(retry_ms(ErrorCode::NotReady, 0), 20);
+        assert_eq!(retry_ms(ErrorCode::NotReady, 2), 200);
+        assert_eq!(retry_ms(ErrorCode::Busy, 0), 200);
     }
 }

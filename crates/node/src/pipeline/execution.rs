@@ -11,7 +11,7 @@ use crate::pipeline::shared::Shared;
 use quorate_api::v1;
 use quorate_crypto::HashedBatch;
 use quorate_engine::Event;
-use quorate_ledger::{ApplicationPanic, ExecutedBlock, Fetched, Machine};
+use quorate_ledger::{ApplicationPanic, ExecutedBlock, Fetched, Machine, StateStore};
 use quorate_storage::index::index_entries;
 use quorate_storage::steps::{self, BlockStoreRestart, PeerBlocks};
 use quorate_storage::{BlockStore, RealDisk, RedbStateStore};
@@ -48,6 +48,7 @@ pub(crate) fn run(
                 post(core, CoreInput::Event(Event::Executed(block)));
             }
             ExecutionInput::MakeDurable { seq } => checkpoints.make_blocks_durable(seq),
+            ExecutionInput::StoreState { seq, .. } if is_left_to_next_epoch(&machine, shared, seq) => {}
             ExecutionInput::StoreState { seq, certificate } => {
                 checkpoints.store_state(&machine, seq, certificate);
             }
@@ -79,6 +80,15 @@ pub(crate) fn run(
         }
     }
     None
+}
+
+/// Whether the next epoch should store the state after block `seq`. Every epoch stores its first
+/// state in the background. If the ending epoch stored that state, commits would pause meanwhile.
+/// But the next epoch takes over the machine only if some state is stored.
+fn is_left_to_next_epoch(machine: &Machine, shared: &Shared, seq: Seq) -> bool {
+    let next = machine.members(shared.trust.members().epoch().next());
+    next.is_some_and(|next| next.after() == seq)
+        && matches!(shared.state_store.with(|store| store.position()), Ok(Ok(Some(_))))
 }
 
 fn execute(
