@@ -5,6 +5,7 @@
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::response::Response;
+use axum::serve::ListenerExt;
 use futures_util::stream;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
@@ -47,6 +48,8 @@ impl Liar {
         let liar = Arc::new(Self { honest, lie, lies: AtomicUsize::new(0), mute });
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
+        // Nagle's algorithm would delay answers by 40 ms, and clients would prefer other gateways.
+        let listener = listener.tap_io(|tcp| tcp.set_nodelay(true).unwrap());
         let app = axum::Router::new().fallback(pass_on).with_state(liar.clone());
         tokio::spawn(async move { axum::serve(listener, app).await.unwrap() });
         (liar, address)
