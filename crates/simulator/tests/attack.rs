@@ -2,6 +2,8 @@
 //! first primary, is Byzantine. Time is virtual and computation takes none, so the test measures
 //! only the effect of delays. `quorate-bench` measures floods on real processes.
 
+mod parallel;
+
 use quorate_engine::Answer;
 use quorate_simulator::cluster::Network;
 use quorate_simulator::{Cluster, LinkFaults, Setup};
@@ -95,8 +97,7 @@ fn l5_one_byzantine_replica_leaves_half_of_the_throughput() {
     let fair = Load::new(&[]).run();
     println!("all replicas honest: {fair:?}");
     assert_eq!(fair.view, 0, "without a fault no view changes");
-    for way in BEHAVIOURS {
-        let got = Load::new(&[way]).run();
+    for (way, got) in parallel::map(&BEHAVIOURS, |way| (*way, Load::new(&[*way]).run())) {
         println!("{way}: {got:?}, {} % of the outcomes", 100 * got.outcomes / fair.outcomes);
         assert!(2 * got.outcomes >= fair.outcomes, "{way}: {got:?} against {fair:?}");
     }

@@ -1,5 +1,7 @@
 //! Runs every file in `tests/scenarios` and compares the events with the recorded ones.
 
+mod parallel;
+
 use std::path::PathBuf;
 
 fn directory() -> PathBuf {
@@ -10,15 +12,18 @@ fn directory() -> PathBuf {
 fn every_scenario_does_what_was_recorded() {
     let rewrite = std::env::var_os("QUORATE_REWRITE").is_some();
     let mut failures = Vec::new();
-    let mut count = 0;
     let mut paths: Vec<PathBuf> =
         std::fs::read_dir(directory()).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
-    for path in paths.iter().filter(|path| path.extension().is_some_and(|extension| extension == "txt")) {
-        let name = path.file_name().unwrap().to_string_lossy().into_owned();
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "txt"));
+    let count = paths.len();
+    let runs = parallel::map(&paths, |path| {
         let recorded = std::fs::read_to_string(path).unwrap();
-        count += 1;
-        match quorate_simulator::scenario::run(&recorded) {
+        (quorate_simulator::scenario::run(&recorded), recorded)
+    });
+    for (path, (run, recorded)) in paths.iter().zip(runs) {
+        let name = path.file_name().unwrap().to_string_lossy().into_owned();
+        match run {
             Ok(now) if now == recorded => {}
             Ok(now) if rewrite => std::fs::write(path, now).unwrap(),
             Ok(now) => failures.push(format!("{name}:\n{}", first_difference(&recorded, &now))),

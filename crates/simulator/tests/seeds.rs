@@ -1,6 +1,8 @@
 //! Runs a sample of seeds, including those that once exposed a bug. To run more:
 //! `cargo run --release --bin quorate-sim -- --count 10000`.
 
+mod parallel;
+
 use quorate_simulator::run_seed;
 
 fn must_pass(seed: u64) -> quorate_simulator::Report {
@@ -14,7 +16,7 @@ fn must_pass(seed: u64) -> quorate_simulator::Report {
 /// simulator makes a seed draw different faults, the seed may no longer trigger that mistake.
 #[test]
 fn seeds_with_past_defects_pass() {
-    for seed in [
+    let seeds = [
         9,  // A log compaction drops records that the same event adds after it.
         15, // A new primary keeps asking for a batch that it cannot hold.
         52,
@@ -69,9 +71,8 @@ fn seeds_with_past_defects_pass() {
         70_000_418,        // A replica that has lost votes still sends an old VIEW-CHANGE.
         72_000_511,        // After a power loss, no timer runs for a prepared request.
         1_795_730_757_147, // Small batches skip the oldest request in one view after another.
-    ] {
-        must_pass(seed);
-    }
+    ];
+    parallel::map(&seeds, |seed| must_pass(*seed));
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! Runs Twins scenarios, in which some members run as two copies. To run more:
 //! `cargo run --release --bin quorate-sim -- --twins 10000`.
 
+mod parallel;
+
 use quorate_simulator::Partition;
 use quorate_simulator::twins::{Report, Scenario, Variant, Walk, run};
 use quorate_types::ReplicaId;
@@ -17,7 +19,8 @@ fn must_pass(scenario: &Scenario, place: u64) -> Report {
 #[test]
 fn some_scenarios_pass_and_have_enough_conflicts() {
     let walk = Walk::default();
-    let reports: Vec<Report> = (0..120).map(|place| must_pass(&walk.scenario(place), place)).collect();
+    let reports: Vec<Report> =
+        parallel::map(&Vec::from_iter(0..120), |place| must_pass(&walk.scenario(*place), *place));
     let share = |wanted: fn(&Report) -> bool| reports.iter().filter(|report| wanted(report)).count();
     let conflicts = share(|report| report.conflicts > 0);
     assert!(conflicts >= 30, "only {conflicts} scenarios have conflicts");
