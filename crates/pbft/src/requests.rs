@@ -105,7 +105,9 @@ impl<S: Signer> Replica<S> {
     pub(crate) fn forward_older(&mut self, until: Monotonic, now: Now, out: &mut Outbox) {
         const MAX_FORWARDED: usize = 256;
         let overdue = self.pool.forward_overdue(until, now.monotonic, MAX_FORWARDED);
-        for forward in self.forwards(overdue) {
+        // Only the oldest requests are repeated. More bytes would delay the proposals of a ledger
+        // that is already overloaded.
+        if let Some(forward) = self.forwards(overdue).into_iter().next() {
             out.broadcast(forward);
         }
     }
