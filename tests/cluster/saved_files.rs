@@ -47,6 +47,13 @@ fn a_genesis_comes_from_files_as_people_pass_them_on() {
         assert!(error.to_string().contains(cause), "{error}");
         assert!(!place.path("other.toml").exists());
     }
+    // A sole member may let the system choose its port.
+    let sole = ["--member", "alice/member.toml@127.0.0.1:0", "--allow-crash-only", "--out", "sole.toml"];
+    let made = place.run(&[&new[..4], &sole, &["--client", client]].concat());
+    assert!(
+        made.status.success() && String::from_utf8_lossy(&made.stderr).contains("not a port"),
+        "{made:?}"
+    );
     let error = place.fail(&["key", "new", "--role", "replica", "--name", "eve\u{1b}[2K", "--out", "eve"], 1);
     assert!(error["what"].as_str().unwrap().contains("control characters"), "{error}");
     assert!(!place.path("eve").exists());

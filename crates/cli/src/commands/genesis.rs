@@ -82,7 +82,8 @@ fn new(context: &Context, options: NewGenesis) -> Result {
 /// Refuses names and addresses that are certainly wrong, before nodes and clients use the genesis.
 fn refuse_slips(genesis: &Genesis) -> Result {
     genesis.names().try_for_each(|name| check_new(name))?;
-    match addresses(genesis).into_iter().next() {
+    // No peer dials a sole member, and its clients can name an endpoint. So a warning is enough.
+    match addresses(genesis).into_iter().next().filter(|_| genesis.members.len() > 1) {
         Some(fault) => Err(Failure::input(fault, "nodes and clients find the members by these addresses")
             .fix("correct the address after the @ of --member")),
         None => Ok(()),
