@@ -392,22 +392,33 @@ impl RequestPool {
 
     /// C2: returns up to `max_requests` unproposed requests that have not been forwarded since
     /// `until`, oldest first, and marks them as forwarded at `now`.
+    ///
+    /// If these requests exceed `max_bytes`, those that were forwarded least recently go first. So
+    /// a few large requests cannot keep the others back.
     pub(crate) fn forward_overdue(
         &mut self,
         until: Monotonic,
         now: Monotonic,
-        max_requests: usize,
+        (max_requests, max_bytes): (usize, usize),
     ) -> Vec<SignedTransaction> {
-        let mut forward = Vec::new();
-        for order in &self.all_ready {
-            if forward.len() >= max_requests {
+        let ready = self.all_ready.iter().map(|order| (*order, &self.requests[order]));
+        let mut overdue: Vec<(u64, Monotonic, usize)> = ready
+            .filter(|(_, request)| request.forwarded <= until)
+            .take(max_requests)
+            .map(|(order, request)| (order, request.forwarded, request.transaction.signed().size()))
+            .collect();
+        if overdue.iter().map(|(_, _, size)| size).sum::<usize>() > max_bytes {
+            overdue.sort_by_key(|(_, forwarded, _)| *forwarded);
+        }
+        let (mut forward, mut bytes) = (Vec::new(), 0);
+        for (order, _, size) in overdue {
+            bytes += size;
+            if bytes > max_bytes && !forward.is_empty() {
                 break;
             }
-            let request = self.requests.get_mut(order).expect("an indexed request must be in the pool");
-            if request.forwarded <= until {
-                request.forwarded = now;
-                forward.push(request.transaction.signed().clone());
-            }
+            let request = self.requests.get_mut(&order).expect("an indexed request must be in the pool");
+            request.forwarded = now;
+            forward.push(request.transaction.signed().clone());
         }
         forward
     }

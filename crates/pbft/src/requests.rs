@@ -104,10 +104,10 @@ impl<S: Signer> Replica<S> {
     /// Broadcasts the unproposed requests that have not been forwarded since `until`.
     pub(crate) fn forward_older(&mut self, until: Monotonic, now: Now, out: &mut Outbox) {
         const MAX_FORWARDED: usize = 256;
-        let overdue = self.pool.forward_overdue(until, now.monotonic, MAX_FORWARDED);
-        // Only the oldest requests are repeated. More bytes would delay the proposals of a ledger
-        // that is already overloaded.
-        if let Some(forward) = self.forwards(overdue).into_iter().next() {
+        // More than one batch of repetitions would delay the proposals of an overloaded ledger.
+        let most = (MAX_FORWARDED, self.config.parameters.block_max_bytes as usize);
+        let overdue = self.pool.forward_overdue(until, now.monotonic, most);
+        for forward in self.forwards(overdue) {
             out.broadcast(forward);
         }
     }

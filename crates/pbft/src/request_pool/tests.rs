@@ -148,10 +148,14 @@ fn quotas_hold_for_senders_and_for_peers_but_not_for_proposals() {
 fn c2_waiting_requests_are_forwarded_again_when_due() {
     let mut pool = pool(&[(1, 0), (2, 0)]);
     let later = NOW.plus(std::time::Duration::from_millis(10));
-    assert_eq!(pool.forward_overdue(NOW, later, 1).len(), 1);
-    assert_eq!(pool.forward_overdue(NOW, later, 9).len(), 1, "the first was forwarded just now");
-    assert!(pool.forward_overdue(NOW, later, 9).is_empty());
-    assert_eq!(pool.forward_overdue(later, later, 9).len(), 2);
+    assert_eq!(pool.forward_overdue(NOW, later, (1, usize::MAX)).len(), 1);
+    assert_eq!(
+        pool.forward_overdue(NOW, later, (9, usize::MAX)).len(),
+        1,
+        "the first was forwarded just now"
+    );
+    assert!(pool.forward_overdue(NOW, later, (9, usize::MAX)).is_empty());
+    assert_eq!(pool.forward_overdue(later, later, (9, usize::MAX)).len(), 2);
 }
 
 /// V10, V12: a primary that lets a request wait is excused while it proposes other requests of the
@@ -236,4 +240,14 @@ fn c5_one_sender_does_not_make_batches_as_large_as_it_likes() {
         84,
         "a single sender gets the whole batch"
     );
+}
+
+#[test]
+fn c2_large_requests_take_turns_to_be_forwarded() {
+    let mut pool = RequestPool::default();
+    send_many(&mut pool, 1, 0..5, 10_000);
+    for (time, expected) in [(1, [0, 1]), (2, [2, 3]), (3, [4, 0])] {
+        let sent = pool.forward_overdue(Monotonic(time - 1), Monotonic(time), (9, 25_000));
+        assert_eq!(sent.iter().map(|sent| sent.transaction.number.get()).collect::<Vec<_>>(), expected);
+    }
 }
