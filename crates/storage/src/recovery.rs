@@ -235,7 +235,8 @@ fn execute_again<D: Disk, S: StateStore>(
         on_block(store, &executed);
         // Store the state periodically, since the changes from a long replay might not fit in
         // memory. If the replay is interrupted, the next one resumes from the stored state.
-        if height <= local && height.get().is_multiple_of(BLOCKS_PER_COMMIT) {
+        // The local checkpoint itself may open an epoch, which then stores it with its proof.
+        if height < local && height.get().is_multiple_of(BLOCKS_PER_COMMIT) {
             machine
                 .commit_to(store, height, None)
                 .map_err(|error| RecoveryError::State(error.to_string()))?;

@@ -84,10 +84,12 @@ pub(crate) fn run(
 
 /// Whether the next epoch should store the state after block `seq`. Every epoch stores its first
 /// state in the background. If the ending epoch stored that state, commits would pause meanwhile.
-/// But the next epoch takes over the machine only if some state is stored.
+/// There are two exceptions. A removed member has no next epoch. And the next epoch takes over the
+/// machine only if some state is stored.
 fn is_left_to_next_epoch(machine: &Machine, shared: &Shared, seq: Seq) -> bool {
     let next = machine.members(shared.trust.members().epoch().next());
-    next.is_some_and(|next| next.after() == seq)
+    let me = shared.member_name(shared.me);
+    next.is_some_and(|next| next.after() == seq && next.iter().any(|(_, member)| member.name == me))
         && matches!(shared.state_store.with(|store| store.position()), Ok(Ok(Some(_))))
 }
 

@@ -5,7 +5,7 @@ use crate::pipeline::channel::{Receiver, Sender, post};
 use crate::pipeline::inputs::{CoreInput, StateInput};
 use crate::pipeline::shared::Shared;
 use quorate_engine::Event;
-use quorate_ledger::TransferRecord;
+use quorate_ledger::{StateStore, TransferRecord};
 use quorate_storage::{CertifiedHeaders, RealDisk, RedbStateStore, StateSupply, TransferFile, steps};
 use quorate_types::{BlockCertificate, Fetch, Handover, Header, Message, Seq};
 use std::io;
@@ -27,6 +27,7 @@ pub(crate) fn run(
     let mut supply = StateSupply::default();
     loop {
         match input.recv_timeout(IDLE_LIMIT) {
+            Ok(StateInput::ReadForPeer { .. }) if is_before_epoch(shared, &store) => {}
             Ok(StateInput::ReadForPeer { to, fetch }) => match read(&mut supply, shared, &store, &fetch) {
                 Ok(Some(message)) => post(core, CoreInput::Event(Event::StateRead { to, message })),
                 Ok(None) | Err(ReadError::Failed) => {}
@@ -52,6 +53,12 @@ pub(crate) fn run(
             Ok(StateInput::Stop) | Err(RecvTimeoutError::Disconnected) => return,
         }
     }
+}
+
+/// Whether the stored state is older than the first state of this epoch. Peers in this epoch could
+/// not verify it. They ask again if they get no answer.
+fn is_before_epoch(shared: &Shared, store: &RedbStateStore) -> bool {
+    matches!(store.position(), Ok(Some(height)) if height < shared.trust.members().after())
 }
 
 enum ReadError {
