@@ -281,7 +281,8 @@ fn encoded(proof: &StateProof) -> Vec<u8> {
 
 /// The result of [`read_state_file`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StateFile {
+#[cfg(test)]
+pub(crate) enum StateFile {
     /// The file does not exist or has no state.
     Empty,
     /// The state, with its proof if it has one.
@@ -296,7 +297,8 @@ pub enum StateFile {
 ///
 /// # Errors
 /// If the file is damaged or cannot be read.
-pub fn read_state_file(path: &Path) -> Result<StateFile, StateError> {
+#[cfg(test)]
+pub(crate) fn read_state_file(path: &Path) -> Result<StateFile, StateError> {
     let reader = match open_state_file(path)? {
         OpenedState::Open(reader) => reader,
         OpenedState::Empty => return Ok(StateFile::Empty),

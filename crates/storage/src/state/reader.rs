@@ -1,7 +1,7 @@
 //! Read-only access to a state file that another process wrote.
 
-use super::{LEAVES, StateError, StateInParts, caught, stored_position, stored_proof, stored_state};
-use quorate_ledger::{StateProof, StoredState};
+use super::{LEAVES, StateError, StateInParts, caught, stored_position, stored_proof};
+use quorate_ledger::StateProof;
 use quorate_types::{Digest, Seq};
 use redb::{Database, DatabaseError, ReadOnlyDatabase, ReadableDatabase};
 use std::path::Path;
@@ -77,8 +77,9 @@ impl StateReader {
     ///
     /// # Errors
     /// If the file is damaged or cannot be read.
-    pub fn load(&self) -> Result<Option<StoredState>, StateError> {
-        caught(|| stored_state(&self.database))
+    #[cfg(test)]
+    pub(super) fn load(&self) -> Result<Option<quorate_ledger::StoredState>, StateError> {
+        caught(|| super::stored_state(&self.database))
     }
 
     /// The keys that begin with `prefix`, with their values, in order.
