@@ -37,10 +37,12 @@ impl<S: Signer> Replica<S> {
     /// C2: forwards new requests at once: to the primary, or to all members while this replica
     /// suspects the primary or is between two views.
     fn forward_at_once(&mut self, transactions: Vec<SignedTransaction>, out: &mut Outbox) {
-        for forward in self.forwards(transactions) {
-            if !self.view.is_active() || self.doubts_primary() {
+        if !self.view.is_active() || self.doubts_primary() {
+            for forward in self.forwards(transactions) {
                 out.broadcast(forward);
-            } else if self.primary() != self.me() {
+            }
+        } else if self.primary() != self.me() {
+            for forward in self.forwards(transactions) {
                 out.send(self.primary(), forward);
             }
         }
