@@ -6,8 +6,8 @@ use quorate_types::genesis::check_new_name;
 use quorate_types::text_file::is_control;
 use serde_json::json;
 
-/// Formats a name or address as one word. A name with white space or punctuation gets quotes, so
-/// that nobody can mistake it for a column, a line or a sentence that this program wrote.
+/// Formats a name or address as one word. Quotes a name that contains white space or punctuation.
+/// The quotes show a reader where the name ends and the text of this program continues.
 pub(crate) fn word(text: &str) -> String {
     let is_plain = |letter: char| letter.is_alphanumeric() || "-_.:/+@[]%".contains(letter);
     if text.is_empty() || text.chars().all(is_plain) {
@@ -19,7 +19,8 @@ pub(crate) fn word(text: &str) -> String {
     }
 }
 
-/// Checks a name that the user chooses for a ledger or member. Nobody can change the name later.
+/// Checks a name that the user chooses for a ledger or member. The ledger keeps this name
+/// permanently.
 pub(crate) fn check_new(name: &str) -> Result {
     check_new_name(name).map_err(|error| {
         Failure::input(error.to_string(), "other members must be able to read and type it")

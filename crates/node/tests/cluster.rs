@@ -206,8 +206,8 @@ async fn a_node_starts_with_an_address_for_a_member_that_has_yet_to_join() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peers_notice_that_two_nodes_use_the_keys_of_one_member() {
     let mut cluster = Cluster::new(3).await;
-    // Start duplicates of node0 and node3. Node0 dials all other members. Node3 dials nobody, and
-    // the other members dial only the original node3's address.
+    // Start duplicates of node0 and node3. Node0 dials all other members. Node3 dials no member.
+    // The other members dial only the original node3's address.
     for member in [0, 3] {
         let mut copy = cluster.config(member);
         copy.node.dir = cluster.directory.path().join(format!("copy{member}"));

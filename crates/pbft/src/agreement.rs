@@ -405,7 +405,7 @@ impl<S: Signer> Replica<S> {
     /// they are durable. Makes each new reservation long before the last one is used up. After a
     /// restart, a replica abstains in the slots that it had reserved. To keep that abstention
     /// short, it reserves only a few slots at a time, and not the whole window. In a one-member
-    /// cluster, the replica reserves nothing, because nobody waits for its votes.
+    /// cluster, no peer waits for votes, so the replica reserves no slots.
     pub(crate) fn reserve(&mut self, out: &mut Outbox) {
         const RESERVED_SLOTS: u64 = 32;
         if !self.view.is_active() || !self.can_vote() {

@@ -94,10 +94,10 @@ pub(crate) fn compute_reproposals(view_changes: &[Arc<ViewChange>]) -> Reproposa
 }
 
 /// V7: selects q VIEW-CHANGEs, this replica's own among them. This replica must hold every batch
-/// that the selection obliges it to propose again. A certificate whose batch nobody holds must not
-/// stop the cluster. So if a batch is missing, this function drops the VIEW-CHANGE with that
-/// certificate and tries another member's instead (F9). If that fails too, it returns the missing
-/// batches.
+/// that the selection obliges it to propose again. A certificate can name a batch that no member
+/// supplies. Such a certificate must not stop the cluster. So if a batch is missing, this function
+/// drops the VIEW-CHANGE with that certificate and tries another member's instead (F9). If that
+/// fails too, it returns the missing batches.
 pub(crate) fn select_view_changes(
     me: ReplicaId,
     candidates: &[Arc<ViewChange>],

@@ -129,8 +129,8 @@ impl Gateway {
         self.invalid_answers.load(Ordering::Relaxed)
     }
 
-    /// Sends a request. If the gateway refuses it because operators have made the ledger private,
-    /// sends it once more, with an access token.
+    /// Sends a request. The gateway demands an access token if operators have made the ledger
+    /// private. The client then repeats the request once, with a token.
     pub(crate) async fn call<T, F>(
         &self,
         timeout: Duration,

@@ -143,8 +143,8 @@ impl<'s, 'b> Draft<'s, 'b> {
         if is_taken { Err(Refusal::KeyInUse) } else { Ok(()) }
     }
 
-    /// Checks the name and the key of a new client or operator. Refuses a weak key, since anybody
-    /// could sign for it, and a malformed key, since nobody could.
+    /// Checks the name and the key of a new client or operator. Refuses weak and malformed keys. An
+    /// attacker could forge signatures for a weak key. A malformed key verifies no signature.
     fn check_new(&self, named: &NamedKey) -> Result<(), Refusal> {
         let is_long = named.name.len() > self.call.active.max_member_name_bytes;
         if named.name.is_empty() || is_long || has_controls(&named.name) {
