@@ -43,6 +43,8 @@ def test_health_follows_the_grpc_protocol(net: Net) -> None:
     with grpc.insecure_channel(address) as channel:
         check, watch = channel.unary_unary("/grpc.health.v1.Health/Check"), channel.unary_stream("/grpc.health.v1.Health/Watch")
         serving = b"\x08\x01"
+        # A node that has just entered an epoch serves only once its peers have answered.
+        assert serving in watch(b"", timeout=30, wait_for_ready=True)
         assert check(b"") == serving
         assert check(b"\x0a\x11quorate.v1.Ledger") == serving
         assert next(iter(watch(b""))) == serving
