@@ -3,10 +3,12 @@
 
 mod attack;
 mod clients;
+mod contents;
 mod elect;
 mod failover;
 mod functions;
 mod hot;
+mod keys;
 mod net;
 mod peers;
 mod plot;
@@ -19,6 +21,7 @@ mod soak;
 mod standard;
 mod table;
 mod verify;
+mod writers;
 
 use clap::{Args, Parser, Subcommand};
 use quorate_simulator::campaign::publish;
@@ -121,25 +124,11 @@ enum Command {
     },
     /// Fill ledgers with keys, and measure what may grow with their number: memory, starts, changes
     /// of members, checkpoints, backups, lists and transfers of the state
-    Size {
-        /// Numbers of keys to measure, each in a testnet of its own
-        #[arg(long, value_delimiter = ',', default_value = "100000", value_parser = clap::value_parser!(u64).range(1..))]
-        keys: Vec<u64>,
-        /// Bytes of each value
-        #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(..=200_000))]
-        size: u32,
-    },
+    Size(size::Plan),
+    /// Compare the throughput of writes to random keys in ledgers with few and with many keys
+    Keys(keys::Plan),
     /// Put a long load on a testnet, record memory and disk, and fail if the view changes
-    Soak {
-        #[arg(long, default_value_t = 600)]
-        seconds: u64,
-        /// Transactions per second, in an open loop
-        #[arg(long, default_value_t = 1_000)]
-        rate: u32,
-        /// Keep one core busy during the load
-        #[arg(long)]
-        busy: bool,
-    },
+    Soak(soak::Plan),
 }
 
 /// How many measurements to take, and how long each one lasts.
@@ -214,10 +203,10 @@ fn measure(options: &Options) -> Result<(), String> {
         Command::Peers { runs, clients, size } => {
             ("peers", peers::run(&program(options)?, runs, *clients, *size)?)
         }
-        Command::Size { keys, size } => ("size", size::run(&program(options)?, keys, *size as usize)?),
-        Command::Soak { seconds, rate, busy } => {
-            let name = if *busy { "busy" } else { "soak" };
-            (name, soak::run(&program(options)?, Duration::from_secs(*seconds), *rate, *busy)?)
+        Command::Size(plan) => ("size", size::run(&program(options)?, plan)?),
+        Command::Keys(plan) => ("keys", keys::run(&program(options)?, plan)?),
+        Command::Soak(plan) => {
+            (if plan.busy { "busy" } else { "soak" }, soak::run(&program(options)?, plan)?)
         }
     };
     print!("{text}");

@@ -1,6 +1,6 @@
 //! Runs a fresh testnet, puts a load on it, and verifies the ledgers afterwards.
 
-use crate::processes::Guard;
+use crate::processes::{Guard, Running};
 use crate::standard::Case;
 use quorate_client::{Client, Session};
 use quorate_crypto::Ed25519Signer;
@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::fmt;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
@@ -61,18 +61,21 @@ pub(crate) struct Load {
 /// How long a member may take to stop, or to start with a large state.
 const START_TIME_LIMIT: Duration = Duration::from_secs(300);
 
+/// The whole response to a GET request.
+fn get(api: SocketAddr, path: &str, limit: Duration) -> std::io::Result<String> {
+    let mut stream = TcpStream::connect(api)?;
+    stream.set_read_timeout(Some(limit))?;
+    write!(stream, "GET {path} HTTP/1.1\r\nHost: {api}\r\nConnection: close\r\n\r\n")?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer)?;
+    Ok(answer)
+}
+
 /// Whether the replica at `api` can take transactions. Sleeps briefly before it returns false.
-fn is_ready(api: SocketAddr) -> bool {
+pub(crate) fn is_ready(api: SocketAddr) -> bool {
     const INTERVAL: Duration = Duration::from_millis(2);
-    let ask = || -> std::io::Result<String> {
-        let mut stream = TcpStream::connect(api)?;
-        stream.set_read_timeout(Some(Duration::from_secs(1)))?;
-        write!(stream, "GET /readyz HTTP/1.1\r\nHost: {api}\r\nConnection: close\r\n\r\n")?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        Ok(answer)
-    };
-    let ready = ask().is_ok_and(|answer| answer.starts_with("HTTP/1.1 200"));
+    let ready =
+        get(api, "/readyz", Duration::from_secs(1)).is_ok_and(|answer| answer.starts_with("HTTP/1.1 200"));
     if !ready {
         std::thread::sleep(INTERVAL);
     }
@@ -125,6 +128,34 @@ impl Net<'_> {
         command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().map_err(|why| why.to_string())
     }
 
+    /// Starts a stopped member as a child of this thread. The supervisor does not know the child.
+    pub(crate) fn spawn_member(&self, member: usize) -> Result<Running, String> {
+        let log = std::fs::File::options().append(true).open(self.path(member, "node.log"));
+        let mut command = self.command(&["node", "run", "--with-parent", &std::process::id().to_string()]);
+        command.arg("--dir").arg(self.path(member, ""));
+        command.stdout(Stdio::null()).stderr(log.map_err(|why| why.to_string())?);
+        command.spawn().map(Running).map_err(|why| why.to_string())
+    }
+
+    /// The path of `name` in a member's directory.
+    pub(crate) fn path(&self, member: usize, name: &str) -> PathBuf {
+        self.place.path().join(format!("node{member}/{name}"))
+    }
+
+    /// Adds lines to the configuration of every member.
+    pub(crate) fn configure(&self, lines: &str) -> Result<(), String> {
+        (0..usize::from(self.members)).try_for_each(|member| {
+            let path = self.path(member, "quorate.toml");
+            let text = std::fs::read_to_string(&path).map_err(|why| why.to_string())?;
+            std::fs::write(&path, text + lines).map_err(|why| why.to_string())
+        })
+    }
+
+    /// A member's metrics, as text.
+    pub(crate) fn metrics(&self, member: usize) -> Result<String, String> {
+        get(self.api(member)?, "/metrics", START_TIME_LIMIT).map_err(|why| format!("member {member}: {why}"))
+    }
+
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(self.program);
         command
@@ -140,12 +171,19 @@ impl Net<'_> {
 
     /// Returns a client that signs with the testnet's client key.
     pub(crate) async fn client(&self) -> Result<Client, String> {
+        self.client_of(0..usize::from(self.members)).await
+    }
+
+    /// Returns a client that talks only to `members`.
+    pub(crate) async fn client_of(&self, members: impl IntoIterator<Item = usize>) -> Result<Client, String> {
+        let endpoints = members.into_iter().map(|member| self.api(member).map(|api| format!("http://{api}")));
+        let endpoints = endpoints.collect::<Result<Vec<_>, _>>()?;
         let place = self.place.path();
         let key = Ed25519Signer::read_file(&place.join("keys/client.pem"), None);
         let key = key.map_err(|why| why.to_string())?;
         let builder =
             Client::builder().genesis_file(place.join("genesis.toml")).map_err(|why| why.to_string())?;
-        let client = builder.connect().await.map_err(|why| why.to_string())?;
+        let client = builder.endpoints(endpoints).connect().await.map_err(|why| why.to_string())?;
         Ok(client.signing_as(key, Session::random()))
     }
 
@@ -154,6 +192,11 @@ impl Net<'_> {
         let status = self.run(&["testnet", "status", "."])?;
         let nodes = status["nodes"].as_array().ok_or("the testnet has no members")?;
         Ok(nodes.iter().map(|node| node["pid"].as_u64().and_then(|pid| u32::try_from(pid).ok())).collect())
+    }
+
+    /// The process id of a member that must be running.
+    pub(crate) fn pid(&self, member: usize) -> Result<u32, String> {
+        self.pids()?.get(member).copied().flatten().ok_or_else(|| format!("member {member} does not run"))
     }
 
     /// The address of a member's client API.
@@ -239,6 +282,12 @@ impl Net<'_> {
             matching.take(MAX_LINES).for_each(|line| found += &format!("node{member}  {line}\n"));
         }
         found
+    }
+
+    /// How many times a member has logged `event`.
+    pub(crate) fn count_logged(&self, member: usize, event: &str) -> usize {
+        let log = std::fs::read(self.path(member, "node.log")).unwrap_or_default();
+        String::from_utf8_lossy(&log).matches(event).count()
     }
 
     /// Waits until `condition` holds. Fails once `limit` has elapsed.

@@ -5,30 +5,13 @@ mod etcd;
 
 use crate::Runs;
 use crate::net::Net;
-use crate::processes::cpu_seconds;
 use crate::table::spread;
+use crate::writers::{Sample, load, put, signing};
 use etcd::{Etcd, NODES};
-use quorate_client::{Client, Outcome, Session};
-use quorate_crypto::Ed25519Signer;
 use std::fmt::Write as _;
 use std::path::Path;
-use std::time::{Duration, Instant};
-use tokio::task::JoinSet;
 
 const MEMBERS: u16 = 4;
-/// How many keys sign the transactions. Clients with the same key share one session.
-const KEYS: usize = 16;
-const WARM_UP: Duration = Duration::from_secs(1);
-
-/// The figures of one run.
-struct Sample {
-    writes_per_second: f64,
-    /// The median latency of a write, in milliseconds.
-    p50: f64,
-    p99: f64,
-    /// CPU seconds of all nodes per 1,000 writes.
-    cpu: f64,
-}
 
 /// Measures etcd and a ledger under load. `runs` sets the number and length of the measurements.
 ///
@@ -54,7 +37,7 @@ pub(crate) fn run(program: &Path, runs: &Runs, clients: usize, size: usize) -> R
     };
     let load_ledger = || {
         let write = |client: usize, number: u64| {
-            put(signing[client % signing.len()].clone(), key(client, number), value.clone())
+            put(signing[client % signing.len()].clone(), key(client, number).into_bytes(), value.clone())
         };
         runtime.block_on(load(clients, runs.duration(), &members, write))
     };
@@ -74,69 +57,6 @@ pub(crate) fn run(program: &Path, runs: &Runs, clients: usize, size: usize) -> R
     }
     net.verify_ledgers(&[0, 1, 2, 3])?;
     Ok(text(etcd.version(), &samples))
-}
-
-/// Clients that sign with different keys and share their connections.
-async fn signing(net: &Net<'_>) -> Result<Vec<Client>, String> {
-    let client = net.client().await?;
-    Ok((0..KEYS).map(|_| client.signing_as(Ed25519Signer::generate(), Session::random())).collect())
-}
-
-/// Sets a key, and verifies the receipt.
-async fn put(client: Client, key: String, value: Vec<u8>) -> Result<(), String> {
-    match client.kv().put(key, value).await {
-        Ok(Outcome::Committed(_)) => Ok(()),
-        other => Err(format!("a transaction did not commit: {other:?}")),
-    }
-}
-
-/// Runs `clients` clients, each of which sends one write at a time. `write` is called with the
-/// client's index and the write's sequence number.
-async fn load<F>(
-    clients: usize,
-    duration: Duration,
-    nodes: &[u32],
-    write: impl Fn(usize, u64) -> F,
-) -> Result<Sample, String>
-where
-    F: Future<Output = Result<(), String>> + Send + 'static,
-{
-    let cpu = || nodes.iter().map(|pid| cpu_seconds(*pid)).sum::<Result<f64, String>>();
-    let from = Instant::now() + WARM_UP;
-    let until = from + duration;
-    let (mut writes, mut numbers, mut latencies) = (JoinSet::new(), vec![0; clients], Vec::new());
-    let timed = |client: usize, work: F| async move {
-        let start = Instant::now();
-        work.await.map(|()| (client, start))
-    };
-    for client in 0..clients {
-        writes.spawn(timed(client, write(client, 0)));
-    }
-    let mut cpu_before = None;
-    while let Some(done) = writes.join_next().await {
-        let (client, start) = done.map_err(|why| why.to_string())??;
-        let now = Instant::now();
-        if now >= from && cpu_before.is_none() {
-            cpu_before = Some(cpu()?);
-        }
-        if start >= from && now <= until {
-            latencies.push(1_000.0 * (now - start).as_secs_f64());
-        }
-        if now < until {
-            numbers[client] += 1;
-            writes.spawn(timed(client, write(client, numbers[client])));
-        }
-    }
-    let count = latencies.len() as f64;
-    let used = cpu()? - cpu_before.ok_or("no write ended in time")?;
-    latencies.sort_by(f64::total_cmp);
-    let at = |percent: usize| latencies.get(percent * latencies.len() / 100).copied().unwrap_or(f64::NAN);
-    Ok(Sample {
-        writes_per_second: count / duration.as_secs_f64(),
-        p50: at(50),
-        p99: at(99),
-        cpu: 1_000.0 * used / count,
-    })
 }
 
 /// Takes one figure out of a sample.

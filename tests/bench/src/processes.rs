@@ -2,8 +2,10 @@
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::hint::black_box;
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -11,6 +13,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
+
+/// Bytes per MiB.
+pub(crate) const MIB: f64 = 1_048_576.0;
 
 /// A child process that is killed on drop.
 pub(crate) struct Running(pub(crate) Child);
@@ -66,15 +71,46 @@ fn status_mib(pid: u32, name: &str) -> Result<f64, String> {
     Ok(kib.ok_or_else(|| format!("the process status has no {name}"))? / 1_024.0)
 }
 
-/// How many MiB the thread named `thread` in process `pid` has written to files so far. Zero if
-/// there is no such thread.
-pub(crate) fn written_mib(pid: u32, thread: &str) -> Result<f64, String> {
-    let tasks = std::fs::read_dir(format!("/proc/{pid}/task")).map_err(|why| why.to_string())?;
-    let read = |path: PathBuf| std::fs::read_to_string(path).unwrap_or_default();
-    let named = tasks.flatten().find(|task| read(task.path().join("comm")).trim() == thread);
-    let io = named.map(|task| read(task.path().join("io"))).unwrap_or_default();
-    let bytes = io.lines().find_map(|line| line.strip_prefix("wchar: ")?.parse::<f64>().ok());
-    Ok(bytes.unwrap_or(0.0) / f64::from(1 << 20))
+/// The most resident memory that a process has had so far, in MiB.
+pub(crate) fn peak_mib(pid: u32) -> Result<f64, String> {
+    status_mib(pid, "VmHWM:")
+}
+
+/// How many MiB a process has read from files so far. Reads from the system's cache count too.
+pub(crate) fn read_mib(pid: u32) -> Result<f64, String> {
+    let path = format!("/proc/{pid}/io");
+    let io = std::fs::read_to_string(&path).map_err(|why| format!("{path}: {why}"))?;
+    let bytes = io.lines().find_map(|line| line.strip_prefix("rchar: ")?.parse::<f64>().ok());
+    Ok(bytes.ok_or_else(|| format!("{path} has no rchar"))? / MIB)
+}
+
+/// The size of the files in `directory`, in MiB. A removed file counts while process `pid` holds it
+/// open.
+pub(crate) fn occupied_mib(pid: u32, directory: &Path) -> f64 {
+    let directory = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
+    let descriptors = PathBuf::from(format!("/proc/{pid}/fd"));
+    let is_inside = |link: &PathBuf| link.read_link().is_ok_and(|file| file.starts_with(&directory));
+    // The process may reuse a descriptor at any time, so this function reads each link twice.
+    let open = entries(&descriptors).filter(is_inside);
+    let open = open.filter_map(|link| link.metadata().ok().filter(|_| is_inside(&link)));
+    let files = entries(&directory).filter_map(|file| file.metadata().ok()).chain(open);
+    let sizes: BTreeMap<u64, u64> = files.map(|file| (file.ino(), file.len())).collect();
+    sizes.values().sum::<u64>() as f64 / MIB
+}
+
+fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> {
+    std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path())
+}
+
+/// The size and path of each file in `directory` that has content and whose name has this `ending`.
+/// The largest file comes first.
+pub(crate) fn files(directory: &Path, ending: &str) -> Vec<(u64, PathBuf)> {
+    let named = entries(directory).filter(|path| path.to_string_lossy().ends_with(ending));
+    let sized = named.filter_map(|path| Some((path.metadata().ok()?.len(), path)));
+    let mut files: Vec<_> = sized.filter(|(size, _)| *size > 0).collect();
+    files.sort();
+    files.reverse();
+    files
 }
 
 /// Waits for `child` to exit. Returns the elapsed seconds and the child's peak resident memory in
@@ -88,7 +124,7 @@ pub(crate) fn peak(child: Child) -> Result<(f64, f64), String> {
     loop {
         // Once the process has ended, its status has no `VmHWM` line, so `peak` keeps its last
         // value.
-        peak = status_mib(child.0.id(), "VmHWM:").unwrap_or(peak);
+        peak = peak_mib(child.0.id()).unwrap_or(peak);
         match child.0.try_wait().map_err(|why| why.to_string())? {
             None => std::thread::sleep(INTERVAL),
             Some(status) if status.success() => return Ok((start.elapsed().as_secs_f64(), peak)),
@@ -105,7 +141,7 @@ pub(crate) fn disk_mib(directory: &Path) -> f64 {
         .flatten()
         .map(|entry| match entry.metadata() {
             Ok(data) if data.is_dir() => disk_mib(&entry.path()),
-            Ok(data) => data.len() as f64 / f64::from(1 << 20),
+            Ok(data) => data.len() as f64 / MIB,
             Err(_) => 0.0,
         })
         .sum()
@@ -113,8 +149,13 @@ pub(crate) fn disk_mib(directory: &Path) -> f64 {
 
 /// Kills a process with SIGKILL.
 pub(crate) fn kill_at_once(pid: u32) -> Result<(), String> {
+    send(pid, Signal::SIGKILL)
+}
+
+/// Sends a signal to a process.
+pub(crate) fn send(pid: u32, signal: Signal) -> Result<(), String> {
     let pid = i32::try_from(pid).map_err(|why| why.to_string())?;
-    kill(Pid::from_raw(pid), Signal::SIGKILL).map_err(|why| why.to_string())
+    kill(Pid::from_raw(pid), signal).map_err(|why| why.to_string())
 }
 
 /// A thread that keeps one core busy until it is dropped.

@@ -1,75 +1,88 @@
 //! Measures the costs that may grow with the number of keys: memory, startup, membership changes,
 //! checkpoints, backups, key listings and state transfer.
 
+mod checkpoints;
+mod checks;
+mod damage;
+mod every_key;
+mod ledger;
 mod load;
+mod migration;
+mod plan;
+mod reader;
+mod stall;
+mod start;
 
-use crate::net::Net;
-use crate::processes::{peak, resident_mib, written_mib};
-use crate::scrape::scrapes;
+pub(crate) use plan::Plan;
+
+use crate::processes::{disk_mib, peak, resident_mib};
 use crate::table::spread;
-use quorate_client::Client;
-use quorate_types::limits;
+use checkpoints::Checkpoints;
+use checks::Checks;
+use ledger::{CHANGED, Ledger, MEMBERS};
+use plan::Check;
 use std::fmt::Write as _;
 use std::path::Path;
-use std::time::{Duration, Instant};
-use tokio::runtime::Runtime;
-
-const MEMBERS: usize = 4;
-/// The benchmark rotates this member's cryptographic keys and removes its data directory.
-const CHANGED: usize = 3;
-/// The command-line options for signing as the operator.
-const AS_OPERATOR: [&str; 4] = ["--key", "keys/operator.pem", "--timeout", "60s"];
-/// How long one step may take with a large state.
-const STEP_LIMIT: Duration = Duration::from_secs(1_200);
-/// Members prune only whole block files. With small files, they can soon prune the blocks that
-/// filled the ledger with keys.
-const SMALL_BLOCK_FILES: &str = "\n[storage]\nblock-file-mib = 1\n";
-const FEW_BLOCKS: &str = "retain-blocks = 10\n";
+use std::time::Instant;
 
 /// A figure with its name.
 type Figure = (&'static str, f64);
 
-/// For each number in `keys`, fills a new testnet with that many keys and measures the testnet.
+/// For each number of keys in `plan`, fills a new testnet, measures it, and runs the checks on it.
 ///
 /// # Errors
-/// If a command fails, or a step takes too long.
-pub(crate) fn run(program: &Path, keys: &[u64], size: usize) -> Result<String, String> {
-    let columns = keys.iter().map(|count| measure(program, *count, size)).collect::<Result<Vec<_>, _>>()?;
-    Ok(text(keys, size, &columns))
+/// If a command or a check fails, or a step takes too long.
+pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
+    let (mut measured, mut columns, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+    for keys in &plan.keys {
+        let ledger = Ledger::start(program, plan, *keys)?;
+        let mut checks = Checks::new(&ledger);
+        match measure(&ledger, &mut checks) {
+            Ok(figures) => {
+                measured.push(*keys);
+                columns.push(figures);
+            }
+            Err(why) => checks.record("table", Err(why)),
+        }
+        failures.extend(checks.finish());
+    }
+    let text = text(&measured, plan.size as usize, &columns);
+    if failures.is_empty() {
+        return Ok(text);
+    }
+    print!("{text}");
+    Err(failures.join("\n"))
 }
 
-fn measure(program: &Path, keys: u64, size: usize) -> Result<Vec<Figure>, String> {
+fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, String> {
+    let (net, contents) = (&ledger.net, ledger.contents.get());
     let mut figures = Vec::new();
     let mut add = |name: &'static str, value: f64| {
-        eprintln!("{keys} keys: {name}: {value:.2}");
+        ledger.say(&format!("{name}: {value:.2}"));
         figures.push((name, value));
     };
-    let net = Net::new(program, u16::try_from(MEMBERS).expect("16 bits must be enough"))?;
-    configure(&net, SMALL_BLOCK_FILES)?;
-    net.run(&["testnet", "up", ".", "--detach"])?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|why| why.to_string())?;
-    let client = runtime.block_on(net.client())?.with_timeout(STEP_LIMIT);
-
-    let (before, start) = (Checkpoints::read(&net)?, Instant::now());
-    runtime.block_on(load::fill(&client, keys, size))?;
+    let (before, start) = (Checkpoints::read(net)?, Instant::now());
+    ledger.runtime.block_on(contents.fill(&ledger.client))?;
     add("filling, s", start.elapsed().as_secs_f64());
-    let (seconds, mib) = before.mean_until(&Checkpoints::read(&net)?);
+    let (seconds, mib) = before.mean_until(&Checkpoints::read(net)?);
     add("checkpoint while filling, s", seconds);
     add("checkpoint while filling, MiB written", mib);
-    store_state(&net, &runtime, &client)?;
-    let filled = Checkpoints::read(&net)?;
-    store_state(&net, &runtime, &client)?;
-    let (seconds, mib) = filled.mean_until(&Checkpoints::read(&net)?);
+    checkpoints::store_state(ledger)?;
+    let filled = Checkpoints::read(net)?;
+    checkpoints::store_state(ledger)?;
+    let (seconds, mib) = filled.mean_until(&Checkpoints::read(net)?);
     add("checkpoint after few changes, s", seconds);
     add("checkpoint after few changes, MiB written", mib);
     let resident = net.pids()?.into_iter().flatten().map(resident_mib).collect::<Result<Vec<_>, _>>()?;
     add("memory of a replica, MiB", spread(resident).0);
-    add("start until ready, s", net.restart(0)?);
+    add("start until ready, s", ledger.restart(0)?);
     // This step must precede all changes of members: a replica fetches no blocks of earlier epochs.
-    add("wiped member executes all blocks, s", refill(&net)?);
-    admit(&net, &runtime, &client)?;
-    add("pause at a change of members, s", pause(&net, &runtime, &client, (keys, size))?);
+    add("wiped member executes all blocks, s", ledger.refill()?);
+    ledger.admit()?;
+    // The members still have all blocks here, so the check notices a start that reads them.
+    checks.run(Check::Start, start::check);
+    checks.run(Check::Checkpoints, checkpoints::check);
+    add("pause at a change of members, s", ledger.pause(contents)?);
 
     let (seconds, mib) = peak(net.spawn(&["backup", "create", "copy", "--dir", "node0"])?)?;
     add("`backup create`, s", seconds);
@@ -82,134 +95,24 @@ fn measure(program: &Path, keys: u64, size: usize) -> Result<Vec<Figure>, String
 
     // The members prune the blocks that filled the ledger, so a wiped member cannot replay them and
     // must fetch the state.
-    configure(&net, FEW_BLOCKS)?;
-    (0..MEMBERS).try_for_each(|member| net.restart(member).map(drop))?;
-    while (0..CHANGED).any(|member| has_first_block(&net, member)) {
-        store_state(&net, &runtime, &client)?;
-    }
-    add("wiped member fetches the state, s", refill(&net)?);
+    net.configure("retain-blocks = 10\n")?;
+    (0..MEMBERS).try_for_each(|member| ledger.restart(member).map(drop))?;
+    let first_file = |member| net.path(member, &format!("data/blocks/{:016}.blk", 1));
+    ledger.prune(&(0..CHANGED).map(first_file).collect::<Vec<_>>())?;
+    add("wiped member fetches the state, s", ledger.refill()?);
     if net.logged(&["state_installed"]).is_empty() {
         return Err("the wiped member fetched no state".to_owned());
     }
+    let fresh_mib = disk_mib(&net.path(CHANGED, "data/state"));
+
+    checks.run(Check::Stall, stall::check);
+    checks.run(Check::EveryKey, every_key::check);
+    checks.run(Check::Damage, damage::check);
+    ledger.note_peaks();
     net.run(&["testnet", "down", "."])?;
-    (0..MEMBERS).try_for_each(|member| net.verify(member, &[]).map(drop))?;
+    checks.record("verify", (0..MEMBERS).try_for_each(|member| net.verify(member, &[]).map(drop)));
+    checks.run(Check::Migration, |ledger| migration::check(ledger, fresh_mib));
     Ok(figures)
-}
-
-/// Adds lines to the configuration of every member.
-fn configure(net: &Net<'_>, lines: &str) -> Result<(), String> {
-    (0..MEMBERS).try_for_each(|member| {
-        let path = net.place.path().join(format!("node{member}/quorate.toml"));
-        let text = std::fs::read_to_string(&path).map_err(|why| why.to_string())?;
-        std::fs::write(&path, text + lines).map_err(|why| why.to_string())
-    })
-}
-
-/// The checkpoints that the first member has stored so far.
-struct Checkpoints {
-    count: f64,
-    seconds: f64,
-    mib: f64,
-}
-
-impl Checkpoints {
-    fn read(net: &Net<'_>) -> Result<Self, String> {
-        let metrics = scrapes(net.place.path()).next().ok_or("the testnet has no members")?;
-        let sample = |what: &str| {
-            let name = format!("quorate_storage_fsync_duration_seconds_{what}{{file=\"state\"}} ");
-            let value = metrics.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok());
-            value.unwrap_or(0.0)
-        };
-        let pid = net.pids()?.first().copied().flatten().ok_or("the first member does not run")?;
-        Ok(Self { count: sample("count"), seconds: sample("sum"), mib: written_mib(pid, "checkpoint")? })
-    }
-
-    /// The mean duration and the mean MiB written per checkpoint, between the readings `self` and
-    /// `later`.
-    fn mean_until(&self, later: &Self) -> (f64, f64) {
-        let count = later.count - self.count;
-        ((later.seconds - self.seconds) / count, (later.mib - self.mib) / count)
-    }
-}
-
-/// Sends single small writes until the first member has stored a state that reflects all blocks
-/// executed before this call.
-fn store_state(net: &Net<'_>, runtime: &Runtime, client: &Client) -> Result<(), String> {
-    let executed = net.status_of(0, "executed")?;
-    net.wait_until("the state is stored", STEP_LIMIT, |net| {
-        let written = runtime.block_on(load::write(client, 64));
-        written.is_ok() && net.status_of(0, "stable").is_ok_and(|stable| stable >= executed)
-    })?;
-    // The member stores the state in the background, so it may not have finished yet.
-    let before = Checkpoints::read(net)?.count;
-    net.wait_until("the next state is stored", STEP_LIMIT, |net| {
-        let written = runtime.block_on(load::write(client, 64));
-        written.is_ok() && Checkpoints::read(net).is_ok_and(|now| now.count > before)
-    })
-}
-
-/// Rotates a member's cryptographic keys while one client writes. Returns the longest gap between
-/// commits.
-fn pause(net: &Net<'_>, runtime: &Runtime, client: &Client, filled: (u64, usize)) -> Result<f64, String> {
-    let epoch = net.status_of(0, "epoch")?;
-    let change = || {
-        let node = format!("node{CHANGED}");
-        net.run(&[&["member", "rotate", "--dir", &node], &AS_OPERATOR[..]].concat())?;
-        net.wait_until("all members vote in the next epoch", STEP_LIMIT, |net| {
-            // Pause between status requests, which cost the members CPU time.
-            std::thread::sleep(Duration::from_millis(100));
-            let epochs = net.statuses("epoch").unwrap_or_default();
-            epochs.iter().all(|now| *now > Some(epoch)) && net.run(&["status"]).is_ok()
-        })
-    };
-    let over = std::sync::atomic::AtomicBool::new(false);
-    std::thread::scope(|scope| {
-        let changed = scope.spawn(|| {
-            let changed = change();
-            over.store(true, std::sync::atomic::Ordering::Relaxed);
-            changed
-        });
-        let longest = runtime.block_on(load::longest_pause(client, filled, &over));
-        changed.join().unwrap_or_else(|_| Err("the thread that changes a member has panicked".to_owned()))?;
-        longest
-    })
-}
-
-/// Removes a member's data directory, and returns how many seconds the member then takes to catch
-/// up with the others.
-fn refill(net: &Net<'_>) -> Result<f64, String> {
-    let node = format!("node{CHANGED}");
-    net.stop(CHANGED)?;
-    let data = net.place.path().join(&node).join("data");
-    std::fs::remove_dir_all(&data).map_err(|why| format!("{}: {why}", data.display()))?;
-    net.run(&["node", "recover", "--dir", &node])?;
-    let (height, start) = (net.status_of(0, "executed")?, Instant::now());
-    net.run(&["testnet", "start", &CHANGED.to_string()])?;
-    net.wait_until("the wiped member has all blocks", STEP_LIMIT, |net| {
-        net.status_of(CHANGED, "executed").is_ok_and(|executed| executed >= height)
-    })?;
-    Ok(start.elapsed().as_secs_f64())
-}
-
-/// Lets a wiped member vote again.
-fn admit(net: &Net<'_>, runtime: &Runtime, client: &Client) -> Result<(), String> {
-    let node = format!("node{CHANGED}");
-    net.run(&[&["node", "recover", "--dir", &node], &AS_OPERATOR[..]].concat())?;
-    net.wait_until("the wiped member votes", STEP_LIMIT, |net| {
-        runtime.block_on(load::write(client, 64)).is_ok() && net.run(&["status"]).is_ok()
-    })
-}
-
-/// Whether a member still has block 1.
-fn has_first_block(net: &Net<'_>, member: usize) -> bool {
-    net.place.path().join(format!("node{member}/data/blocks/{:016}.blk", 1)).exists()
-}
-
-/// The largest number of keys that one transaction can set.
-fn keys_in_one(size: usize) -> usize {
-    const OVERHEAD: usize = 64;
-    let room = limits::MAX_TRANSACTION_BYTES as usize - 1_024;
-    (room / (size + OVERHEAD)).clamp(1, limits::MAX_OPERATIONS)
 }
 
 /// A table with a column for each number of keys.

@@ -1,17 +1,42 @@
 //! Measures memory and disk during a long load at a fixed rate. Fails if the view changes without a
 //! fault (V11).
 
+use crate::contents::Contents;
 use crate::net::Net;
 use crate::processes::{Spinner, disk_mib, resident_mib};
 use crate::table::spread;
-use serde_json::Value;
+use crate::writers::{at_rate, put, signing};
+use clap::Args;
+use serde_json::{Value, json};
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
+use tokio::runtime::Runtime;
 
 const MEMBERS: usize = 4;
 /// Roughly how many times a run samples memory and disk usage.
 const READING_COUNT: u32 = 120;
+/// With `--keys`, a member's memory must grow by less than this in the second half of a run.
+const MAX_GROWTH_MIB: f64 = 5.0;
+
+#[derive(Debug, Args)]
+pub(crate) struct Plan {
+    #[arg(long, default_value_t = 600)]
+    seconds: u64,
+    /// Transactions per second, in an open loop
+    #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..))]
+    rate: u32,
+    /// Keep one core busy during the load
+    #[arg(long)]
+    pub(crate) busy: bool,
+    /// Fill the ledger with this many keys first, and write to random ones. Fail if a replica's
+    /// memory grows by 5 MiB in the second half
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    keys: Option<u64>,
+    /// The replicas' `storage.cache-mib`
+    #[arg(long)]
+    cache_mib: Option<u32>,
+}
 
 /// Memory and disk usage of all members at one moment.
 struct Reading {
@@ -23,22 +48,36 @@ struct Reading {
     disk: Vec<f64>,
 }
 
-/// Loads a testnet with `rate` transactions per second for `duration`.
+/// Loads a testnet at a fixed rate.
 ///
 /// # Errors
-/// If a command fails, a view changed, or two ledgers differ at the end.
-pub(crate) fn run(program: &Path, duration: Duration, rate: u32, busy: bool) -> Result<String, String> {
+/// If a command fails, a view changed, memory grew too much, or two ledgers differ at the end.
+pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
+    let duration = Duration::from_secs(plan.seconds);
     let net = Net::new(program, u16::try_from(MEMBERS).expect("16 bits must be enough"))?;
+    if let Some(mib) = plan.cache_mib {
+        net.configure(&format!("\n[storage]\ncache-mib = {mib}\n"))?;
+    }
     net.run(&["testnet", "up", ".", "--detach"])?;
     let pids: Vec<u32> = net.pids()?.into_iter().flatten().collect();
     if pids.len() != MEMBERS {
         return Err("not all members run".to_owned());
     }
-    let (seconds, rate) = (format!("{}s", duration.as_secs()), rate.to_string());
+    let runtime = Runtime::new().map_err(|why| why.to_string())?;
+    let contents = plan.keys.map(|keys| Contents::new(keys, 100));
+    let mut first_view = 0;
+    if let Some(contents) = contents {
+        runtime.block_on(async { contents.fill(&net.client().await?).await })?;
+        first_view = net.view()?;
+    }
+    let (seconds, rate) = (format!("{}s", duration.as_secs()), plan.rate.to_string());
     let load = ["tx", "bench", "--floor", "-c", "64", "--keys", "16", "--rate", &rate, "-d", &seconds];
-    let spinner = busy.then(Spinner::start);
+    let spinner = plan.busy.then(Spinner::start);
     let (report, readings) = thread::scope(|scope| -> Result<_, String> {
-        let load = scope.spawn(|| net.run(&load));
+        let load = scope.spawn(|| match contents {
+            Some(contents) => runtime.block_on(write_random_keys(&net, contents, plan)),
+            None => net.run(&load),
+        });
         let (start, mut readings) = (Instant::now(), Vec::new());
         while !load.is_finished() {
             readings.push(read_usage(&net, &pids, start)?);
@@ -53,13 +92,41 @@ pub(crate) fn run(program: &Path, duration: Duration, rate: u32, busy: bool) -> 
     // Print the figures now, because verifying the ledgers takes minutes after a long run, and may
     // fail.
     eprintln!("{text}");
+    let grown: Vec<f64> = (0..MEMBERS).map(|member| growth(&readings, member)).collect();
+    eprintln!("growth of each member's memory in the second half, MiB: {grown:+.1?}");
     let members: Vec<usize> = (0..MEMBERS).collect();
     net.verify_ledgers(&members)?;
-    if view > 0 {
+    if view > first_view {
         let why = net.logged(&["suspected", "change to view"]);
         return Err(format!("the view changed without a fault, to {view}\n{why}"));
     }
+    if contents.is_some() && !grown.iter().all(|mib| *mib < MAX_GROWTH_MIB) {
+        return Err(format!("memory must grow by less than {MAX_GROWTH_MIB} MiB, but grew by {grown:+.1?}"));
+    }
     Ok(text)
+}
+
+/// Overwrites random keys at a fixed rate. Names the figures as `quorate tx bench` does.
+async fn write_random_keys(net: &Net<'_>, contents: Contents, plan: &Plan) -> Result<Value, String> {
+    let (clients, start) = (signing(net).await?, Instant::now());
+    let write = |number: usize| {
+        let (key, value) = contents.random_entry();
+        put(clients[number % clients.len()].clone(), key, value)
+    };
+    let committed = at_rate(plan.rate, Duration::from_secs(plan.seconds), write).await?;
+    let seconds = start.elapsed().as_secs_f64();
+    Ok(json!({ "committed": committed, "seconds": seconds, "throughput": committed as f64 / seconds }))
+}
+
+/// How many MiB a member's memory grew in the second half. Memory rises and falls with each
+/// checkpoint, so this function compares the means over the last sixth of each half.
+fn growth(readings: &[Reading], member: usize) -> f64 {
+    let mean_at_end = |half: &[Reading]| {
+        let count = half.len().div_ceil(6);
+        half.iter().rev().take(count).map(|reading| reading.resident[member]).sum::<f64>() / count as f64
+    };
+    let (first, second) = readings.split_at(readings.len() / 2);
+    mean_at_end(second) - mean_at_end(first)
 }
 
 fn read_usage(net: &Net<'_>, pids: &[u32], start: Instant) -> Result<Reading, String> {

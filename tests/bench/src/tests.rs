@@ -25,11 +25,21 @@ fn ledgers_with_few_and_many_clients_are_compared() {
 }
 
 #[test]
-#[ignore = "starts a testnet, and takes a minute"]
-fn everything_that_may_grow_is_measured() {
-    let table = size::run(&quorate(), &[2_000], 100).unwrap();
+fn everything_that_may_grow_is_measured_and_checked() {
+    let line = "bench size --keys 5000 --cache-mib 1 --checkpoint-every 16 --check --no-time-limits \
+                --stall-seconds 0 --settle-seconds 0 --kills 2 --checkpoints 3 --step-seconds 180";
+    let Command::Size(plan) = Options::parse_from(line.split(' ')).command else { panic!("{line}") };
+    let table = size::run(&quorate(), &plan).unwrap();
     println!("{table}");
     assert!(row(&table, "fetches the state").ends_with(" |") && !table.contains("NaN"), "{table}");
+}
+
+#[test]
+fn ledgers_with_few_and_many_keys_are_compared() {
+    let line = "bench keys --keys 10,100 --rounds 1 --seconds 1 --clients 4";
+    let Command::Keys(plan) = Options::parse_from(line.split(' ')).command else { panic!("{line}") };
+    let table = keys::run(&quorate(), &plan).unwrap();
+    assert!(row(&table, "| 100 keys |").ends_with(" % |"), "{table}");
 }
 
 #[test]

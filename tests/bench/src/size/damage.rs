@@ -1,0 +1,127 @@
+//! Checks that a replica with flipped bytes gives no wrong answer, and recovers without old blocks.
+
+use super::checkpoints;
+use super::checks::all;
+use super::ledger::{CHANGED, Ledger};
+use super::reader::Reader;
+use crate::contents::random_below;
+use crate::net::is_ready;
+use crate::processes::files;
+use quorate_client::ClientError;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+const BLOCKS: &str = "data/blocks";
+const STATE: &str = "data/state";
+/// How many keys the check reads where it expects no damage in the state.
+const SAMPLE: usize = 10_000;
+/// A member that exits more often than this after one damage does not recover.
+const MAX_EXITS: usize = 5;
+
+/// Damages one kind of file at a time, since the repair of one file would hide damage in another.
+pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
+    ledger.catch_up()?;
+    ledger.admit()?;
+    // The member's stored state must have the newest values, or it could rightly give older ones.
+    checkpoints::store_state(ledger)?;
+    let in_state = |ending| round(ledger, (STATE, ending), 1).map(drop);
+    all([in_blocks(ledger), in_state(".index"), in_state("checkpoint"), in_live_pages(ledger)])?;
+    ledger.advance()?;
+    ledger.catch_up()?;
+    ledger.until("all members vote", || Ok(ledger.net.run(&["status"]).is_ok()))
+}
+
+fn in_blocks(ledger: &Ledger<'_>) -> Result<(), String> {
+    for ending in [".places", ".blk"] {
+        ledger.fill_block_file()?;
+        ledger.catch_up()?;
+        round(ledger, (BLOCKS, ending), 1)?;
+    }
+    // The member need not notice a byte that no read touches, but `quorate verify` would later.
+    ledger.prune(&block_files(ledger))?;
+    ledger.catch_up().map(drop)
+}
+
+/// Flips more and more bytes until the member notices one. A byte in garbage has no effect.
+fn in_live_pages(ledger: &Ledger<'_>) -> Result<(), String> {
+    for flips in [1, 32, 1_024, 32_768] {
+        if round(ledger, (STATE, ".pages"), flips)? {
+            return Ok(());
+        }
+    }
+    Err("the member noticed no flipped byte in its pages".to_owned())
+}
+
+/// Flips bytes while the member is stopped, so that no cache hides them. Then reads through the
+/// member until it is healthy. Returns whether the member logged damage.
+fn round(ledger: &Ledger<'_>, (folder, ending): (&str, &str), flips: usize) -> Result<bool, String> {
+    let net = &ledger.net;
+    let (height, api) = (ledger.height()?, net.api(CHANGED)?);
+    ledger.stop(CHANGED)?;
+    let event = if folder == STATE { "state_damaged" } else { "blocks_damaged" };
+    let before = net.count_logged(CHANGED, event);
+    let noticed = || net.count_logged(CHANGED, event) > before;
+    let place = flip(&net.path(CHANGED, folder), ending, flips)?;
+    let (mut reader, mut exits, start) = (Reader::new(ledger, CHANGED), 0, Instant::now());
+    ledger.revive(CHANGED)?;
+    let recovered = ledger.until("the member is healthy", || {
+        exits += usize::from(ledger.revive(CHANGED)?);
+        if exits > MAX_EXITS {
+            return Err(format!("the member exited {exits} times"));
+        }
+        // Even a member that is not ready must give no wrong answer.
+        let was_ready = is_ready(api);
+        let is_searching = was_ready && folder == STATE && !noticed();
+        Ok(reader.read(if is_searching { usize::MAX } else { SAMPLE })?
+            && was_ready
+            && (folder == STATE || read_blocks(ledger, height)?)
+            && ledger.has_executed(CHANGED, height)
+            && is_ready(api))
+    });
+    recovered.map_err(|why| format!("{place}: {why} (last error of a read: {:?})", reader.error))?;
+    let (noticed, keys, took) = (noticed(), reader.done, start.elapsed());
+    ledger.say(&format!(
+        "damage: {place}: {event}: {noticed}, exits: {exits}, right values: {keys}, healthy in {took:.1?}"
+    ));
+    Ok(noticed)
+}
+
+/// Flips `count` random bytes in the files with this `ending`, beginning with the largest file.
+/// Returns a description.
+fn flip(directory: &Path, ending: &str, count: usize) -> Result<String, String> {
+    let mut last = None;
+    for (size, path) in files(directory, ending).iter().cycle().take(count) {
+        let (at, mut byte) = (random_below(*size), [0]);
+        let flipped = std::fs::File::options().read(true).write(true).open(path).and_then(|file| {
+            file.read_exact_at(&mut byte, at)?;
+            file.write_all_at(&[!byte[0]], at)
+        });
+        flipped.map_err(|why| format!("{}: {why}", path.display()))?;
+        let name = path.file_name().unwrap_or_default().display();
+        last = Some(format!("{count} flipped, last at byte {at} of {size} in {name}"));
+    }
+    last.ok_or_else(|| format!("{} has no file *{ending}", directory.display()))
+}
+
+fn block_files(ledger: &Ledger<'_>) -> Vec<PathBuf> {
+    files(&ledger.net.path(CHANGED, BLOCKS), ".blk").into_iter().map(|(_, path)| path).collect()
+}
+
+/// Reads the member's blocks up to `last`. Returns false if the member gave no answer.
+///
+/// # Errors
+/// If the member sends a block that does not verify.
+fn read_blocks(ledger: &Ledger<'_>, last: u64) -> Result<bool, String> {
+    let Ok(client) = ledger.client_of([CHANGED]) else { return Ok(false) };
+    let first = block_files(ledger).iter().filter_map(|path| path.file_stem()?.to_str()?.parse().ok()).min();
+    let Some(first) = first else { return Ok(true) };
+    for height in first..=last {
+        match ledger.runtime.block_on(client.block(height)) {
+            Ok(_) | Err(ClientError::NotFound(_)) => {}
+            Err(wrong @ ClientError::BadAnswer { .. }) => return Err(format!("block {height}: {wrong}")),
+            Err(_) => return Ok(false),
+        }
+    }
+    Ok(true)
+}

@@ -1,0 +1,77 @@
+//! The options of `quorate-bench size`.
+
+use crate::at_least_one;
+use clap::{Args, ValueEnum, value_parser};
+use std::time::Duration;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Check {
+    /// A start and a change of members are quick, and read less than a tenth of the state's files
+    /// (or 64 MiB, if that is more)
+    Start,
+    /// Checkpoints after ten changed keys write less than 1 MB on average
+    Checkpoints,
+    /// While a fetching peer is frozen, the state's files at most double (or grow by 48 MiB, if
+    /// that is more)
+    Stall,
+    /// After a client has changed and read every key, memory is within cache and floor
+    EveryKey,
+    /// A replica with a flipped byte gives no wrong answer, and recovers
+    Damage,
+    /// A migration that is killed many times ends with the certified state root
+    Migration,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Plan {
+    /// Numbers of keys to measure, each in a testnet of its own
+    #[arg(long, value_delimiter = ',', default_value = "100000", value_parser = value_parser!(u64).range(1..))]
+    pub(super) keys: Vec<u64>,
+    /// Bytes of each value
+    #[arg(long, default_value_t = 100, value_parser = value_parser!(u32).range(..=200_000))]
+    pub(super) size: u32,
+    /// The replicas' `storage.cache-mib`
+    #[arg(long, default_value_t = 128)]
+    pub(super) cache_mib: u32,
+    /// Blocks between checkpoints
+    #[arg(long, default_value_t = 128)]
+    pub(super) checkpoint_every: u64,
+    /// Give up on a step after this many seconds
+    #[arg(long, default_value_t = 3_600)]
+    step_seconds: u64,
+    /// Also run the checks that --only lists. Fail at the end if a check failed, or if a replica's
+    /// memory reached 1 GB
+    #[arg(long)]
+    pub(super) check: bool,
+    /// Run only these checks
+    #[arg(long, value_delimiter = ',', requires = "check")]
+    only: Vec<Check>,
+    /// Let `start` print its times without checking them
+    #[arg(long, requires = "check")]
+    pub(super) no_time_limits: bool,
+    /// How long `start` waits before it counts the bytes that the replicas have read
+    #[arg(long, default_value_t = 60, requires = "check")]
+    pub(super) settle_seconds: u64,
+    /// How many checkpoints `checkpoints` measures
+    #[arg(long, default_value_t = 100, value_parser = at_least_one, requires = "check")]
+    pub(super) checkpoints: usize,
+    /// How long `stall` freezes the peer at least. The peer stays frozen until all keys changed
+    #[arg(long, default_value_t = 600, requires = "check")]
+    pub(super) stall_seconds: u64,
+    /// How much memory `every-key` allows a replica beside its cache
+    #[arg(long, default_value_t = 260, requires = "check")]
+    pub(super) floor_mib: u32,
+    /// How many kills must land inside a migration
+    #[arg(long, default_value_t = 100, value_parser = at_least_one, requires = "check")]
+    pub(super) kills: usize,
+}
+
+impl Plan {
+    pub(super) fn wants(&self, check: Check) -> bool {
+        self.check && (self.only.is_empty() || self.only.contains(&check))
+    }
+
+    pub(super) fn step_limit(&self) -> Duration {
+        Duration::from_secs(self.step_seconds)
+    }
+}

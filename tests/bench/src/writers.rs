@@ -1,0 +1,110 @@
+//! Sends single writes from many clients, in a closed loop or at a fixed rate.
+
+use crate::net::Net;
+use crate::processes::cpu_seconds;
+use quorate_client::{Client, Outcome, Session};
+use quorate_crypto::Ed25519Signer;
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+
+/// How many keys sign the transactions. Clients with the same key share one session.
+const KEYS: usize = 16;
+const WRITE_LIMIT: Duration = Duration::from_secs(60);
+const WARM_UP: Duration = Duration::from_secs(1);
+
+/// The figures of one run.
+pub(crate) struct Sample {
+    pub(crate) writes_per_second: f64,
+    /// The median latency of a write, in milliseconds.
+    pub(crate) p50: f64,
+    pub(crate) p99: f64,
+    /// CPU seconds of all nodes per 1,000 writes.
+    pub(crate) cpu: f64,
+}
+
+/// Clients that sign with different keys and share their connections.
+pub(crate) async fn signing(net: &Net<'_>) -> Result<Vec<Client>, String> {
+    let client = net.client().await?.with_timeout(WRITE_LIMIT);
+    Ok((0..KEYS).map(|_| client.signing_as(Ed25519Signer::generate(), Session::random())).collect())
+}
+
+/// Sets a key, and verifies the receipt.
+pub(crate) async fn put(client: Client, key: Vec<u8>, value: Vec<u8>) -> Result<(), String> {
+    match client.kv().put(key, value).await {
+        Ok(Outcome::Committed(_)) => Ok(()),
+        other => Err(format!("a transaction did not commit: {other:?}")),
+    }
+}
+
+/// Runs `clients` clients, each of which sends one write at a time. `write` is called with the
+/// client's index and the write's sequence number.
+pub(crate) async fn load<F>(
+    clients: usize,
+    duration: Duration,
+    nodes: &[u32],
+    write: impl Fn(usize, u64) -> F,
+) -> Result<Sample, String>
+where
+    F: Future<Output = Result<(), String>> + Send + 'static,
+{
+    let cpu = || nodes.iter().map(|pid| cpu_seconds(*pid)).sum::<Result<f64, String>>();
+    let from = Instant::now() + WARM_UP;
+    let until = from + duration;
+    let (mut writes, mut numbers, mut latencies) = (JoinSet::new(), vec![0; clients], Vec::new());
+    let timed = |client: usize, work: F| async move {
+        let start = Instant::now();
+        work.await.map(|()| (client, start))
+    };
+    for client in 0..clients {
+        writes.spawn(timed(client, write(client, 0)));
+    }
+    let mut cpu_before = None;
+    while let Some(done) = writes.join_next().await {
+        let (client, start) = done.map_err(|why| why.to_string())??;
+        let now = Instant::now();
+        if now >= from && cpu_before.is_none() {
+            cpu_before = Some(cpu()?);
+        }
+        if start >= from && now <= until {
+            latencies.push(1_000.0 * (now - start).as_secs_f64());
+        }
+        if now < until {
+            numbers[client] += 1;
+            writes.spawn(timed(client, write(client, numbers[client])));
+        }
+    }
+    let count = latencies.len() as f64;
+    let used = cpu()? - cpu_before.ok_or("no write ended in time")?;
+    latencies.sort_by(f64::total_cmp);
+    let at = |percent: usize| latencies.get(percent * latencies.len() / 100).copied().unwrap_or(f64::NAN);
+    Ok(Sample {
+        writes_per_second: count / duration.as_secs_f64(),
+        p50: at(50),
+        p99: at(99),
+        cpu: 1_000.0 * used / count,
+    })
+}
+
+/// Starts `rate` writes per second for `duration`, or fewer if the ledger cannot keep up. Passes
+/// each write's sequence number to `write`. Returns how many writes committed.
+pub(crate) async fn at_rate<F>(
+    rate: u32,
+    duration: Duration,
+    write: impl Fn(usize) -> F,
+) -> Result<usize, String>
+where
+    F: Future<Output = Result<(), String>> + Send + 'static,
+{
+    const IN_FLIGHT: usize = 1_024;
+    let (mut writes, mut count, start) = (JoinSet::new(), 0, tokio::time::Instant::now());
+    while start.elapsed() < duration || !writes.is_empty() {
+        if start.elapsed() < duration && writes.len() < IN_FLIGHT {
+            writes.spawn(write(count));
+            count += 1;
+            tokio::time::sleep_until(start + Duration::from_secs_f64(count as f64 / f64::from(rate))).await;
+        } else if let Some(done) = writes.join_next().await {
+            done.map_err(|why| why.to_string())??;
+        }
+    }
+    Ok(count)
+}
