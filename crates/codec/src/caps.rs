@@ -5,7 +5,7 @@
 
 use quorate_types::{
     BaseProof, BlockCertificate, Members, Message, NewView, Notice, Parameters, PreparedCertificate,
-    Statement, ViewChange, limits,
+    StateSlice, Statement, ViewChange, limits,
 };
 
 /// The caps derived from the ledger's parameters and an epoch's membership.
@@ -60,6 +60,17 @@ impl Caps {
         caps
     }
 
+    /// How many bytes of encoded leaves fit into a [`Message::StateLeaves`].
+    pub fn part_bytes(&self) -> usize {
+        // The variant, the height and the index take 16 bytes.
+        self.frame - 16 - LENGTH_BYTES
+    }
+
+    /// How many bytes of encoded leaves fit into a [`Message::StateSlice`] with the longest proof.
+    pub fn slice_bytes(&self) -> usize {
+        self.part_bytes() - 32 - LENGTH_BYTES - 32 * StateSlice::MAX_DEPTH
+    }
+
     /// Whether all lists of a message are within their caps.
     pub(crate) fn admit(&self, message: &Message) -> bool {
         match message {
@@ -84,6 +95,7 @@ impl Caps {
             }
             // The cap on the whole message is enough to limit the keys and values in it.
             Message::StateLeaves(_) => true,
+            Message::StateSlice(slice) => slice.siblings.len() <= StateSlice::MAX_DEPTH,
         }
     }
 

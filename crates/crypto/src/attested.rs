@@ -356,6 +356,7 @@ impl Attested for Message {
                 CheckedMessage::StateParts(state)
             }
             Message::StateLeaves(leaves) => CheckedMessage::StateLeaves(leaves),
+            Message::StateSlice(slice) => CheckedMessage::StateSlice(slice),
         })
     }
 }

@@ -5,7 +5,7 @@ use crate::verify::Verified;
 use quorate_types::{
     BaseProof, Block, BlockCertificate, CertifiedBlock, CommitCertificate, Digest, Epoch, Header, Message,
     NewView, Notice, PreparedCertificate, Proposal, Reservation, SignedStatement, StateLeaves, StateParts,
-    View, ViewChange,
+    StateSlice, View, ViewChange,
 };
 use std::sync::Arc;
 
@@ -46,6 +46,8 @@ pub enum CheckedMessage {
     /// The keys and values of one part of a state. They are not checked yet: the check needs the
     /// list of the state's parts.
     StateLeaves(Box<StateLeaves>),
+    /// A slice of a part of a state. Its check needs the list of the state's parts too.
+    StateSlice(Box<StateSlice>),
 }
 
 impl CheckedMessage {
@@ -69,6 +71,7 @@ impl CheckedMessage {
             Self::Notice(notice) => Message::Notice(notice.clone()),
             Self::StateParts(state) => Message::StateParts(state.clone()),
             Self::StateLeaves(leaves) => Message::StateLeaves(leaves.clone()),
+            Self::StateSlice(slice) => Message::StateSlice(slice.clone()),
         }
     }
 }

@@ -2,7 +2,7 @@
 //! clients.
 
 use crate::recent_blocks::Outcome;
-use quorate_ledger::{Fetched, TransferRecord};
+use quorate_ledger::{StateProof, TransferRecord};
 use quorate_pbft::Effect;
 use quorate_types::{ErrorCode, Message};
 
@@ -26,10 +26,11 @@ pub enum Action {
     /// this action.
     Core(Effect),
     /// Once all earlier slots are executed, durably replace the executed state with the fetched
-    /// state. Then report [`crate::Event::Installed`].
-    Install(Box<Fetched>),
-    /// Store the record if possible, so that the state transfer can resume after a restart without
-    /// fetching the same parts again.
+    /// state. Then report [`crate::Event::Installed`]. The stored records hold the leaves of the
+    /// state. The host issues no further record until it gets that event.
+    Install(Box<StateProof>),
+    /// Store the record before performing any later action. The records are the only copy of the
+    /// fetched leaves, so the process must stop if the write fails.
     KeepTransfer(TransferRecord),
     /// Send `answer` to the waiting client that `token` identifies.
     Answer { token: u64, answer: Answer },
@@ -69,7 +70,8 @@ impl Class {
             | Message::Batch(_)
             | Message::Block(_)
             | Message::StateParts(_)
-            | Message::StateLeaves(_) => Self::Bulk,
+            | Message::StateLeaves(_)
+            | Message::StateSlice(_) => Self::Bulk,
         }
     }
 }

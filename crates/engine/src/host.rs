@@ -10,7 +10,7 @@ use crate::recent_blocks::{Outcome, RecentBlocks};
 use crate::transfer::{Taken, Transfer};
 use crate::waiting_clients::WaitingClients;
 use quorate_crypto::{CheckedMessage, HashedTransaction, Signer, Verified};
-use quorate_ledger::{Admission, AdmissionControl, ExecutedBlock, Fetched};
+use quorate_ledger::{Admission, AdmissionControl, ExecutedBlock, StateProof};
 use quorate_pbft::{
     Config, Effect, Ignored, Input, Installed, Outbox, Recovered, Replica, ReplicaStatus, Verdict, Waits,
 };
@@ -129,8 +129,8 @@ pub struct Host<S> {
     waiting: WaitingClients,
     peers: PeerHealth,
     transfer: Transfer,
-    /// A fetched state that is not installed yet.
-    fetched: Option<Box<Fetched>>,
+    /// The proof of a fetched state that is not installed yet.
+    fetched: Option<Box<StateProof>>,
 }
 
 /// How far ahead the host sets its next deadline when nothing is pending.
@@ -167,6 +167,7 @@ impl<S: Signer> Host<S> {
         match event {
             Event::Message { from, message } => self.on_message(now, from, message, &mut output),
             Event::PeerUp(peer) => {
+                self.transfer.reconnected(peer);
                 self.peers.connected(peer, true, now.monotonic);
                 self.input(now, Input::PeerConnected { peer }, &mut output);
             }
@@ -245,13 +246,16 @@ impl<S: Signer> Host<S> {
             CheckedMessage::Notice(Notice::Pong { number }) => {
                 self.peers.pong(from, *number, now.monotonic);
             }
-            CheckedMessage::StateParts(_) | CheckedMessage::StateLeaves(_) => {
+            CheckedMessage::StateParts(_)
+            | CheckedMessage::StateLeaves(_)
+            | CheckedMessage::StateSlice(_) => {
                 self.prove_checkpoint(now, from, &message, output);
                 let above = self.above_stable_checkpoint(&message).is_some();
                 let taken = match message.into_inner() {
                     CheckedMessage::StateParts(_) if above => Taken::Unasked,
                     CheckedMessage::StateParts(parts) => self.transfer.take_parts(from, *parts),
                     CheckedMessage::StateLeaves(leaves) => self.transfer.take_leaves(from, *leaves),
+                    CheckedMessage::StateSlice(slice) => self.transfer.take_slice(from, *slice),
                     _ => Taken::Unasked,
                 };
                 output.verdict = Some(match taken {

@@ -38,6 +38,7 @@ pub fn is_useful(status: &ReplicaStatus, message: &Message) -> bool {
         Message::Block(block) => block.block.header.height > status.certified,
         Message::StateParts(state) => state.header.height > status.executed,
         Message::StateLeaves(leaves) => leaves.height > status.executed,
+        Message::StateSlice(slice) => slice.height > status.executed,
         Message::ViewChange(_)
         | Message::Batch(_)
         | Message::Forward(_)

@@ -2,11 +2,11 @@
 //! peers have removed the blocks that led to the state (T1, T2). This file decides which peer to
 //! ask for which part, and processes the answers.
 
-use quorate_crypto::CheckedMessage;
-use quorate_ledger::{Assembly, Fetched, PartLeaves, TransferRecord};
+use quorate_ledger::{Assembly, ResumedTransfer, StateProof, TransferRecord};
 use quorate_types::probes::hit;
 use quorate_types::{
     BlockCertificate, Fetch, Header, Message, Monotonic, Notice, ReplicaId, Seq, StateLeaves, StateParts,
+    StateSlice,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -48,6 +48,12 @@ pub(crate) struct Transfer {
     parts_asked: Option<(ReplicaId, Monotonic)>,
     /// For each part, the peer that was asked for its leaves, and when.
     leaves_asked: BTreeMap<usize, (ReplicaId, Monotonic)>,
+    /// For each requested part, the peer whose turn it is, and when the turn began. A turn lasts
+    /// for one timeout, so a peer that sends tiny slices slowly cannot hold on to a part.
+    turns: BTreeMap<usize, (ReplicaId, Monotonic)>,
+    /// Peers that have shown that they serve slices. Other peers may take a request for a slice as
+    /// an invalid message.
+    slicing: BTreeSet<ReplicaId>,
     /// Peers that sent something false.
     liars: BTreeSet<ReplicaId>,
     /// Peers that did not answer in time. They may have moved on to a later state.
@@ -102,18 +108,39 @@ impl Transfer {
     ) {
         let Some(target) = &self.target else { return };
         let height = target.assembly.height();
-        let open: Vec<usize> =
-            target.assembly.missing().filter(|index| !self.leaves_asked.contains_key(index)).collect();
-        for index in open {
-            if self.leaves_asked.len() >= MAX_PARALLEL_PARTS {
-                return;
-            }
-            let silent = self.silent.clone();
-            let Some(peer) = self.next_peer(peers, &silent) else { return };
+        let open = target.assembly.missing().filter(|(index, _)| !self.leaves_asked.contains_key(index));
+        let open: Vec<_> = open.take(MAX_PARALLEL_PARTS - self.leaves_asked.len()).collect();
+        for (index, from) in open {
+            let Some(peer) = self.peer_for(index, now, peers) else { return };
             self.leaves_asked.insert(index, (peer, now));
-            let number = u32::try_from(index).unwrap_or(u32::MAX);
-            asking.push((peer, fetch(Fetch::StateLeaves { height, index: number })));
+            let index = u32::try_from(index).unwrap_or(u32::MAX);
+            let request = if self.slicing.contains(&peer) {
+                Fetch::StateSlice { height, index, from }
+            } else {
+                Fetch::StateLeaves { height, index }
+            };
+            asking.push((peer, fetch(request)));
         }
+    }
+
+    /// The peer whose turn it is to send part `index`.
+    fn peer_for(&mut self, index: usize, now: Monotonic, peers: &[ReplicaId]) -> Option<ReplicaId> {
+        if let Some((peer, began)) = self.turns.get(&index)
+            && now < began.plus(self.answer_timeout())
+            && peers.contains(peer)
+            && !self.liars.contains(peer)
+            && !self.silent.contains(peer)
+        {
+            return Some(*peer);
+        }
+        let peer = self.next_peer(peers, &self.silent.clone())?;
+        self.turns.insert(index, (peer, now));
+        Some(peer)
+    }
+
+    /// Forgets whether `peer` serves slices. The peer may have restarted with another release.
+    pub(crate) fn reconnected(&mut self, peer: ReplicaId) {
+        self.slicing.remove(&peer);
     }
 
     /// The next peer that has sent nothing false and is not in `but`.
@@ -156,7 +183,7 @@ impl Transfer {
         }
         let StateParts { header, certificate, parts } = parts;
         let assembly = match self.target.take() {
-            // Keeps the leaves of parts that are the same in the later state.
+            // Keeps the parts that are the same in the later state.
             Some(Target { mut assembly, .. }) if header.height > assembly.height() => {
                 hit("a transfer goes on with a later state");
                 assembly.retarget(&header, parts).map(|()| assembly)
@@ -176,29 +203,63 @@ impl Transfer {
         };
         self.overdue = self.overdue.saturating_sub(1);
         self.leaves_asked.clear();
+        self.turns.clear();
         self.silent.clear();
         let target = Target { header, certificate, assembly, source: Some(from), others: BTreeSet::new() };
-        self.records.push(TransferRecord::Begin(target.messages()));
+        self.records.push(target.beginning());
         self.target = Some(target);
         Taken::Used
     }
 
     /// Handles the leaves of one part, sent by `from`.
     pub(crate) fn take_leaves(&mut self, from: ReplicaId, leaves: StateLeaves) -> Taken {
-        let StateLeaves { height, index, leaves } = leaves;
-        let index = usize::try_from(index).unwrap_or(usize::MAX);
-        let Some(target) = self.target.as_mut().filter(|target| target.assembly.height() == height) else {
-            return Taken::Unasked;
-        };
-        if self.leaves_asked.get(&index).is_none_or(|(peer, _)| *peer != from) {
-            return Taken::Unasked;
-        }
-        self.leaves_asked.remove(&index);
-        if target.assembly.accept(index, leaves.clone()).is_ok() {
-            self.overdue = self.overdue.saturating_sub(1);
-            self.records.push(TransferRecord::Add(leaves_message(height, index, leaves)));
+        let too_large = leaves.too_large_part();
+        let index = too_large.unwrap_or(leaves.index) as usize;
+        let Some(assembly) = self.awaiting(from, leaves.height, index) else { return Taken::Unasked };
+        if too_large.is_some() {
+            self.slicing.insert(from);
+            self.leaves_asked.remove(&index);
             return Taken::Used;
         }
+        match assembly.accept(index, &leaves.leaves) {
+            Ok(()) => self.keep(index, Message::StateLeaves(Box::new(leaves))),
+            Err(_) => self.reject(from),
+        }
+    }
+
+    /// Handles a slice of one part, sent by `from`.
+    pub(crate) fn take_slice(&mut self, from: ReplicaId, slice: StateSlice) -> Taken {
+        let index = slice.index as usize;
+        let Some(assembly) = self.awaiting(from, slice.height, index) else { return Taken::Unasked };
+        // A correct peer's late answer to an earlier request has another cursor.
+        if assembly.cursor(index) != Some(slice.from) {
+            return Taken::Unasked;
+        }
+        if assembly.accept_slice(&slice).is_err() {
+            return self.reject(from);
+        }
+        hit("a part of a state comes in slices");
+        self.keep(index, Message::StateSlice(Box::new(slice)))
+    }
+
+    /// The assembly, if the host waits for `from` to send part `index` of the state at `height`.
+    fn awaiting(&mut self, from: ReplicaId, height: Seq, index: usize) -> Option<&mut Assembly> {
+        let (asked, _) = self.leaves_asked.get(&index)?;
+        let assembly = &mut self.target.as_mut()?.assembly;
+        (*asked == from && assembly.height() == height).then_some(assembly)
+    }
+
+    /// Records a verified answer for part `index`.
+    fn keep(&mut self, index: usize, answer: Message) -> Taken {
+        self.leaves_asked.remove(&index);
+        self.overdue = self.overdue.saturating_sub(1);
+        self.records.push(TransferRecord::Add(answer));
+        Taken::Used
+    }
+
+    /// Notes that the leaves of `from` contradict the list of parts.
+    fn reject(&mut self, from: ReplicaId) -> Taken {
+        let Some(target) = &mut self.target else { return Taken::Unasked };
         hit("a part of a state is a lie");
         self.liars.insert(from);
         self.leaves_asked.retain(|_, (peer, _)| *peer != from);
@@ -219,46 +280,29 @@ impl Transfer {
         self.liars.retain(|peer| !others.contains(peer));
         self.liars.extend(source);
         self.leaves_asked.clear();
+        self.turns.clear();
         self.silent.clear();
         self.records.push(TransferRecord::End);
     }
 
-    /// If all parts have arrived, ends the transfer and returns the complete state.
-    pub(crate) fn finish(&mut self) -> Option<Fetched> {
-        let target = self.target.take()?;
-        match target.assembly.finish() {
-            Ok(state) => {
-                // The host keeps the records of the transfer until the state is installed.
-                *self = Self { records: std::mem::take(&mut self.records), ..Self::default() };
-                Some(Fetched { header: target.header, certificate: target.certificate, state })
-            }
-            Err(assembly) => {
-                self.target = Some(Target { assembly, ..target });
-                None
-            }
+    /// If all parts have arrived, ends the transfer and returns the proof of the state.
+    pub(crate) fn finish(&mut self) -> Option<StateProof> {
+        let mut target = self.target.take_if(|target| target.assembly.is_complete())?;
+        if target.assembly.reset_if_spoiled() {
+            self.records.push(target.beginning());
+            self.target = Some(target);
+            return None;
         }
+        // The host keeps the records of the transfer until the state is installed.
+        *self = Self { records: std::mem::take(&mut self.records), ..Self::default() };
+        Some(StateProof { header: target.header, certificate: target.certificate })
     }
 
-    /// Continues a transfer from the records that a host kept before a restart. Stored leaves can
-    /// be used only if the list of parts was stored too.
-    pub(crate) fn resume(&mut self, kept: Vec<CheckedMessage>) {
-        let mut leaves = Vec::new();
-        for message in kept {
-            match message {
-                CheckedMessage::StateParts(parts) => {
-                    let StateParts { header, certificate, parts } = *parts;
-                    let Ok(assembly) = Assembly::new(&header, parts) else { continue };
-                    let (source, others) = (None, BTreeSet::new());
-                    self.target = Some(Target { header, certificate, assembly, source, others });
-                }
-                CheckedMessage::StateLeaves(part) => leaves.push(part.leaves),
-                _ => {}
-            }
-        }
-        if let Some(target) = &mut self.target {
-            hit("a transfer goes on after a restart");
-            target.assembly.accept_all(leaves);
-        }
+    /// Continues a transfer whose records a host kept before a restart.
+    pub(crate) fn resume(&mut self, kept: ResumedTransfer) {
+        hit("a transfer goes on after a restart");
+        let ResumedTransfer { header, certificate, assembly } = kept;
+        self.target = Some(Target { header, certificate, assembly, source: None, others: BTreeSet::new() });
     }
 
     /// Ends the transfer if this replica has committed all blocks up to the fetched state, and so
@@ -295,23 +339,15 @@ impl Transfer {
 }
 
 impl Target {
-    /// The messages from which a host can restore this target.
-    fn messages(&self) -> Vec<Message> {
+    /// The record with which the transfer of this state begins.
+    fn beginning(&self) -> TransferRecord {
         let parts = StateParts {
             header: self.header.clone(),
             certificate: self.certificate.clone(),
             parts: self.assembly.parts().to_vec(),
         };
-        let height = self.header.height;
-        let held = self.assembly.held();
-        let leaves = held.map(|(index, leaves)| leaves_message(height, index, leaves.clone()));
-        std::iter::once(Message::StateParts(Box::new(parts))).chain(leaves).collect()
+        TransferRecord::Begin { parts: Box::new(parts), kept: self.assembly.held().clone() }
     }
-}
-
-fn leaves_message(height: Seq, index: usize, leaves: PartLeaves) -> Message {
-    let index = u32::try_from(index).unwrap_or(u32::MAX);
-    Message::StateLeaves(Box::new(StateLeaves { height, index, leaves }))
 }
 
 fn fetch(fetch: Fetch) -> Message {

@@ -49,4 +49,6 @@ pub use store::{
     StoredState,
 };
 pub use test_ledger::TestLedger;
-pub use transfer::{Assembly, Fetched, PartLeaves, PartedState, TransferError, TransferRecord};
+pub use transfer::{
+    Assembly, Fetched, PartLeaves, PartedState, ResumedTransfer, TransferError, TransferRecord,
+};

@@ -1,19 +1,22 @@
 //! The transfer of a certified state to a replica that lacks it (T2). The replica's peers cut the
 //! state into parts. The replica checks each part against the state root in a certified header, and
-//! puts the parts together.
+//! notes which parts it has. A part that fits no frame comes in slices.
+
+pub mod slices;
 
 use crate::store::StoredState;
-use quorate_crypto::header_hash;
 use quorate_crypto::sparse::key_hash;
 use quorate_crypto::sparse::parts::{MAX_DEPTH, hash_of, part_of_key, part_with, root_of};
 use quorate_types::mutants::{Mutant, mutant};
-use quorate_types::{BlockCertificate, Digest, Header, Message, Seq, StatePart, limits};
-use std::collections::BTreeMap;
+use quorate_types::{
+    BlockCertificate, Digest, Header, Message, Seq, StatePart, StateParts, StateSlice, limits,
+};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Keys with their values.
 pub type PartLeaves = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// A state that was fetched completely.
+/// A completely fetched state, read into memory for its installation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fetched {
     /// The header of the last block applied to the state.
@@ -24,15 +27,30 @@ pub struct Fetched {
     pub state: StoredState,
 }
 
-/// A record of a transfer in progress. With these records, a replica can continue the transfer
-/// after a restart. The records need not be durable, since the replica can fetch lost parts again.
+/// A transfer that a replica has read back from its records and verified again.
+#[derive(Clone, Debug)]
+pub struct ResumedTransfer {
+    /// The header of the last block applied to the state.
+    pub header: Header,
+    /// The certificate for `header`.
+    pub certificate: BlockCertificate,
+    /// What the records hold of the state.
+    pub assembly: Assembly,
+}
+
+/// A record of a transfer in progress. The records are the only copy of the fetched leaves, so a
+/// running replica must lose none. They need not be durable, since a restarted replica fetches lost
+/// parts again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransferRecord {
-    /// A transfer has begun or has switched to a later state. The record holds that state's list of
-    /// parts and the leaves that the replica already has, all encoded as messages. It replaces all
-    /// earlier records.
-    Begin(Vec<Message>),
-    /// The leaves of one more part.
+    /// A transfer has begun or has switched to a later state.
+    Begin {
+        /// The state's list of parts.
+        parts: Box<StateParts>,
+        /// The indexes of the parts whose earlier records stay valid.
+        kept: BTreeSet<usize>,
+    },
+    /// A verified part or slice. A whole part replaces the earlier slices of that part.
     Add(Message),
     /// The transfer is over.
     End,
@@ -121,13 +139,17 @@ pub enum TransferError {
     OtherPart(usize),
 }
 
-/// A state that a replica puts together from parts.
+/// Tracks which parts of a state a replica has verified. The assembly keeps no leaves.
 #[derive(Clone, Debug)]
 pub struct Assembly {
     height: Seq,
-    header_hash: Digest,
     parts: Vec<StatePart>,
-    held: BTreeMap<usize, PartLeaves>,
+    /// The parts that are complete.
+    held: BTreeSet<usize>,
+    /// The parts that are incomplete, each with the key hash at which its next slice begins.
+    missing: BTreeMap<usize, Digest>,
+    /// Whether [`Mutant::AcceptOtherStatePart`] has let false leaves pass.
+    spoiled: bool,
 }
 
 impl Assembly {
@@ -140,7 +162,14 @@ impl Assembly {
         if root_of(&parts) != Some(header.state_root) {
             return Err(TransferError::OtherRoot);
         }
-        Ok(Self { height: header.height, header_hash: header_hash(header), parts, held: BTreeMap::new() })
+        Ok(Self::empty(header.height, parts))
+    }
+
+    fn empty(height: Seq, parts: Vec<StatePart>) -> Self {
+        let depth = parts.len().trailing_zeros() as usize;
+        let wanted = (0..parts.len()).filter(|index| parts[*index] != StatePart::Empty);
+        let missing = wanted.map(|index| (index, slices::start_of(depth, index))).collect();
+        Self { height, parts, held: BTreeSet::new(), missing, spoiled: false }
     }
 
     /// The height of the last block applied to the state.
@@ -152,62 +181,90 @@ impl Assembly {
         self.parts.len().trailing_zeros() as usize
     }
 
-    /// The indexes of the parts that are still missing, in order.
-    pub fn missing(&self) -> impl Iterator<Item = usize> + '_ {
-        let wanted = |(index, part): &(usize, &StatePart)| {
-            **part != StatePart::Empty && !self.held.contains_key(index)
-        };
-        self.parts.iter().enumerate().filter(wanted).map(|(index, _)| index)
+    /// The incomplete parts in order. Each has its index and its cursor, which is the key hash at
+    /// which its next slice begins.
+    pub fn missing(&self) -> impl Iterator<Item = (usize, Digest)> + '_ {
+        self.missing.iter().map(|(index, cursor)| (*index, *cursor))
+    }
+
+    /// The cursor of part `index`, if that part is incomplete.
+    pub fn cursor(&self, index: usize) -> Option<Digest> {
+        self.missing.get(&index).copied()
     }
 
     /// How many parts this replica has, and how many there are in total. Empty parts do not count.
     pub fn progress(&self) -> (usize, usize) {
-        (self.held.len(), self.parts.iter().filter(|part| **part != StatePart::Empty).count())
+        (self.held.len(), self.held.len() + self.missing.len())
     }
 
-    /// Adds `leaves` as the contents of part `index`.
+    /// Verifies that `leaves` are the contents of part `index`, and notes the part as complete.
     ///
     /// # Errors
     /// If `leaves` does not match part `index`.
-    pub fn accept(&mut self, index: usize, leaves: PartLeaves) -> Result<(), TransferError> {
-        let expected = self.parts.get(index).ok_or(TransferError::NoSuchPart(index))?;
-        let found = part_with(self.depth(), index, borrowed(&leaves));
+    pub fn accept(&mut self, index: usize, leaves: &PartLeaves) -> Result<(), TransferError> {
         // Only the hashes are compared, since a peer may have listed a single-leaf part as
         // [`StatePart::Many`].
-        if found.as_ref().map(hash_of) != Some(hash_of(expected)) && !mutant(Mutant::AcceptOtherStatePart) {
+        self.compare(index, part_with(self.depth(), index, borrowed(leaves)).as_ref().map(hash_of))?;
+        self.complete(index);
+        Ok(())
+    }
+
+    /// Verifies `slice`, and moves the cursor of its part to the end of the slice.
+    ///
+    /// # Errors
+    /// If `slice` is not a subtree of its part that begins at the cursor.
+    pub fn accept_slice(&mut self, slice: &StateSlice) -> Result<(), TransferError> {
+        let (index, depth) = (slice.index as usize, self.depth());
+        let bottom = depth + slice.siblings.len();
+        if self.cursor(index) != Some(slice.from) || !slices::begins_at(bottom, &slice.from) {
             return Err(TransferError::OtherPart(index));
         }
-        if !leaves.is_empty() {
-            self.held.insert(index, leaves);
+        self.compare(index, slices::part_hash(depth, slice))?;
+        match slices::cursor_after(depth, slice) {
+            Some(cursor) => drop(self.missing.insert(index, cursor)),
+            None => self.complete(index),
         }
         Ok(())
     }
 
-    /// Switches the assembly to the later state that `header` and `parts` describe. Keeps the parts
-    /// that have not changed.
+    fn compare(&mut self, index: usize, found: Option<Digest>) -> Result<(), TransferError> {
+        let expected = self.parts.get(index).ok_or(TransferError::NoSuchPart(index))?;
+        if found != Some(hash_of(expected)) {
+            if !mutant(Mutant::AcceptOtherStatePart) {
+                return Err(TransferError::OtherPart(index));
+            }
+            self.spoiled = true;
+        }
+        Ok(())
+    }
+
+    fn complete(&mut self, index: usize) {
+        if self.missing.remove(&index).is_some() {
+            self.held.insert(index);
+        }
+    }
+
+    /// Switches the assembly to the later state that `header` and `parts` describe. Keeps the
+    /// complete parts that have not changed, if both states have the same number of parts.
     ///
     /// # Errors
     /// As [`Assembly::new`]. The assembly is then unchanged.
     pub fn retarget(&mut self, header: &Header, parts: Vec<StatePart>) -> Result<(), TransferError> {
         let mut next = Self::new(header, parts)?;
-        next.accept_all(std::mem::take(&mut self.held).into_values());
+        if next.depth() == self.depth() && !self.spoiled {
+            for &index in &self.held {
+                if hash_of(&self.parts[index]) == hash_of(&next.parts[index]) {
+                    next.complete(index);
+                }
+            }
+        }
         *self = next;
         Ok(())
     }
 
-    /// Fills in every part for which `held` supplies all the leaves. The leaves in `held` come from
-    /// an earlier state or were fetched before a restart.
-    pub fn accept_all(&mut self, held: impl IntoIterator<Item = PartLeaves>) {
-        for (index, leaves) in by_part(self.depth(), held.into_iter().flatten()).into_iter().enumerate() {
-            // An error means that the part has changed, or that some of its leaves are missing. The
-            // part then stays missing, so the replica fetches it.
-            let _ = self.accept(index, leaves);
-        }
-    }
-
-    /// The parts that this replica has, each with its index and leaves.
-    pub fn held(&self) -> impl Iterator<Item = (usize, &PartLeaves)> {
-        self.held.iter().map(|(index, leaves)| (*index, leaves))
+    /// The indexes of the complete parts.
+    pub fn held(&self) -> &BTreeSet<usize> {
+        &self.held
     }
 
     /// The hashes of all parts, including parts that the replica still lacks.
@@ -215,28 +272,19 @@ impl Assembly {
         &self.parts
     }
 
-    /// Whether all parts have the expected hashes. This check is needed only with the deliberately
-    /// injected bug [`Mutant::AcceptOtherStatePart`], which skips the check of each arriving part.
-    fn is_whole(&self) -> bool {
-        let hash = |(index, leaves): (&usize, &PartLeaves)| {
-            part_with(self.depth(), *index, borrowed(leaves)).as_ref().map(hash_of)
-        };
-        self.held.iter().all(|held| hash(held) == self.parts.get(*held.0).map(hash_of))
+    /// Whether the replica has all parts.
+    pub fn is_complete(&self) -> bool {
+        self.missing.is_empty()
     }
 
-    /// The whole state.
-    ///
-    /// # Errors
-    /// If a part is missing. The error is the unchanged assembly.
-    pub fn finish(self) -> Result<StoredState, Self> {
-        if self.missing().next().is_some() {
-            return Err(self);
+    /// Forgets all parts if one of them is false, and returns whether it did. Only the deliberately
+    /// injected bug [`Mutant::AcceptOtherStatePart`] lets a false part in.
+    pub fn reset_if_spoiled(&mut self) -> bool {
+        let spoiled = self.spoiled;
+        if spoiled {
+            *self = Self::empty(self.height, std::mem::take(&mut self.parts));
         }
-        if mutant(Mutant::AcceptOtherStatePart) && !self.is_whole() {
-            return Err(Self { held: BTreeMap::new(), ..self });
-        }
-        let leaves = self.held.into_values().flatten().collect();
-        Ok(StoredState { height: self.height, header_hash: self.header_hash, leaves })
+        spoiled
     }
 }
 

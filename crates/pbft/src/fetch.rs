@@ -40,7 +40,7 @@ impl<S: Signer> Replica<S> {
                 out.push(Effect::SupplyBlocks { to: from, from: *first });
                 return Verdict::Accepted;
             }
-            Fetch::StateParts { .. } | Fetch::StateLeaves { .. } => {
+            Fetch::StateParts { .. } | Fetch::StateLeaves { .. } | Fetch::StateSlice { .. } => {
                 if !self.may_give(now, from, limits::STATE_PART_BYTES) {
                     return Verdict::Ignored(Ignored::OverBudget);
                 }

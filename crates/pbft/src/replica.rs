@@ -212,9 +212,9 @@ impl<S: Signer> Replica<S> {
             CheckedMessage::Evidence(pair) => self.on_evidence(*pair, out),
             CheckedMessage::Notice(notice) => self.on_notice(now, from, notice, out),
             // The host puts the parts of a state together and reports the complete state (T3).
-            CheckedMessage::StateParts(_) | CheckedMessage::StateLeaves(_) => {
-                Verdict::Ignored(Ignored::Unasked)
-            }
+            CheckedMessage::StateParts(_)
+            | CheckedMessage::StateLeaves(_)
+            | CheckedMessage::StateSlice(_) => Verdict::Ignored(Ignored::Unasked),
         }
     }
 

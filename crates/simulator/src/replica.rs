@@ -10,7 +10,7 @@ use quorate_storage::recovery::{
     Opened, OpenedEpoch, Replayed, local_checkpoint_in, open_blocks, open_epoch, recover, replay_with,
 };
 use quorate_storage::{
-    BlockStore, Handovers, SegmentedLog, SimulatedDisk, SimulatedDisks, StateSupply, TransferFile, transfer,
+    BlockStore, Handovers, SegmentedLog, SimulatedDisk, SimulatedDisks, StateSupply, TransferFile,
 };
 use quorate_test_signer::{TestSigner, TestVerifier};
 use quorate_types::{
@@ -232,8 +232,9 @@ impl Node {
         let (mut host, turn) = Host::start(config, signer.clone(), recovered, now);
         let caps = Caps::new(&members, &genesis.parameters);
         let (transfer, kept) =
-            TransferFile::open(self.disks.transfer.clone(), &caps).map_err(refused("transfer"))?;
-        host.resume_transfer(transfer::verified(&members, &TestVerifier, kept));
+            TransferFile::open(self.disks.transfer.clone(), &caps, &members, &TestVerifier)
+                .map_err(refused("transfer"))?;
+        host.resume_transfer(kept);
         assert!(turn.actions.is_empty(), "a start returns only an outbox");
         self.process = Some(Process {
             host,
@@ -244,7 +245,7 @@ impl Node {
             machine,
             outboxes: VecDeque::new(),
             sync_due: false,
-            supply: StateSupply::default(),
+            supply: supply_of(me, &caps),
             transfer,
             handovers,
             reserved: None,
@@ -324,4 +325,10 @@ pub(crate) fn vote_key(member: ReplicaId) -> TestSigner {
 /// The transport key of a member. Simulations do not use it.
 pub(crate) fn transport_key(member: ReplicaId) -> TestSigner {
     TestSigner::named(&format!("transport {member}"))
+}
+
+/// Odd-numbered members serve even small states in slices, so that seeds exercise slices.
+fn supply_of(member: ReplicaId, caps: &Caps) -> StateSupply {
+    const TINY_SLICE_BYTES: usize = 1_024;
+    if member.get() % 2 == 1 { StateSupply::with_limit(TINY_SLICE_BYTES) } else { StateSupply::new(caps) }
 }

@@ -132,6 +132,7 @@ fn kind(message: &Message) -> &'static str {
         },
         Message::StateParts(_) => "state-parts",
         Message::StateLeaves(_) => "state-leaves",
+        Message::StateSlice(_) => "state-slice",
     }
 }
 

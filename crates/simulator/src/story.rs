@@ -78,5 +78,8 @@ fn in_short(message: &Message) -> String {
             format!("{} parts of the state after {}", state.parts.len(), state.header.height)
         }
         Message::StateLeaves(leaves) => format!("part {} of the state after {}", leaves.index, leaves.height),
+        Message::StateSlice(slice) => {
+            format!("a slice of part {} of the state after {}", slice.index, slice.height)
+        }
     }
 }

@@ -4,6 +4,7 @@
 use crate::blocks::{BlockStore, StoredBlock};
 use crate::disk::Disk;
 use crate::transfer::TransferFile;
+use quorate_crypto::header_hash;
 use quorate_ledger::{
     AdmissionControl, ExecutedBlock, Fetched, Machine, StateProof, StoredState, TransferRecord,
 };
@@ -137,14 +138,27 @@ pub fn install<E>(
     Ok((installed, machine.state().admission_control()))
 }
 
-/// Stores a record of a state transfer, so that the replica can continue the transfer after a
-/// restart. If a record is lost, the replica fetches the affected part of the state again.
+/// Reads the completely fetched state that `proof` certifies out of `transfer`.
 ///
 /// # Errors
-/// If the disk fails.
+/// If the disk fails or the file is damaged; the process must then stop (D3).
+pub fn read_fetched<D: Disk>(proof: StateProof, transfer: &TransferFile<D>) -> io::Result<Fetched> {
+    let StateProof { header, certificate } = proof;
+    let mut leaves = Vec::new();
+    for more in transfer.leaves() {
+        leaves.extend(more?);
+    }
+    let state = StoredState { height: header.height, header_hash: header_hash(&header), leaves };
+    Ok(Fetched { header, certificate, state })
+}
+
+/// Stores a record of a state transfer.
+///
+/// # Errors
+/// If the disk fails; the process must then stop (D3).
 pub fn keep_transfer<D: Disk>(transfer: &mut TransferFile<D>, record: &TransferRecord) -> io::Result<()> {
     match record {
-        TransferRecord::Begin(messages) => transfer.begin(messages),
+        TransferRecord::Begin { parts, kept } => transfer.begin(parts, kept),
         TransferRecord::Add(message) => transfer.add(message),
         TransferRecord::End => transfer.end(),
     }

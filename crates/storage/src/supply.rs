@@ -4,9 +4,14 @@
 use crate::blocks::BlockStore;
 use crate::disk::Disk;
 use crate::state::{RedbStateStore, StateError, StateInParts};
+use quorate_codec::Caps;
 use quorate_crypto::header_hash;
+use quorate_crypto::sparse::parts::part_of_key;
+use quorate_ledger::transfer::slices::{slice_of, start_of};
 use quorate_ledger::{Interrupted, MemoryStateStore, PartLeaves, PartedState, StateStore};
-use quorate_types::{BlockCertificate, Fetch, Header, Message, Seq, StateLeaves, StatePart, StateParts};
+use quorate_types::{
+    BlockCertificate, Digest, Fetch, Header, Message, Seq, StateLeaves, StatePart, StateParts, StateSlice,
+};
 use std::collections::VecDeque;
 use std::io;
 
@@ -22,11 +27,21 @@ pub trait Parts: std::fmt::Debug + Send {
     /// All parts.
     fn parts(&self) -> &[StatePart];
 
-    /// The keys and values of the part at `index`, or `None` if there is no such part.
+    /// Reads the largest subtree at or below `depth` that begins at the key hash `from` and has at
+    /// most `max_bytes` or at most one leaf. `depth` is the depth of the parts. A leaf counts as
+    /// its key, its value and 16 bytes.
+    ///
+    /// Returns the siblings from `depth` downwards, and the leaves. A whole part has no siblings.
+    /// Returns `None` if no subtree begins at `from`.
     ///
     /// # Errors
     /// If the disk fails.
-    fn leaves_of(&self, index: usize) -> io::Result<Option<PartLeaves>>;
+    fn slice(
+        &self,
+        depth: usize,
+        from: &Digest,
+        max_bytes: usize,
+    ) -> io::Result<Option<(Vec<Digest>, PartLeaves)>>;
 }
 
 /// A store that can cut its state into parts.
@@ -47,8 +62,14 @@ impl Parts for PartedState {
         Self::parts(self)
     }
 
-    fn leaves_of(&self, index: usize) -> io::Result<Option<PartLeaves>> {
-        Ok(Self::leaves_of(self, index).cloned())
+    fn slice(
+        &self,
+        depth: usize,
+        from: &Digest,
+        max_bytes: usize,
+    ) -> io::Result<Option<(Vec<Digest>, PartLeaves)>> {
+        let part = self.leaves_of(part_of_key(from, depth)).cloned();
+        Ok(part.and_then(|leaves| slice_of(leaves, depth, from, max_bytes)))
     }
 }
 
@@ -61,8 +82,14 @@ impl Parts for StateInParts {
         Self::parts(self)
     }
 
-    fn leaves_of(&self, index: usize) -> io::Result<Option<PartLeaves>> {
-        Self::leaves_of(self, index)
+    fn slice(
+        &self,
+        depth: usize,
+        from: &Digest,
+        max_bytes: usize,
+    ) -> io::Result<Option<(Vec<Digest>, PartLeaves)>> {
+        let part = self.leaves_of(part_of_key(from, depth))?;
+        Ok(part.and_then(|leaves| slice_of(leaves, depth, from, max_bytes)))
     }
 }
 
@@ -84,10 +111,14 @@ fn position<S: StateStore>(store: &S) -> Result<Option<Seq>, SupplyError> {
 }
 
 /// The states that peers can fetch. The stored state is copied the first time a peer requests it.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct StateSupply {
     /// The copies, the newest one last.
     kept: VecDeque<ServedState>,
+    /// The most bytes of leaves in a whole part.
+    part_bytes: usize,
+    /// The most bytes of leaves in a slice.
+    slice_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -126,10 +157,22 @@ impl<D: Disk> CertifiedHeaders for BlockStore<D> {
 }
 
 impl StateSupply {
+    /// A supply whose answers fit into the frames that `caps` allows.
+    pub fn new(caps: &Caps) -> Self {
+        Self { kept: VecDeque::new(), part_bytes: caps.part_bytes(), slice_bytes: caps.slice_bytes() }
+    }
+
+    /// A supply that slices every part above `max_bytes`. Tests use it to slice small states.
+    pub fn with_limit(max_bytes: usize) -> Self {
+        Self { kept: VecDeque::new(), part_bytes: max_bytes, slice_bytes: max_bytes }
+    }
+
     /// Answers `fetch`, or returns `None` if this replica cannot. For [`Fetch::StateParts`], the
     /// answer lists the stored state's parts, provided that the state is certified and is above the
     /// height in `fetch`. For [`Fetch::StateLeaves`], the answer contains the leaves of one part,
     /// provided that the requested state is in `store` or is still kept as a copy.
+    /// If the part fits no frame, the answer is [`StateLeaves::too_large`]. The peer then asks with
+    /// [`Fetch::StateSlice`].
     ///
     /// # Errors
     /// If a store cannot be read.
@@ -145,14 +188,18 @@ impl StateSupply {
                 let newest = self.kept.back().filter(|kept| kept.state.height() > *above);
                 Ok(newest.map(ServedState::parts))
             }
-            Fetch::StateLeaves { height, index } => {
+            Fetch::StateLeaves { height, index } | Fetch::StateSlice { height, index, .. } => {
                 // The peer may have the list of parts from another replica. All members store the
                 // same states, so this replica can still send the leaves.
                 if !self.heights().any(|kept| kept == *height) && position(store)? == Some(*height) {
                     self.load(blocks, store)?;
                 }
                 let kept = self.kept.iter().find(|kept| kept.state.height() == *height);
-                kept.map_or(Ok(None), |kept| Ok(kept.leaves(*index)?))
+                let Some(kept) = kept else { return Ok(None) };
+                Ok(match fetch {
+                    Fetch::StateSlice { from, .. } => Some(kept.slice(*index, *from, self.slice_bytes)?),
+                    _ => kept.leaves(*index, self.part_bytes)?,
+                })
             }
             Fetch::Batch { .. } | Fetch::ViewChange { .. } | Fetch::Blocks { .. } => Ok(None),
         }
@@ -201,11 +248,34 @@ impl ServedState {
         }))
     }
 
-    fn leaves(&self, index: u32) -> io::Result<Option<Message>> {
-        let leaves = self.state.leaves_of(usize::try_from(index).unwrap_or(usize::MAX))?;
-        Ok(leaves.map(|leaves| {
-            Message::StateLeaves(Box::new(StateLeaves { height: self.state.height(), index, leaves }))
+    fn depth(&self) -> usize {
+        self.state.parts().len().trailing_zeros() as usize
+    }
+
+    fn leaves(&self, index: u32, max_bytes: usize) -> io::Result<Option<Message>> {
+        if index as usize >= self.state.parts().len() {
+            return Ok(None);
+        }
+        let (height, depth) = (self.state.height(), self.depth());
+        let first = self.state.slice(depth, &start_of(depth, index as usize), max_bytes)?;
+        Ok(first.map(|(siblings, leaves)| {
+            let answer = if siblings.is_empty() {
+                StateLeaves { height, index, leaves }
+            } else {
+                StateLeaves::too_large(height, index)
+            };
+            Message::StateLeaves(Box::new(answer))
         }))
+    }
+
+    /// The slice of part `index` that begins at `from`. If there is none, the peer has a false list
+    /// of parts. The answer is then an empty slice, which contradicts that list.
+    fn slice(&self, index: u32, from: Digest, max_bytes: usize) -> io::Result<Message> {
+        let (height, depth) = (self.state.height(), self.depth());
+        let in_part = part_of_key(&from, depth) == index as usize;
+        let found = if in_part { self.state.slice(depth, &from, max_bytes)? } else { None };
+        let (siblings, leaves) = found.unwrap_or_default();
+        Ok(Message::StateSlice(Box::new(StateSlice { height, index, from, siblings, leaves })))
     }
 }
 

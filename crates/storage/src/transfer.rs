@@ -1,78 +1,268 @@
-//! A file that stores the state parts that a replica has fetched so far (T2), so that the replica
-//! can resume the state transfer after a restart.
+//! The file that holds the only copy of what a replica has fetched of a state (T2).
 //!
-//! The file contains messages from peers, each prefixed with its length. The replica verifies the
-//! messages again when it reads them, so damage to the file only forces it to fetch some parts
-//! again. The file is therefore rarely synced. Killing the process loses nothing, but a power cut
-//! can lose a few parts.
+//! The file is a sequence of entries. The first entry is a list of parts. A further list switches
+//! the transfer to a later state. All other entries are parts and slices.
+//!
+//! | bytes | field of an entry |
+//! |---|---|
+//! | 4 | the length of the message |
+//! | 8 | the first bytes of the SHA-256 of the next two fields |
+//! | 8 | the offset of the previous slice of the same part, or zero |
+//! | any | the message |
+//!
+//! A restarted replica verifies all entries again, so damage only forces it to fetch some parts
+//! again. The replica therefore rarely syncs the file.
 
-use crate::disk::{Disk, replace_file};
+use crate::disk::Disk;
 use quorate_codec::{Caps, decode_message, encode_message};
-use quorate_crypto::{Cache, CheckedMessage, Verified, Verifier, verify_all};
-use quorate_types::{Members, Message};
-use std::io;
+use quorate_crypto::{Cache, CheckedMessage, Verifier, sha256, verify_all};
+use quorate_ledger::{Assembly, PartLeaves, ResumedTransfer};
+use quorate_types::{Members, Message, StateParts};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind};
 
 const FILE: &str = "transfer";
 const DRAFT: &str = "transfer.new";
 /// How many bytes are written between two syncs. A power cut loses at most about this many bytes.
 const SYNC_EVERY_BYTES: u64 = 2 << 20;
-/// The size of the length field in front of each message, in bytes.
-const LENGTH_BYTES: usize = 4;
+/// The positions of the fields in an entry.
+const CHECKSUM_AT: usize = 4;
+const PREVIOUS_AT: usize = 12;
+const MESSAGE_AT: usize = 20;
+
+/// The entries of one part. Each entry names its predecessor, so memory holds only the last one.
+#[derive(Clone, Copy, Debug, Default)]
+struct Chain {
+    /// The offset of the last entry, or zero if there is none.
+    last: u64,
+    /// The size of all entries together.
+    bytes: u64,
+}
+
+impl Chain {
+    fn followed_by(self, offset: u64, entry: &[u8]) -> Self {
+        Self { last: offset, bytes: self.bytes + entry.len() as u64 }
+    }
+}
 
 /// The file with the fetched parts.
 #[derive(Debug)]
 pub struct TransferFile<D> {
     disk: D,
-    /// The offset of the next message; `None` if there is no file.
-    end: Option<u64>,
+    caps: Caps,
+    /// The entries that belong to the state being fetched, by the index of their part.
+    chains: BTreeMap<usize, Chain>,
+    /// The offset of the next entry; zero if no transfer has begun.
+    end: u64,
     /// The offset up to which the file is synced.
     synced: u64,
 }
 
 impl<D: Disk> TransferFile<D> {
-    /// Opens the transfer file on `disk`, if the file exists. Returns its messages without
-    /// verifying them.
+    /// Opens the transfer file on `disk`, and verifies its entries one at a time. Returns the
+    /// transfer that the file holds. Removes a file that holds none.
     ///
     /// # Errors
     /// If the disk fails.
-    pub fn open(disk: D, caps: &Caps) -> io::Result<(Self, Vec<Message>)> {
-        let mut file = Self { disk, end: None, synced: 0 };
-        if !file.has(FILE)? {
-            return Ok((file, Vec::new()));
+    pub fn open(
+        disk: D,
+        caps: &Caps,
+        members: &Members,
+        verifier: &dyn Verifier,
+    ) -> io::Result<(Self, Option<ResumedTransfer>)> {
+        Self::open_with(disk, caps, |list| {
+            match verify_all(members, verifier, &Cache::new(0), vec![list]).pop()?.ok()?.into_inner() {
+                CheckedMessage::StateParts(parts) => Some(*parts),
+                _ => None,
+            }
+        })
+    }
+
+    /// Like [`TransferFile::open`]. `certified` verifies the certificate in a list of parts.
+    fn open_with(
+        disk: D,
+        caps: &Caps,
+        certified: impl Fn(Message) -> Option<StateParts>,
+    ) -> io::Result<(Self, Option<ResumedTransfer>)> {
+        let mut file = Self { disk, caps: *caps, chains: BTreeMap::new(), end: 0, synced: 0 };
+        file.remove(DRAFT)?;
+        let resumed = if file.has(FILE)? { file.scan(certified)? } else { None };
+        match resumed {
+            Some(_) => file.disk.truncate(FILE, file.end)?,
+            None => file.end()?,
         }
-        let (messages, end) = read(&file.disk.read(FILE)?, caps);
-        file.end = Some(end);
-        Ok((file, messages))
+        Ok((file, resumed))
     }
 
-    /// Begins a state transfer, and discards the parts from any earlier transfer. `messages`
-    /// contains whatever parts of the new state the replica already has.
-    ///
-    /// # Errors
-    /// If the disk fails.
-    pub fn begin(&mut self, messages: &[Message]) -> io::Result<()> {
-        let bytes: Vec<u8> = messages.iter().flat_map(entry).collect();
-        replace_file(&mut self.disk, FILE, &bytes)?;
-        self.synced = bytes.len() as u64;
-        self.end = Some(self.synced);
-        Ok(())
+    /// Replays the entries, and skips those that fail verification.
+    fn scan(
+        &mut self,
+        certified: impl Fn(Message) -> Option<StateParts>,
+    ) -> io::Result<Option<ResumedTransfer>> {
+        let mut resumed = None;
+        let mut offset = 0;
+        while offset == 0 || resumed.is_some() {
+            let entry = match self.entry_at(offset) {
+                Err(error) if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::InvalidData) => {
+                    break;
+                }
+                entry => entry?,
+            };
+            let replayed = self.message_in(&entry).ok().and_then(|message| match message {
+                Message::StateParts(_) => self.replay_list(certified(message)?, &mut resumed),
+                _ => self.replay_leaves(&message, (offset, &entry), &mut resumed.as_mut()?.assembly),
+            });
+            offset += entry.len() as u64;
+            if replayed.is_some() {
+                self.end = offset;
+            }
+        }
+        Ok(resumed)
     }
 
-    /// Appends the part in `message`. Does nothing if no transfer has begun.
+    fn replay_list(&mut self, list: StateParts, resumed: &mut Option<ResumedTransfer>) -> Option<()> {
+        let StateParts { header, certificate, parts } = list;
+        let assembly = match resumed {
+            Some(earlier) => {
+                earlier.assembly.retarget(&header, parts).ok()?;
+                resumed.take()?.assembly
+            }
+            None => Assembly::new(&header, parts).ok()?,
+        };
+        self.chains.retain(|index, _| assembly.held().contains(index));
+        *resumed = Some(ResumedTransfer { header, certificate, assembly });
+        Some(())
+    }
+
+    fn replay_leaves(
+        &mut self,
+        message: &Message,
+        (offset, entry): (u64, &[u8]),
+        assembly: &mut Assembly,
+    ) -> Option<()> {
+        let (index, chain) =
+            self.chain_before(message).filter(|(_, chain)| chain.last == previous_of(entry))?;
+        match message {
+            Message::StateLeaves(part) => assembly.accept(index, &part.leaves).ok()?,
+            Message::StateSlice(slice) => assembly.accept_slice(slice).ok()?,
+            _ => return None,
+        }
+        self.chains.insert(index, chain.followed_by(offset, entry));
+        Some(())
+    }
+
+    /// The index of the part in `message`, and the entries that `message` continues.
+    fn chain_before(&self, message: &Message) -> Option<(usize, Chain)> {
+        match message {
+            Message::StateLeaves(part) => Some((part.index as usize, Chain::default())),
+            Message::StateSlice(slice) => {
+                let index = slice.index as usize;
+                Some((index, self.chains.get(&index).copied().unwrap_or_default()))
+            }
+            _ => None,
+        }
+    }
+
+    /// Begins the transfer of the state that `parts` lists. Discards all earlier parts except those
+    /// in `kept`. Rewrites the file unless the kept parts fill more than half of it.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// If the disk fails; the process must then stop (D3).
+    pub fn begin(&mut self, parts: &StateParts, kept: &BTreeSet<usize>) -> io::Result<()> {
+        self.chains.retain(|index, _| kept.contains(index));
+        let list = entry(0, &Message::StateParts(Box::new(parts.clone())));
+        let live: u64 = self.chains.values().map(|chain| chain.bytes).sum();
+        if 2 * live > self.end { self.append(&list) } else { self.rewrite(&list) }
+    }
+
+    /// Replaces the file by one with `list` and the entries in `chains`.
+    fn rewrite(&mut self, list: &[u8]) -> io::Result<()> {
+        self.disk.create(DRAFT, 0)?;
+        self.disk.write_at(DRAFT, 0, list)?;
+        let mut end = list.len() as u64;
+        for (index, chain) in std::mem::take(&mut self.chains) {
+            let mut copy = Chain::default();
+            for offset in self.offsets(chain)? {
+                let entry = entry(copy.last, &self.message_in(&self.entry_at(offset)?)?);
+                self.disk.write_at(DRAFT, end, &entry)?;
+                copy = copy.followed_by(end, &entry);
+                end += entry.len() as u64;
+            }
+            self.chains.insert(index, copy);
+        }
+        self.disk.sync(DRAFT)?;
+        self.disk.rename(DRAFT, FILE)?;
+        (self.end, self.synced) = (end, end);
+        self.disk.sync_directory()
+    }
+
+    /// Appends the verified part or slice in `message`. A part replaces its earlier slices.
+    ///
+    /// # Errors
+    /// If the disk fails, no transfer has begun, or `message` is of another kind. The process must
+    /// then stop (D3).
     pub fn add(&mut self, message: &Message) -> io::Result<()> {
-        let Some(end) = self.end else { return Ok(()) };
-        let bytes = entry(message);
-        self.disk.write_at(FILE, end, &bytes)?;
-        let end = end + bytes.len() as u64;
-        if end - self.synced.min(end) >= SYNC_EVERY_BYTES {
+        let found = self.chain_before(message).filter(|_| self.end > 0);
+        let (index, chain) = found.ok_or_else(|| io::Error::other("the record belongs to no transfer"))?;
+        let entry = entry(chain.last, message);
+        self.chains.insert(index, chain.followed_by(self.end, &entry));
+        self.append(&entry)
+    }
+
+    fn append(&mut self, entry: &[u8]) -> io::Result<()> {
+        self.disk.write_at(FILE, self.end, entry)?;
+        self.end += entry.len() as u64;
+        if self.end - self.synced >= SYNC_EVERY_BYTES {
             self.disk.sync(FILE)?;
-            self.synced = end;
+            self.synced = self.end;
         }
-        self.end = Some(end);
         Ok(())
+    }
+
+    /// Reads the kept parts and slices one at a time, in ascending order of key hashes. The leaves
+    /// within one item have any order. An item may be empty. A damaged entry yields an error.
+    pub fn leaves(&self) -> impl Iterator<Item = io::Result<PartLeaves>> {
+        let offsets = self.chains.values().flat_map(|chain| match self.offsets(*chain) {
+            Ok(offsets) => offsets.into_iter().map(Ok).collect(),
+            Err(error) => vec![Err(error)],
+        });
+        offsets.map(|offset| match self.message_in(&self.entry_at(offset?)?)? {
+            Message::StateLeaves(part) => Ok(part.leaves),
+            Message::StateSlice(slice) => Ok(slice.leaves),
+            _ => Err(damaged()),
+        })
+    }
+
+    /// The offsets of the entries in `chain`, the first entry first.
+    fn offsets(&self, chain: Chain) -> io::Result<Vec<u64>> {
+        let mut offsets = Vec::new();
+        let mut offset = chain.last;
+        while offset != 0 {
+            offsets.push(offset);
+            let previous = previous_of(&self.disk.read_at(FILE, offset, MESSAGE_AT)?);
+            if previous >= offset {
+                return Err(damaged());
+            }
+            offset = previous;
+        }
+        offsets.reverse();
+        Ok(offsets)
+    }
+
+    fn entry_at(&self, offset: u64) -> io::Result<Vec<u8>> {
+        let field = self.disk.read_at(FILE, offset, CHECKSUM_AT)?;
+        let length = u32::from_be_bytes(field.try_into().map_err(|_| damaged())?) as usize;
+        if length == 0 || length > self.caps.frame {
+            return Err(damaged());
+        }
+        self.disk.read_at(FILE, offset, MESSAGE_AT + length)
+    }
+
+    fn message_in(&self, entry: &[u8]) -> io::Result<Message> {
+        if !sha256(&entry[PREVIOUS_AT..]).0.starts_with(&entry[CHECKSUM_AT..PREVIOUS_AT]) {
+            return Err(damaged());
+        }
+        decode_message(&entry[MESSAGE_AT..], &self.caps).map_err(|_| damaged())
     }
 
     /// Ends the transfer and removes the file.
@@ -80,13 +270,13 @@ impl<D: Disk> TransferFile<D> {
     /// # Errors
     /// If the disk fails.
     pub fn end(&mut self) -> io::Result<()> {
-        self.end = None;
-        for name in [FILE, DRAFT] {
-            if self.has(name)? {
-                self.disk.remove(name)?;
-            }
-        }
-        Ok(())
+        self.chains.clear();
+        (self.end, self.synced) = (0, 0);
+        self.remove(FILE)
+    }
+
+    fn remove(&mut self, name: &str) -> io::Result<()> {
+        if self.has(name)? { self.disk.remove(name) } else { Ok(()) }
     }
 
     fn has(&self, name: &str) -> io::Result<bool> {
@@ -94,37 +284,19 @@ impl<D: Disk> TransferFile<D> {
     }
 }
 
-fn entry(message: &Message) -> Vec<u8> {
+fn entry(previous: u64, message: &Message) -> Vec<u8> {
     let encoded = encode_message(message);
     let length = u32::try_from(encoded.len()).expect("a message must be below 4 GiB");
-    [&length.to_be_bytes()[..], &encoded].concat()
+    let covered = [&previous.to_be_bytes()[..], &encoded].concat();
+    [&length.to_be_bytes()[..], &sha256(&covered).0[..PREVIOUS_AT - CHECKSUM_AT], &covered].concat()
 }
 
-/// Decodes messages from `bytes`, stopping at the first damaged one. Returns the intact messages
-/// and the offset at which they end.
-fn read(bytes: &[u8], caps: &Caps) -> (Vec<Message>, u64) {
-    let mut messages = Vec::new();
-    let mut at = 0;
-    while let Some((length, rest)) = bytes[at..].split_first_chunk::<LENGTH_BYTES>() {
-        let length = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
-        let Some(Ok(message)) = rest.get(..length).map(|encoded| decode_message(encoded, caps)) else {
-            break;
-        };
-        messages.push(message);
-        at += LENGTH_BYTES + length;
-    }
-    (messages, at as u64)
+fn previous_of(entry: &[u8]) -> u64 {
+    u64::from_be_bytes(entry[PREVIOUS_AT..MESSAGE_AT].try_into().expect("the field must have 8 bytes"))
 }
 
-/// Returns the messages that pass verification. If a message fails, the replica must fetch the
-/// parts in that message again.
-pub fn verified(
-    members: &Members,
-    verifier: &dyn Verifier,
-    messages: Vec<Message>,
-) -> Vec<Verified<CheckedMessage>> {
-    let cache = Cache::new(0);
-    verify_all(members, verifier, &cache, messages).into_iter().filter_map(Result::ok).collect()
+fn damaged() -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, "the file with the fetched state is damaged")
 }
 
 #[cfg(test)]

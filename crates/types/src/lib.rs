@@ -98,7 +98,7 @@ pub use lease::Lease;
 pub use members::{Member, Members};
 pub use message::{
     BaseProof, CommitCertificate, Message, NewView, PreparedCertificate, Proposal, StateLeaves, StateParts,
-    ViewChange,
+    StateSlice, ViewChange,
 };
 pub use notice::{Fetch, Hello, HelloReply, Notice, SlotStatus, Status, Suspicion};
 pub use operation::{Operation, OperationOutput, Operations};

@@ -118,6 +118,42 @@ pub struct StateLeaves {
     pub leaves: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
+impl StateLeaves {
+    /// The bit of `index` that marks an answer as [`StateLeaves::too_large`].
+    const TOO_LARGE: u32 = 1 << 31;
+
+    /// The answer that part `index` fits no frame, and that the sender serves it in slices. A
+    /// replica that knows no slices ignores this answer, because it never asks for such an index.
+    pub fn too_large(height: Seq, index: u32) -> Self {
+        Self { height, index: index | Self::TOO_LARGE, leaves: Vec::new() }
+    }
+
+    /// The index of the part, if this answer is a [`StateLeaves::too_large`].
+    pub fn too_large_part(&self) -> Option<u32> {
+        (self.index & Self::TOO_LARGE != 0 && self.leaves.is_empty()).then_some(self.index & !Self::TOO_LARGE)
+    }
+}
+
+/// One subtree of a part of a state, with the proof that it belongs to the part (T2).
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
+pub struct StateSlice {
+    /// The height of the last block applied to the state.
+    pub height: Seq,
+    /// The part's index in [`StateParts::parts`].
+    pub index: u32,
+    /// The lowest key hash that the subtree covers.
+    pub from: Digest,
+    /// The hashes beside the path from the part down to the subtree, the highest one first.
+    pub siblings: Vec<Digest>,
+    /// All keys of the subtree with their values.
+    pub leaves: Vec<(Vec<u8>, Vec<u8>)>,
+}
+
+impl StateSlice {
+    /// The greatest depth of a subtree, which is the number of bits in a key hash.
+    pub const MAX_DEPTH: usize = 256;
+}
+
 /// A message from one replica to another. Messages follow the preface that opens each connection.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Message {
@@ -148,6 +184,8 @@ pub enum Message {
     StateParts(Box<StateParts>),
     /// The keys and values of one part of a state.
     StateLeaves(Box<StateLeaves>),
+    /// A slice of a part of a state. A replica sends one only to a peer that has asked for it.
+    StateSlice(Box<StateSlice>),
 }
 
 impl Message {
@@ -180,7 +218,7 @@ impl Message {
             Self::Vote(signed) => visit(&signed.signature),
             Self::StateParts(state) => of_members(&state.certificate.signatures, &mut visit),
             // A HELLO-REPLY has signatures too, but so few that the estimate can ignore them.
-            Self::Notice(_) | Self::StateLeaves(_) => {}
+            Self::Notice(_) | Self::StateLeaves(_) | Self::StateSlice(_) => {}
         }
     }
 }

@@ -157,6 +157,16 @@ pub enum Fetch {
         /// The part's index.
         index: u32,
     },
+    /// A slice of a part of a state (T2). A replica sends this request only to a peer that has
+    /// answered with [`crate::StateLeaves::too_large`].
+    StateSlice {
+        /// The height of the last block applied to the requested state.
+        height: Seq,
+        /// The part's index.
+        index: u32,
+        /// The key hash at which the slice must begin.
+        from: Digest,
+    },
 }
 
 /// Every time a replica starts, it asks its peers to send back its own earlier statements (D6). The

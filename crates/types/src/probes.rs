@@ -44,6 +44,7 @@ pub const ALL: &[&str] = &[
     "a fetched state is installed",
     "a process is killed in the midst of an install",
     "a part of a state is a lie",
+    "a part of a state comes in slices",
     "a transfer goes on with a later state",
     "a transfer goes on after a restart",
     "a state proves its checkpoint",

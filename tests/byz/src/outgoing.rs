@@ -62,7 +62,8 @@ fn stream_of(message: &Message) -> Stream {
         | Message::Batch(_)
         | Message::Block(_)
         | Message::StateParts(_)
-        | Message::StateLeaves(_) => Stream::Bulk,
+        | Message::StateLeaves(_)
+        | Message::StateSlice(_) => Stream::Bulk,
         _ => Stream::Votes,
     }
 }

@@ -4,13 +4,11 @@
 use quorate_codec::Caps;
 use quorate_crypto::{Cache, HashedBatch, Signer, genesis_ledger_id, verify_one};
 use quorate_engine::{Action, Event, Host, HostConfig};
-use quorate_ledger::{Fetched, Machine, StateStore as _};
+use quorate_ledger::{Machine, StateProof, StateStore as _};
 use quorate_pbft::{Config, Effect, Tuning, release};
 use quorate_storage::recovery::{Replayed, local_checkpoint_in, recover, replay};
 use quorate_storage::steps::{self, BlockStoreRestart, PeerBlocks};
-use quorate_storage::{
-    BlockStore, SegmentedLog, SimulatedDisk, SimulatedDisks, StateSupply, TransferFile, transfer,
-};
+use quorate_storage::{BlockStore, SegmentedLog, SimulatedDisk, SimulatedDisks, StateSupply, TransferFile};
 use quorate_test_signer::{TestSigner, TestVerifier};
 use quorate_types::{
     BlockCertificate, Genesis, GenesisMember, LedgerTime, Members, Message, Monotonic, NamedKey, Now, Number,
@@ -149,11 +147,12 @@ impl Member {
         let config = HostConfig { config, admission: machine.state().admission_control() };
         let (mut host, turn) = Host::start(config, vote_key(me.get()), recovered, now);
         let (transfer, kept) =
-            TransferFile::open(disks.transfer.clone(), &ledger().caps).map_err(|error| error.to_string())?;
-        host.resume_transfer(transfer::verified(members, &TestVerifier, kept));
+            TransferFile::open(disks.transfer.clone(), &ledger().caps, members, &TestVerifier)
+                .map_err(|error| error.to_string())?;
+        host.resume_transfer(kept);
         let (work, sent, cache) = (VecDeque::new(), VecDeque::new(), Cache::new(1 << 10));
         let reserved = None;
-        let supply = StateSupply::default();
+        let supply = StateSupply::new(&ledger().caps);
         let mut member = Self {
             me,
             disks,
@@ -254,7 +253,8 @@ impl Member {
         }
     }
 
-    fn install(&mut self, fetched: Fetched) {
+    fn install(&mut self, proof: StateProof) {
+        let fetched = steps::read_fetched(proof, &self.transfer).expect("the disk must work");
         let (store, blocks) = (&mut self.disks.state, &mut self.blocks);
         let replace_state = |state, proof| store.replace(state, &proof).map_err(std::io::Error::other);
         let begin_blocks = |begin: BlockStoreRestart| begin.apply(blocks);

@@ -5,7 +5,7 @@
 use super::*;
 use quorate_types::{
     CommitCertificate, Fetch, Hello, HelloReply, Reservation, SlotStatus, StateLeaves, StatePart, StateParts,
-    Status, Suspicion,
+    StateSlice, Status, Suspicion,
 };
 use sha2::{Digest as _, Sha256};
 use std::fmt::Write;
@@ -122,6 +122,23 @@ fn state_leaves() -> StateLeaves {
     StateLeaves { height: Seq::new(1), index: 2, leaves: vec![(b"key".to_vec(), b"value".to_vec())] }
 }
 
+fn state_slice() -> StateSlice {
+    let StateLeaves { height, index, leaves } = state_leaves();
+    StateSlice { height, index, from: Digest([1; 32]), siblings: vec![Digest([2; 32])], leaves }
+}
+
+#[test]
+fn the_largest_answers_of_a_transfer_fill_a_frame() {
+    let caps = Caps::new(&members(4), &Parameters::default());
+    let leaves = |bytes: usize| vec![(Vec::new(), vec![0; bytes - 16])];
+    let part = StateLeaves { leaves: leaves(caps.part_bytes()), ..state_leaves() };
+    let siblings = vec![Digest::ZERO; StateSlice::MAX_DEPTH];
+    let slice = StateSlice { siblings, leaves: leaves(caps.slice_bytes()), ..state_slice() };
+    for message in [Message::StateLeaves(Box::new(part)), Message::StateSlice(Box::new(slice))] {
+        assert_eq!(encode_message(&message).len(), caps.frame);
+    }
+}
+
 fn messages() -> Vec<(&'static str, Message)> {
     let digest = Digest([1; 32]);
     let proposal = Proposal { pre_prepare: vote(), batch: small_batch() };
@@ -134,6 +151,10 @@ fn messages() -> Vec<(&'static str, Message)> {
         ("fetch-blocks", Notice::Fetch(Fetch::Blocks { from: Seq::new(1) })),
         ("fetch-state-parts", Notice::Fetch(Fetch::StateParts { above: Seq::new(1) })),
         ("fetch-state-leaves", Notice::Fetch(Fetch::StateLeaves { height: Seq::new(1), index: 2 })),
+        (
+            "fetch-state-slice",
+            Notice::Fetch(Fetch::StateSlice { height: Seq::new(1), index: 2, from: digest }),
+        ),
         ("pruned", Notice::Pruned { first: Seq::new(1) }),
         ("hello", Notice::Hello(Hello { nonce: [1; 32] })),
         (
@@ -160,6 +181,7 @@ fn messages() -> Vec<(&'static str, Message)> {
         ("evidence", Message::Evidence(Box::new((vote(), vote())))),
         ("state-parts", Message::StateParts(Box::new(state_parts()))),
         ("state-leaves", Message::StateLeaves(Box::new(state_leaves()))),
+        ("state-slice", Message::StateSlice(Box::new(state_slice()))),
     ];
     messages.extend(notices.map(|(name, notice)| (name, Message::Notice(notice))));
     messages

@@ -76,6 +76,12 @@ pub fn part_with_hashes(depth: usize, index: usize, mut hashes: Vec<(Digest, Dig
     (distinct && here).then(|| built(depth, &hashes))
 }
 
+/// The hash of the subtree at `depth` whose leaves are `hashes`. Each leaf is a pair of key hash
+/// and value hash. The key hashes must be sorted, distinct, and equal in their first `depth` bits.
+pub fn subtree_hash(depth: usize, hashes: &[(Digest, Digest)]) -> Digest {
+    hash_of(&built(depth, hashes))
+}
+
 /// The subtree at `depth` whose leaves are `hashes`. Each leaf is a pair of key hash and value
 /// hash. The pairs are sorted and distinct.
 fn built(depth: usize, hashes: &[(Digest, Digest)]) -> Part {

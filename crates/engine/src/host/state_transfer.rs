@@ -4,20 +4,20 @@ use super::{Host, Output, send};
 use crate::action::{Action, Answer, Refusal};
 use crate::recent_blocks::RecentBlocks;
 use quorate_crypto::{CheckedMessage, Signer, Verified};
-use quorate_ledger::AdmissionControl;
+use quorate_ledger::{AdmissionControl, ResumedTransfer};
 use quorate_pbft::{Input, Installed};
 use quorate_types::probes::hit;
 use quorate_types::{CertificateKind, ErrorCode, Now, ReplicaId, StateParts};
 
 impl<S: Signer> Host<S> {
-    /// Resumes a state transfer after a restart. `kept` holds the records that an earlier run
+    /// Resumes a state transfer after a restart. `kept` describes the records that an earlier run
     /// stored ([`Action::KeepTransfer`]).
-    pub fn resume_transfer(&mut self, kept: Vec<Verified<CheckedMessage>>) {
+    pub fn resume_transfer(&mut self, kept: Option<ResumedTransfer>) {
         // If the partly fetched state is above the stable checkpoint, the log has lost the record
         // that proves the state's checkpoint. The core would refuse the state, so the transfer
         // begins anew.
-        if kept.iter().all(|message| self.above_stable_checkpoint(message).is_none()) {
-            self.transfer.resume(kept.into_iter().map(Verified::into_inner).collect());
+        if let Some(kept) = kept.filter(|kept| kept.header.height <= self.status.stable_checkpoint) {
+            self.transfer.resume(kept);
         }
     }
 
@@ -35,18 +35,22 @@ impl<S: Signer> Host<S> {
     /// T1, T2: continues the transfer of a state, if one is needed.
     pub(super) fn fetch_state(&mut self, now: Now, output: &mut Output) {
         let status = self.status;
+        // The installation reads the stored records, so the host must leave them as they are.
+        if status.installing {
+            return;
+        }
         self.transfer.drop_superseded(status.committed);
         if self.fetched.take_if(|fetched| fetched.header.height <= status.committed).is_some() {
             self.transfer.over();
         }
         if let Some(seq) = self.fetched.as_ref().map(|fetched| fetched.header.height) {
             // The core accepts no state above its stable checkpoint.
-            if seq <= status.stable_checkpoint && !status.installing {
+            if seq <= status.stable_checkpoint {
                 let _ = self.core(now, Input::StateFetched { seq }, output);
             }
             return;
         }
-        if !status.needs_state || status.installing {
+        if !status.needs_state {
             return;
         }
         if let Some(fetched) = self.transfer.finish() {

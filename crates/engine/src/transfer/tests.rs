@@ -1,5 +1,6 @@
 use super::*;
 use quorate_crypto::header_hash;
+use quorate_ledger::transfer::slices::slice_of;
 use quorate_ledger::{PartedState, StoredState, tree::Tree};
 use quorate_types::{CertificateKind, Epoch, LedgerId, StatePart};
 
@@ -57,6 +58,7 @@ fn take(transfer: &mut Transfer, from: ReplicaId, message: Message) -> Taken {
     match message {
         Message::StateParts(parts) => transfer.take_parts(from, *parts),
         Message::StateLeaves(leaves) => transfer.take_leaves(from, *leaves),
+        Message::StateSlice(slice) => transfer.take_slice(from, *slice),
         other => panic!("{other:?}"),
     }
 }
@@ -75,17 +77,28 @@ fn run(
             given += usize::from(matches!(answer, Message::StateLeaves(_)));
             take(transfer, to, answer);
         }
-        if let Some(fetched) = transfer.finish() {
-            return (fetched, millis, given);
+        if let Some(StateProof { header, certificate }) = transfer.finish() {
+            let leaves = transfer.take_records().map(|record| leaves_in(&record)).sum();
+            return (Fetched { header, certificate, leaves }, millis, given);
         }
     }
     panic!("the transfer does not end: {:?}", transfer.progress());
 }
 
-fn sorted(fetched: Fetched) -> Vec<(Vec<u8>, Vec<u8>)> {
-    let mut leaves = fetched.state.leaves;
-    leaves.sort();
-    leaves
+/// The outcome of a transfer.
+struct Fetched {
+    header: Header,
+    certificate: BlockCertificate,
+    /// How many leaves the records hold.
+    leaves: usize,
+}
+
+fn leaves_in(record: &TransferRecord) -> usize {
+    match record {
+        TransferRecord::Add(Message::StateLeaves(part)) => part.leaves.len(),
+        TransferRecord::Add(Message::StateSlice(slice)) => slice.leaves.len(),
+        _ => 0,
+    }
 }
 
 #[test]
@@ -103,7 +116,7 @@ fn t2_a_state_comes_from_several_peers_each_part_once() {
         (fetched.header.clone(), fetched.certificate.clone()),
         (source.parts.header, source.parts.certificate)
     );
-    assert_eq!((fetched.state.height, sorted(fetched).len()), (Seq::new(9), 2_000));
+    assert_eq!((fetched.header.height, fetched.leaves), (Seq::new(9), 2_000));
 }
 
 /// One peer divides the state wrongly, although its parts hash to the right root. The replica must
@@ -120,7 +133,7 @@ fn t2_a_peer_that_divides_the_state_wrongly_is_found_out() {
         _ if from == id(1) => None,
         _ => source.answer(message),
     });
-    assert_eq!(sorted(fetched).len(), 2_000);
+    assert_eq!(fetched.leaves, 2_000);
 }
 
 /// One peer sends false leaves. The replica detects the first lie and sends that peer no further
@@ -140,7 +153,7 @@ fn t2_a_source_that_lies_is_dropped_at_its_first_lie() {
     });
     let most = source.parts.parts.len() + lies.get();
     assert!(lies.get() <= MAX_PARALLEL_PARTS && given <= most, "{} lies, {given} parts", lies.get());
-    assert_eq!(sorted(fetched).len(), 2_000);
+    assert_eq!(fetched.leaves, 2_000);
 }
 
 #[test]
@@ -221,32 +234,17 @@ fn an_older_state_than_requested_is_ignored() {
     assert_eq!(transfer.progress().map(|(height, ..)| height), Some(Seq::new(9)));
 }
 
-/// An in-memory stand-in for the file that stores a transfer's records.
-#[derive(Default)]
-struct Kept(Vec<CheckedMessage>);
-
-impl Kept {
-    fn take(&mut self, transfer: &mut Transfer) {
-        let checked = |message| match message {
-            Message::StateParts(parts) => CheckedMessage::StateParts(parts),
-            Message::StateLeaves(leaves) => CheckedMessage::StateLeaves(leaves),
-            other => panic!("{other:?}"),
-        };
-        for record in transfer.take_records() {
-            match record {
-                TransferRecord::Begin(messages) => self.0 = messages.into_iter().map(checked).collect(),
-                TransferRecord::Add(message) => self.0.push(checked(message)),
-                TransferRecord::End => self.0.clear(),
-            }
-        }
-    }
+/// What a restarted replica finds in the records of `transfer`.
+fn kept(transfer: &Transfer) -> ResumedTransfer {
+    let Target { header, certificate, assembly, .. } = transfer.target.as_ref().unwrap();
+    ResumedTransfer { header: header.clone(), certificate: certificate.clone(), assembly: assembly.clone() }
 }
 
 #[test]
 fn t2_a_transfer_continues_after_a_restart() {
     let source = Source::of(9, 0);
     let all = source.parts.parts.len();
-    let (mut transfer, mut kept) = (Transfer::default(), Kept::default());
+    let mut transfer = Transfer::default();
     let mut given = 0;
     for millis in 0..4 {
         for (to, message) in transfer.ask(at(millis), EXECUTED, (&[id(1), id(2)], 2)) {
@@ -259,33 +257,22 @@ fn t2_a_transfer_continues_after_a_restart() {
                 take(&mut transfer, to, answer);
             }
         }
-        kept.take(&mut transfer);
     }
     assert_eq!(transfer.progress(), Some((Seq::new(9), all / 2, all)));
     let mut again = Transfer::default();
-    again.resume(kept.0.clone());
+    again.resume(kept(&transfer));
     assert_eq!(again.progress(), transfer.progress());
     let (fetched, _, given) = run(&mut again, |_, message| source.answer(message));
-    assert_eq!((given, sorted(fetched).len()), (all - all / 2, 2_000));
+    let before: usize = transfer.records.iter().map(leaves_in).sum();
+    assert_eq!((given, before + fetched.leaves), (all - all / 2, 2_000));
 
     // The process is killed again, and then the peers have only a later state.
     let later = Source::of(12, 1);
     let mut again = Transfer::default();
-    again.resume(kept.0);
+    again.resume(kept(&transfer));
     let (fetched, _, given) = run(&mut again, |_, message| later.answer(message));
-    assert_eq!(fetched.state.height, Seq::new(12));
+    assert_eq!(fetched.header.height, Seq::new(12));
     assert!(given <= all - all / 2 + 1, "{given} of {all}");
-}
-
-#[test]
-fn kept_leaves_without_their_parts_are_useless() {
-    let mut transfer = Transfer::default();
-    transfer.resume(vec![CheckedMessage::StateLeaves(Box::new(StateLeaves {
-        height: Seq::new(9),
-        index: 0,
-        leaves: vec![(vec![1], vec![2])],
-    }))]);
-    assert_eq!(transfer.progress(), None);
 }
 
 /// Answers take longer than the initial timeout, so the timeout must grow.
@@ -309,4 +296,71 @@ fn t2_the_timeout_grows_until_slow_answers_arrive() {
         }
     }
     panic!("the transfer does not end: {:?}", transfer.progress());
+}
+
+fn asks_for_slice(message: &Message) -> bool {
+    matches!(message, Message::Notice(Notice::Fetch(Fetch::StateSlice { .. })))
+}
+
+/// The answer of a peer for which every part of `source` is too large.
+fn sliced(source: &Source, message: &Message) -> Option<Message> {
+    match *message {
+        Message::Notice(Notice::Fetch(Fetch::StateLeaves { height, index })) => {
+            Some(Message::StateLeaves(Box::new(StateLeaves::too_large(height, index))))
+        }
+        Message::Notice(Notice::Fetch(Fetch::StateSlice { height, index, from })) => {
+            let depth = source.parts.parts.len().trailing_zeros() as usize;
+            let part = source.state.leaves_of(index as usize)?.clone();
+            let (siblings, leaves) = slice_of(part, depth, &from, 10_000)?;
+            Some(Message::StateSlice(Box::new(StateSlice { height, index, from, siblings, leaves })))
+        }
+        _ => source.answer(message),
+    }
+}
+
+/// Member 1 knows no slices, member 2 falsifies them, and member 3 serves them.
+#[test]
+fn t2_only_peers_that_offer_slices_are_asked_for_them() {
+    let source = Source::of(9, 0);
+    for whole_parts_arrive in [false, true] {
+        let (fetched, ..) = run(&mut Transfer::default(), |from, message| {
+            if from == id(1) {
+                assert!(!asks_for_slice(message));
+                return source.answer(message).filter(|_| whole_parts_arrive);
+            }
+            let mut answer = sliced(&source, message)?;
+            if let (true, Message::StateSlice(slice)) = (from == id(2), &mut answer) {
+                slice.leaves.pop();
+            }
+            Some(answer)
+        });
+        assert_eq!(fetched.leaves, 2_000);
+    }
+}
+
+#[test]
+fn t2_a_peer_that_only_offers_slices_loses_its_turn() {
+    let source = Source::of(9, 0);
+    let (_, took, _) = run(&mut Transfer::default(), |from, message| match *message {
+        Message::Notice(Notice::Fetch(Fetch::StateSlice { height, index, .. })) if from == id(1) => {
+            sliced(&source, &fetch(Fetch::StateLeaves { height, index }))
+        }
+        _ => sliced(&source, message),
+    });
+    assert!(took < 4_000, "{took} ms");
+}
+
+#[test]
+fn a_repeated_slice_is_no_lie_and_a_reconnected_peer_must_offer_slices_again() {
+    let source = Source::of(9, 0);
+    let mut transfer = Transfer::default();
+    let ask = |transfer: &mut Transfer| transfer.ask(at(0), EXECUTED, (&[id(1)], 2)).remove(0).1;
+    let [_list, _offer, slice] = [(); 3].map(|()| {
+        let answer = sliced(&source, &ask(&mut transfer)).unwrap();
+        assert_eq!(take(&mut transfer, id(1), answer.clone()), Taken::Used);
+        answer
+    });
+    transfer.reconnected(id(1));
+    assert!(!asks_for_slice(&ask(&mut transfer)));
+    assert_eq!(take(&mut transfer, id(1), slice), Taken::Unasked);
 }

@@ -1,6 +1,7 @@
 use super::*;
 use crate::tree::Tree;
 use proptest::prelude::*;
+use quorate_crypto::header_hash;
 use quorate_types::LedgerId;
 
 fn header(height: u64, root: Digest) -> Header {
@@ -16,30 +17,25 @@ fn state(height: u64, keys: u32, changed: u32) -> (StoredState, Header) {
     (StoredState { height: Seq::new(height), header_hash: header_hash(&header), leaves }, header)
 }
 
-fn sorted(mut state: StoredState) -> StoredState {
-    state.leaves.sort();
-    state
-}
-
 /// Adds all missing parts from `source`. Returns how many were missing.
 fn fetch(assembly: &mut Assembly, source: &PartedState) -> usize {
-    let missing: Vec<usize> = assembly.missing().collect();
+    let missing: Vec<usize> = assembly.missing().map(|(index, _)| index).collect();
     for index in &missing {
-        assembly.accept(*index, source.leaves_of(*index).unwrap().clone()).unwrap();
+        assembly.accept(*index, source.leaves_of(*index).unwrap()).unwrap();
     }
     missing.len()
 }
 
 proptest! {
     #[test]
-    fn the_assembled_state_equals_the_original(keys in 0u32..200, depth in 0usize..=7) {
+    fn all_parts_complete_the_assembly(keys in 0u32..200, depth in 0usize..=7) {
         let (state, header) = state(9, keys, 0);
-        let source = PartedState::cut(state.clone(), depth);
+        let source = PartedState::cut(state, depth);
         let mut assembly = Assembly::new(&header, source.parts().to_vec()).unwrap();
         fetch(&mut assembly, &source);
         let (held, all) = assembly.progress();
         prop_assert_eq!(held, all);
-        prop_assert_eq!(sorted(assembly.finish().unwrap()), sorted(state));
+        prop_assert!(assembly.is_complete());
     }
 
     /// Every change to the leaves of a part makes the replica refuse that part.
@@ -48,7 +44,7 @@ proptest! {
         let (state, header) = state(9, keys, 0);
         let source = PartedState::cut(state, depth);
         let mut assembly = Assembly::new(&header, source.parts().to_vec()).unwrap();
-        let missing: Vec<usize> = assembly.missing().collect();
+        let missing: Vec<usize> = assembly.missing().map(|(index, _)| index).collect();
         let index = *at.get(&missing);
         let mut leaves = source.leaves_of(index).unwrap().clone();
         match how {
@@ -58,7 +54,7 @@ proptest! {
             3 => leaves.push((b"another".to_vec(), vec![])),
             _ => leaves.push(leaves[0].clone()),
         }
-        prop_assert_eq!(assembly.accept(index, leaves), Err(TransferError::OtherPart(index)));
+        prop_assert_eq!(assembly.accept(index, &leaves), Err(TransferError::OtherPart(index)));
         prop_assert_eq!(assembly.progress().0, 0);
     }
 }
@@ -71,12 +67,12 @@ fn parts_of_another_state_are_refused() {
     assert_eq!(Assembly::new(&header, parts).unwrap_err(), TransferError::OtherRoot);
     let source = PartedState::cut(one, 3);
     let mut assembly = Assembly::new(&header, source.parts().to_vec()).unwrap();
-    assert_eq!(assembly.accept(8, Vec::new()), Err(TransferError::NoSuchPart(8)));
-    assert!(assembly.finish().is_err(), "all parts are missing");
+    assert_eq!(assembly.accept(8, &Vec::new()), Err(TransferError::NoSuchPart(8)));
+    assert!(!assembly.is_complete(), "all parts are missing");
 }
 
-/// If the peers move on to a later state, the replica fetches only the changed parts, even if the
-/// later state is cut into more parts.
+/// If the peers move on to a later state, the replica fetches only the changed parts. It fetches
+/// all parts if the later state is cut at another depth.
 #[test]
 fn of_a_later_state_only_changed_parts_are_fetched() {
     let (first, first_header) = state(9, 4_000, 0);
@@ -88,12 +84,11 @@ fn of_a_later_state_only_changed_parts_are_fetched() {
     let changed = PartedState::cut(later.clone(), 6);
     assembly.retarget(&later_header, changed.parts().to_vec()).unwrap();
     assert!((1..=3).contains(&fetch(&mut assembly, &changed)));
-    assert_eq!(sorted(assembly.finish().unwrap()), sorted(later.clone()));
+    assert!(assembly.is_complete());
 
-    let finer = PartedState::cut(later.clone(), 8);
+    let finer = PartedState::cut(later, 8);
     other_cut.retarget(&later_header, finer.parts().to_vec()).unwrap();
-    assert!((1..=3).contains(&fetch(&mut other_cut, &finer)));
-    assert_eq!(sorted(other_cut.finish().unwrap()), sorted(later));
+    assert_eq!(fetch(&mut other_cut, &finer), 256);
 }
 
 #[test]
@@ -115,4 +110,62 @@ fn a_large_state_is_cut_into_parts_of_about_equal_size() {
     );
     assert_eq!(depth_for(100 * limits::STATE_PART_BYTES), 7);
     assert_eq!(depth_for(usize::MAX), MAX_DEPTH);
+}
+
+fn slice(source: &PartedState, (index, from): (usize, Digest), max_bytes: usize) -> Option<StateSlice> {
+    let depth = source.parts().len().trailing_zeros() as usize;
+    let (siblings, leaves) = slices::slice_of(source.leaves_of(index)?.clone(), depth, &from, max_bytes)?;
+    Some(StateSlice { height: source.height(), index: u32::try_from(index).unwrap(), from, siblings, leaves })
+}
+
+#[test]
+fn slices_of_changing_sizes_yield_each_leaf_once() {
+    let mut empty = 0;
+    for (keys, depth) in [(1, 0), (2, 0), (5, 4), (300, 0), (300, 3)] {
+        let (state, header) = state(9, keys, 0);
+        let source = PartedState::cut(state.clone(), depth);
+        let mut assembly = Assembly::new(&header, source.parts().to_vec()).unwrap();
+        let mut leaves = Vec::new();
+        for max_bytes in [0, 0, 100, 0, 400].into_iter().cycle() {
+            let Some(next) = assembly.missing().next() else { break };
+            let slice = slice(&source, next, max_bytes).unwrap();
+            assert!(slice.leaves.len() <= (max_bytes / 24).max(1));
+            assembly.accept_slice(&slice).unwrap();
+            assert!(assembly.accept_slice(&slice).is_err(), "the cursor has moved");
+            empty += usize::from(slice.leaves.is_empty());
+            leaves.extend(slice.leaves);
+        }
+        leaves.sort();
+        assert_eq!(leaves, state.leaves);
+    }
+    assert!(empty > 0, "no slice was an empty subtree");
+}
+
+#[test]
+fn false_and_misplaced_slices_are_refused() {
+    let (state, header) = state(9, 300, 0);
+    let source = PartedState::cut(state, 1);
+    let mut assembly = Assembly::new(&header, source.parts().to_vec()).unwrap();
+    let first = slice(&source, (0, Digest::ZERO), 500).unwrap();
+    let lies: [fn(&mut StateSlice); 8] = [
+        |slice| slice.leaves[0].1.push(0),
+        |slice| slice.leaves.clear(),
+        |slice| slice.leaves.push(slice.leaves[0].clone()),
+        |slice| slice.leaves.push((b"another".to_vec(), vec![])),
+        |slice| slice.siblings.reverse(),
+        |slice| slice.siblings.truncate(1),
+        |slice| slice.siblings.resize(256, Digest::ZERO),
+        |slice| slice.index = 1,
+    ];
+    for lie in lies {
+        let mut slice = first.clone();
+        lie(&mut slice);
+        assert!(assembly.accept_slice(&slice).is_err());
+    }
+    let from = slices::cursor_after(1, &first).unwrap();
+    assert!(assembly.accept_slice(&slice(&source, (0, from), 500).unwrap()).is_err(), "it leaves a gap");
+    assembly.accept_slice(&first).unwrap();
+    let whole = slice(&source, (0, Digest::ZERO), usize::MAX).unwrap();
+    assert!(assembly.accept_slice(&StateSlice { from, ..whole }).is_err(), "it begins before the cursor");
+    assert_eq!(slice(&source, (0, Digest([1; 32])), 500), None);
 }

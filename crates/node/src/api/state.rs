@@ -3,7 +3,7 @@
 use crate::api::service::Service;
 use crate::pipeline::inputs::StateInput;
 use quorate_api::v1;
-use quorate_types::{Fetch, Seq};
+use quorate_types::{Fetch, Message, Seq};
 use tokio::sync::oneshot;
 use tonic::Status;
 
@@ -25,6 +25,13 @@ impl Service {
         }
         let answer =
             answer.await.map_err(|_| Status::unavailable("this node stops, or cannot read its state"))?;
+        if let Some(Message::StateLeaves(leaves)) = &answer
+            && let Some(index) = leaves.too_large_part()
+        {
+            return Err(Status::out_of_range(format!(
+                "part {index} of the state is too large for one message: only members can fetch it"
+            )));
+        }
         let message = answer.map_or_else(Vec::new, |message| quorate_codec::encode_message(&message));
         Ok(v1::StateMessage { message })
     }

@@ -3,7 +3,8 @@
 //! The log thread performs the actions that had to wait for the log. The core thread performs all
 //! others.
 
-use crate::pipeline::channel::{Sender, post};
+use crate::diagnostics::fatal::disk_failed;
+use crate::pipeline::channel::{Sender, lock, post};
 use crate::pipeline::inputs::{CoreInput, ExecutionInput, StateInput};
 use crate::pipeline::reports;
 use crate::pipeline::shared::Shared;
@@ -12,6 +13,7 @@ use quorate_codec::encode_message;
 use quorate_engine::{Action, Answer, Class, Event, Refusal};
 use quorate_network::{Network, Stream};
 use quorate_pbft::Effect;
+use quorate_storage::steps;
 use quorate_types::{ErrorCode, Message, ReplicaId};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -84,9 +86,10 @@ impl Dispatcher {
         match action {
             Action::Core(effect) => self.apply(effect),
             Action::KeepTransfer(record) => {
-                // If the queue is full, the fetched part of the state is not stored, and the node
-                // must fetch it again after a restart.
-                let _ = self.state_server.try_send(StateInput::KeepTransfer(record));
+                // The core thread waits for the write, so it fetches no faster than it stores.
+                if let Err(error) = steps::keep_transfer(&mut lock(&self.shared.transfer), &record) {
+                    disk_failed("transfer", &error);
+                }
             }
             Action::Install(fetched) => post(&self.execution, ExecutionInput::Install(fetched)),
             Action::Answer { token, answer } => {

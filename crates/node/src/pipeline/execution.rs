@@ -3,7 +3,7 @@
 
 use crate::diagnostics::fatal::{disk_failed, program_too_old};
 use crate::diagnostics::faults::Corruption;
-use crate::pipeline::channel::{Receiver, Sender, post};
+use crate::pipeline::channel::{Receiver, Sender, lock, post};
 use crate::pipeline::checkpoints::Checkpoints;
 use crate::pipeline::inputs::{CoreInput, ExecutionInput};
 use crate::pipeline::rules;
@@ -11,7 +11,7 @@ use crate::pipeline::shared::Shared;
 use quorate_api::v1;
 use quorate_crypto::HashedBatch;
 use quorate_engine::Event;
-use quorate_ledger::{ApplicationPanic, ExecutedBlock, Fetched, Machine, StateStore};
+use quorate_ledger::{ApplicationPanic, ExecutedBlock, Machine, StateProof, StateStore};
 use quorate_storage::index::index_entries;
 use quorate_storage::steps::{self, BlockStoreRestart, PeerBlocks};
 use quorate_storage::{BlockStore, RealDisk, RedbStateStore};
@@ -109,7 +109,9 @@ fn execute(
 }
 
 /// Replaces the executed state with a fetched one (T3).
-fn install(machine: &mut Machine, shared: &Shared, checkpoints: &Checkpoints, fetched: Fetched) -> Event {
+fn install(machine: &mut Machine, shared: &Shared, checkpoints: &Checkpoints, proof: StateProof) -> Event {
+    let fetched = steps::read_fetched(proof, &lock(&shared.transfer))
+        .unwrap_or_else(|error| disk_failed("transfer", &error));
     match machine.check_rules_of(&fetched.state) {
         Ok(versions) => rules::mark_directory(shared, fetched.header.time, versions),
         Err(unknown) => program_too_old(&unknown),

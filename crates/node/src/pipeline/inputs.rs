@@ -2,7 +2,7 @@
 
 use quorate_crypto::{CheckedMessage, HashedBatch, HashedTransaction, Malformed, Verified};
 use quorate_engine::Event;
-use quorate_ledger::{Fetched, TransferRecord};
+use quorate_ledger::StateProof;
 use quorate_pbft::Waits;
 use quorate_types::{BlockCertificate, Epoch, Fetch, Message, ReplicaId, Seq};
 use std::sync::Arc;
@@ -66,7 +66,7 @@ pub(crate) enum ExecutionInput {
         from: Seq,
     },
     /// Replace the executed state with a fetched one (T3).
-    Install(Box<Fetched>),
+    Install(Box<StateProof>),
     /// Make all written blocks durable, close the stores, and end.
     Stop,
 }
@@ -79,8 +79,6 @@ pub(crate) enum StateInput {
     ReadForClient { fetch: Fetch, to: oneshot::Sender<Option<Message>> },
     /// Read the certificate that ended `epoch`, for a peer that is still in that epoch.
     ReadHandover { to: ReplicaId, epoch: Epoch },
-    /// Store a fetched part of a state, so that the node need not fetch it again after a restart.
-    KeepTransfer(TransferRecord),
     /// End the thread. Without this message, the thread would run as long as any client connection
     /// holds a `Sender` of the thread's channel.
     Stop,

@@ -9,7 +9,7 @@ use quorate_engine::Answer;
 use quorate_ledger::SharedState;
 use quorate_pbft::{ReplicaStatus, TwoResults};
 use quorate_proof::TrustRoot;
-use quorate_storage::{BlockStore, DataDirectory, Handovers, RealDisk, RedbStateStore};
+use quorate_storage::{BlockStore, DataDirectory, Handovers, RealDisk, RedbStateStore, TransferFile};
 use quorate_types::{MemberSet, ReplicaId, Reservation, Seq};
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -53,6 +53,7 @@ pub(crate) struct SharedParts {
     pub(crate) state: SharedState,
     pub(crate) directory: DataDirectory,
     pub(crate) handovers: Handovers<RealDisk>,
+    pub(crate) transfer: TransferFile<RealDisk>,
     pub(crate) published: Published,
 }
 
@@ -72,6 +73,9 @@ pub(crate) struct Shared {
     pub(crate) directory: Closable<DataDirectory>,
     /// The handovers that ended earlier epochs.
     pub(crate) handovers: Handovers<RealDisk>,
+    /// What this replica has fetched of a state. The core thread writes the file. The execution
+    /// thread reads it during an installation, when the core thread has nothing to write.
+    pub(crate) transfer: Mutex<TransferFile<RealDisk>>,
     /// The state after the last executed block. Execution waits while a reader holds the lock on
     /// it.
     pub(crate) state: SharedState,
@@ -109,6 +113,7 @@ impl Shared {
             state_store: Closable::new(parts.state_store),
             directory: Closable::new(parts.directory),
             handovers: parts.handovers,
+            transfer: Mutex::new(parts.transfer),
             state: parts.state,
             waiters: Waiters::default(),
             peer_faults: PeerFaults::default(),

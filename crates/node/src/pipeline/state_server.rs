@@ -1,12 +1,13 @@
-//! The state server: a thread that reads parts of a checkpoint's state for peers and clients, and
-//! keeps the parts that this replica fetches (T2). Execution does not wait for this thread.
+//! The state server: a thread that reads parts of a checkpoint's state for peers and clients (T2).
+//! Execution does not wait for this thread.
 
 use crate::pipeline::channel::{Receiver, Sender, post};
 use crate::pipeline::inputs::{CoreInput, StateInput};
 use crate::pipeline::shared::Shared;
+use quorate_codec::Caps;
 use quorate_engine::Event;
-use quorate_ledger::{StateStore, TransferRecord};
-use quorate_storage::{CertifiedHeaders, RealDisk, RedbStateStore, StateSupply, TransferFile, steps};
+use quorate_ledger::StateStore;
+use quorate_storage::{CertifiedHeaders, RedbStateStore, StateSupply};
 use quorate_types::{BlockCertificate, Fetch, Handover, Header, Message, Seq};
 use std::io;
 use std::sync::Arc;
@@ -17,14 +18,9 @@ use std::time::Duration;
 const IDLE_LIMIT: Duration = Duration::from_secs(30);
 
 /// Runs until [`StateInput::Stop`], or until the stores are closed.
-pub(crate) fn run(
-    shared: &Arc<Shared>,
-    input: &Receiver<StateInput>,
-    core: &Sender<CoreInput>,
-    mut transfer: TransferFile<RealDisk>,
-) {
+pub(crate) fn run(shared: &Arc<Shared>, input: &Receiver<StateInput>, core: &Sender<CoreInput>) {
     let Ok(store) = shared.state_store.with(|store| store.clone()) else { return };
-    let mut supply = StateSupply::default();
+    let mut supply = StateSupply::new(&Caps::new(shared.trust.members(), &shared.trust.genesis().parameters));
     loop {
         match input.recv_timeout(IDLE_LIMIT) {
             Ok(StateInput::ReadForPeer { .. }) if is_before_epoch(shared, &store) => {}
@@ -48,7 +44,6 @@ pub(crate) fn run(
                     tracing::error!(event = "handover_read_failed", %error, "cannot read a handover")
                 }
             },
-            Ok(StateInput::KeepTransfer(record)) => keep(&mut transfer, &record),
             Err(RecvTimeoutError::Timeout) => supply.forget(),
             Ok(StateInput::Stop) | Err(RecvTimeoutError::Disconnected) => return,
         }
@@ -91,12 +86,4 @@ fn read(
         tracing::error!(event = "state_read_failed", %error, "cannot read the state");
         ReadError::Failed
     })
-}
-
-/// Keeps a fetched part of a state. If the disk fails, the node fetches the part again after a
-/// restart.
-fn keep(transfer: &mut TransferFile<RealDisk>, record: &TransferRecord) {
-    if let Err(error) = steps::keep_transfer(transfer, record) {
-        tracing::warn!(event = "transfer_not_kept", %error, "cannot store a fetched part of a state: {error}");
-    }
 }

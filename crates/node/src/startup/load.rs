@@ -8,10 +8,11 @@ use crate::pipeline::execution::Stores;
 use crate::startup::identity::{Keys, Member};
 use crate::startup::stores;
 use quorate_codec::Caps;
-use quorate_crypto::{CheckedMessage, Ed25519Verifier, Verified};
+use quorate_crypto::Ed25519Verifier;
+use quorate_ledger::ResumedTransfer;
 use quorate_pbft::Recovered;
 use quorate_storage::recovery::{OpenedEpoch, RecoveryError, open_epoch, recover};
-use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog, TransferFile, transfer};
+use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog, TransferFile};
 use quorate_types::{Members, Record};
 use std::sync::Arc;
 
@@ -37,7 +38,7 @@ pub(crate) struct Resume {
     /// recording.
     pub(crate) records: Vec<Record>,
     /// The parts of a state that were fetched before the node stopped.
-    pub(crate) fetched_parts: Vec<Verified<CheckedMessage>>,
+    pub(crate) fetched_parts: Option<ResumedTransfer>,
 }
 
 /// What an epoch takes over from the previous epoch, if the same process ran both.
@@ -100,8 +101,8 @@ pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) ->
     let transfer_disk =
         directory.transfer().and_then(|path| RealDisk::open(&path)).map_err(NodeError::Disk)?;
     let caps = Caps::new(&members, &genesis.parameters);
-    let (transfer, kept) = TransferFile::open(transfer_disk, &caps).map_err(NodeError::Disk)?;
-    let fetched_parts = transfer::verified(&members, &Ed25519Verifier, kept);
+    let (transfer, fetched_parts) =
+        TransferFile::open(transfer_disk, &caps, &members, &Ed25519Verifier).map_err(NodeError::Disk)?;
     let resume = Resume { recovered, records: recorded, fetched_parts };
     Ok(Loaded { member, metrics, directory, log, stores, handovers, transfer, resume })
 }

@@ -21,15 +21,14 @@ use quorate_engine::{Host, HostConfig, Output};
 use quorate_ledger::Machine;
 use quorate_network::Network;
 use quorate_pbft::{Config, Outbox, Tuning};
-use quorate_storage::{DataDirectory, RealDisk, SegmentedLog, TransferFile};
+use quorate_storage::{DataDirectory, SegmentedLog};
 use quorate_types::Now;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use tokio::sync::mpsc;
 
 /// How many requests may wait for the state server. Further requests are dropped. Dropping them is
-/// harmless. Peers retry their reads, and after a restart the node refetches any part of a state
-/// that it did not store.
+/// harmless. Peers retry their reads.
 const STATE_QUEUE_LEN: usize = 64;
 /// How many turns (answers of the protocol to inputs) may wait for the log thread. While the queue
 /// is full, the core thread waits.
@@ -87,6 +86,7 @@ pub(crate) fn start(
         state: stores.machine.shared_state(),
         directory,
         handovers,
+        transfer,
         published: Published::first(host.status()),
     }));
     // The queue of the core thread needs no limit of its own. The number of inputs is already
@@ -118,7 +118,7 @@ pub(crate) fn start(
         handed_over: 0,
     };
     let core_thread = spawn("core", move || core_thread.run(first));
-    let state_thread = spawn_state_server(&shared, state_inputs, &core, transfer);
+    let state_thread = spawn_state_server(&shared, state_inputs, &core);
     let handles = Handles { shared, verify, core, state_server };
     let inbound = spawn_inbound(&handles, peers.events, links, caps);
     let execution = (execution, execution_thread);
@@ -225,10 +225,9 @@ fn spawn_state_server(
     shared: &Arc<Shared>,
     inputs: Receiver<StateInput>,
     core: &Sender<CoreInput>,
-    transfer: TransferFile<RealDisk>,
 ) -> JoinHandle<()> {
     let (shared, core) = (shared.clone(), core.clone());
-    spawn("state-server", move || state_server::run(&shared, &inputs, &core, transfer))
+    spawn("state-server", move || state_server::run(&shared, &inputs, &core))
 }
 
 /// Starts the task that reads from peers. This task may end after the threads, so no thread may

@@ -45,7 +45,9 @@ impl Behaviour for WrongBlocks {
                 certificate.header = flipped(certificate.header);
                 at_once(Message::BlockCertificate(certificate))
             }
-            Message::StateParts(_) | Message::StateLeaves(_) => b30_wrong_states::instead(liar, message),
+            Message::StateParts(_) | Message::StateLeaves(_) | Message::StateSlice(_) => {
+                b30_wrong_states::instead(liar, message)
+            }
             message => at_once(message),
         }
     }

@@ -2,13 +2,16 @@
 //! omits, invents or repeats them, or takes them from a different height or part.
 
 use super::{Held, Liar, at_once, flipped};
-use quorate_types::{Message, Seq, StateLeaves, StatePart, StateParts};
+use quorate_types::{Message, Seq, StateLeaves, StatePart, StateParts, StateSlice};
 
 pub(super) fn instead(liar: &mut Liar, message: Message) -> Vec<Held> {
     let way = liar.random.below(8);
     match message {
         Message::StateParts(state) => wrong_parts(*state, way).map(Box::new).map(Message::StateParts),
         Message::StateLeaves(state) => wrong_leaves(*state, way).map(Box::new).map(Message::StateLeaves),
+        Message::StateSlice(slice) => {
+            wrong_slice(*slice, way, liar.random.below(8)).map(Box::new).map(Message::StateSlice)
+        }
         other => Some(other),
     }
     .map_or_else(Vec::new, at_once)
@@ -55,4 +58,21 @@ fn wrong_leaves(mut state: StateLeaves, way: u64) -> Option<StateLeaves> {
         _ => {}
     }
     Some(state)
+}
+
+/// Falsifies the proof as `proof_way` says, or else the contents as `way` says.
+fn wrong_slice(mut slice: StateSlice, way: u64, proof_way: u64) -> Option<StateSlice> {
+    match proof_way {
+        0 => slice.from = flipped(slice.from),
+        1 => slice.siblings.iter_mut().take(1).for_each(|sibling| *sibling = flipped(*sibling)),
+        2 => drop(slice.siblings.pop()),
+        3 => slice.siblings.resize(StateSlice::MAX_DEPTH, slice.from),
+        _ => {
+            let StateSlice { height, index, from, siblings, leaves } = slice;
+            let StateLeaves { height, index, leaves } =
+                wrong_leaves(StateLeaves { height, index, leaves }, way)?;
+            return Some(StateSlice { height, index, from, siblings, leaves });
+        }
+    }
+    Some(slice)
 }

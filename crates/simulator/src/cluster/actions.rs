@@ -3,7 +3,7 @@
 use super::{Cluster, CrashKind, ScheduledEvent, StoryEvent};
 use quorate_crypto::HashedBatch;
 use quorate_engine::{Action, Event};
-use quorate_ledger::{Fetched, StateStore};
+use quorate_ledger::{StateProof, StateStore};
 use quorate_pbft::{Effect, Report};
 use quorate_storage::steps::{self, BlockStoreRestart, PeerBlocks};
 use quorate_types::probes::hit;
@@ -18,8 +18,9 @@ impl Cluster {
             Action::Core(effect) => self.apply(member, effect),
             Action::KeepTransfer(record) => {
                 let Some(process) = &mut self.nodes[member.index()].process else { return };
-                // If the write fails, a restarted replica fetches the part again.
-                let _ = steps::keep_transfer(&mut process.transfer, &record);
+                if steps::keep_transfer(&mut process.transfer, &record).is_err() {
+                    self.exit(member);
+                }
             }
             Action::Install(fetched) => self.install(member, *fetched),
             Action::Answer { token, answer } => self.answers.push_back((token, answer)),
@@ -161,13 +162,17 @@ impl Cluster {
         }
     }
 
-    /// Replaces the executed state with `fetched` (T3). On disk, the installation changes first the
+    /// Replaces the executed state with a fetched one (T3). The installation changes first the
     /// state and then the blocks. A kill may happen between these two changes. The next start then
     /// completes the installation.
-    fn install(&mut self, member: ReplicaId, fetched: Fetched) {
+    fn install(&mut self, member: ReplicaId, proof: StateProof) {
         let killed = self.cut_installs > 0 && self.samples.permille(self.cut_installs);
         let node = &mut self.nodes[member.index()];
         let Some(process) = &mut node.process else { return };
+        let fetched = match steps::read_fetched(proof, &process.transfer) {
+            Ok(fetched) => fetched,
+            Err(error) => return self.cannot_read(member, &error),
+        };
         let changes = Cell::new(0);
         let change = || {
             changes.set(changes.get() + 1);

@@ -4,7 +4,7 @@
 use crate::world::{World, id, small};
 use quorate_pbft::Report;
 use quorate_simulator::cluster::{DiskFault, InFlight};
-use quorate_types::{Message, Seq};
+use quorate_types::{Digest, Message, Seq};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -68,7 +68,9 @@ fn m1_requests_in_skipped_slots_are_dropped() {
     for request in 0..300 {
         world.submit(id(request % 3));
         for _ in 0..2 {
-            let leaves = |in_flight: &InFlight| matches!(in_flight.message(), Message::StateLeaves(_));
+            let leaves = |in_flight: &InFlight| {
+                matches!(in_flight.message(), Message::StateLeaves(_) | Message::StateSlice(_))
+            };
             world.step_with(&mut |in_flight| in_flight.to != id(3) || !leaves(in_flight));
         }
         most = most.max(world.status(3).pool_requests);
@@ -101,7 +103,18 @@ fn t2_a_new_replica_fetches_each_part_once_despite_wrong_parts() {
     );
 }
 
-/// Returns how many state parts a new replica needs, and how many it fetches from honest peers.
+/// The height, the part and the cursor of the leaves in `message`.
+fn place_of(message: &Message) -> Option<(Seq, u32, Option<Digest>)> {
+    match message {
+        Message::StateLeaves(part) if part.too_large_part().is_none() => {
+            Some((part.height, part.index, None))
+        }
+        Message::StateSlice(slice) => Some((slice.height, slice.index, Some(slice.from))),
+        _ => None,
+    }
+}
+
+/// Returns how many parts and slices a new replica needs, and how many honest peers send it.
 pub(crate) fn fresh_member() -> (usize, usize) {
     let mut world = World::new(4, small(), 11);
     for member in 0..4 {
@@ -122,7 +135,7 @@ pub(crate) fn fresh_member() -> (usize, usize) {
     });
     world.cluster.corrupt(id(0), &[30]);
 
-    let mut parts = BTreeMap::<(Seq, u32), usize>::new();
+    let mut parts = BTreeMap::<_, usize>::new();
     let mut kills = 0;
     world.cluster.start(id(3));
     for _ in 0..60_000 {
@@ -130,9 +143,9 @@ pub(crate) fn fresh_member() -> (usize, usize) {
             if flight.to == id(3)
                 && flight.from != id(0)
                 && !world.cluster.is_lost(&flight)
-                && let Message::StateLeaves(part) = flight.message()
+                && let Some(place) = place_of(flight.message())
             {
-                *parts.entry((part.height, part.index)).or_default() += 1;
+                *parts.entry(place).or_default() += 1;
             }
             world.cluster.deliver(&flight);
             let here = world.cluster.transfer(id(3)).map_or(0, |(_, held, _)| held);
@@ -166,7 +179,11 @@ fn t2_a_peer_that_sends_no_state_delays_nothing() {
     world.cluster.start(id(3));
     world.lost.clear();
     let mut keep = |flight: &quorate_simulator::cluster::InFlight| {
-        flight.from != id(0) || !matches!(flight.message(), Message::StateParts(_) | Message::StateLeaves(_))
+        flight.from != id(0)
+            || !matches!(
+                flight.message(),
+                Message::StateParts(_) | Message::StateLeaves(_) | Message::StateSlice(_)
+            )
     };
     for _ in 0..6_000 {
         world.step_with(&mut keep);

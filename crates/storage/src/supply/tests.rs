@@ -71,23 +71,44 @@ fn supplied_parts_make_the_whole_state() {
     let (blocks, states) = chain(5, &[5]);
     let mut store = MemoryStateStore::new();
     put(&mut store, &states[4], &blocks);
-    let mut supply = StateSupply::default();
+    let mut supply = StateSupply::with_limit(1 << 20);
     let parts = parts_above(&mut supply, 4, &blocks, &store).expect("the state of block 5 is newer");
     let mut assembly = Assembly::new(&parts.header, parts.parts).unwrap();
-    for index in assembly.missing().collect::<Vec<_>>() {
-        let given = leaves_of(&mut supply, 5, u32::try_from(index).unwrap(), &blocks, &store).unwrap();
-        assembly.accept(index, given.leaves).unwrap();
+    let given = leaves_of(&mut supply, 5, 0, &blocks, &store).unwrap();
+    assembly.accept(0, &given.leaves).unwrap();
+    assert!(assembly.is_complete());
+}
+
+#[test]
+fn t2_a_part_above_the_limit_is_supplied_in_slices() {
+    let (blocks, states) = chain(5, &[5]);
+    let mut store = MemoryStateStore::new();
+    put(&mut store, &states[4], &blocks);
+    let fitting = leaves_of(&mut StateSupply::with_limit(125), 5, 0, &blocks, &store).unwrap();
+    assert_eq!(fitting.leaves.len(), 5);
+    let mut supply = StateSupply::with_limit(124);
+    assert_eq!(leaves_of(&mut supply, 5, 0, &blocks, &store).unwrap().too_large_part(), Some(0));
+    let parts = parts_above(&mut supply, 4, &blocks, &store).unwrap();
+    let mut assembly = Assembly::new(&parts.header, parts.parts).unwrap();
+    let mut slice = |index, from| match supply.answer(
+        &Fetch::StateSlice { height: Seq::new(5), index, from },
+        &blocks,
+        &store,
+    ) {
+        Ok(Some(Message::StateSlice(slice))) => slice,
+        other => panic!("{other:?}"),
+    };
+    while let Some(from) = assembly.cursor(0) {
+        assembly.accept_slice(&slice(0, from)).unwrap();
     }
-    let mut again = assembly.finish().unwrap();
-    again.leaves.sort();
-    assert_eq!(again, states[4]);
+    assert!(slice(1, Digest::ZERO).leaves.is_empty() && slice(0, Digest([1; 32])).leaves.is_empty());
 }
 
 #[test]
 fn only_newer_certified_states_are_supplied() {
     let (blocks, states) = chain(5, &[5]);
     let mut store = MemoryStateStore::new();
-    let mut supply = StateSupply::default();
+    let mut supply = StateSupply::with_limit(1 << 20);
     assert_eq!(parts_above(&mut supply, 0, &blocks, &store), None, "there is no state");
     put(&mut store, &states[3], &blocks);
     assert_eq!(parts_above(&mut supply, 0, &blocks, &store), None, "block 4 has no certificate");
@@ -104,7 +125,7 @@ fn only_newer_certified_states_are_supplied() {
 fn a_supplied_state_stays_after_the_next_checkpoint() {
     let (blocks, states) = chain(5, &[3, 4, 5]);
     let mut store = MemoryStateStore::new();
-    let mut supply = StateSupply::default();
+    let mut supply = StateSupply::with_limit(1 << 20);
     for state in &states[2..] {
         put(&mut store, state, &blocks);
         assert!(parts_above(&mut supply, 0, &blocks, &store).is_some());
@@ -123,7 +144,7 @@ fn t2_any_member_with_the_state_supplies_leaves() {
     let (blocks, states) = chain(5, &[5]);
     let mut store = MemoryStateStore::new();
     put(&mut store, &states[4], &blocks);
-    let mut supply = StateSupply::default();
+    let mut supply = StateSupply::with_limit(1 << 20);
     assert!(leaves_of(&mut supply, 4, 0, &blocks, &store).is_none());
     assert_eq!(supply.heights().count(), 0, "a request for another height loads no state");
     assert!(leaves_of(&mut supply, 5, 0, &blocks, &store).is_some());

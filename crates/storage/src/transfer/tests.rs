@@ -1,88 +1,193 @@
 use super::*;
 use crate::simulated::SimulatedDisk;
-use quorate_types::{Epoch, LedgerId, Member, Parameters, PublicKey, Seq, StateLeaves};
+use quorate_crypto::sparse::parts::{part_of_key, part_with, root_of};
+use quorate_crypto::{Ed25519Verifier, header_hash, sparse::key_hash};
+use quorate_ledger::transfer::slices::slice_of;
+use quorate_types::{
+    BlockCertificate, CertificateKind, Epoch, Header, LedgerId, Member, Parameters, PublicKey, Seq,
+    StateLeaves, StateSlice,
+};
 
-fn caps() -> Caps {
+fn members() -> Members {
     let member = |id: u16| Member {
         name: format!("node{id}"),
         vote: PublicKey([1; 32]),
         transport: PublicKey([2; 32]),
         store: None,
     };
-    let members = Members::new(LedgerId([0; 32]), Epoch::ZERO, 1, (0..4).map(member).collect()).unwrap();
-    Caps::new(&members, &Parameters::default())
+    Members::new(LedgerId([0; 32]), Epoch::ZERO, 1, (0..4).map(member).collect()).unwrap()
 }
 
-fn part(index: u32) -> Message {
-    let leaves = vec![(index.to_be_bytes().to_vec(), vec![7; 100])];
-    Message::StateLeaves(Box::new(StateLeaves { height: Seq::new(9), index, leaves }))
+fn caps() -> Caps {
+    Caps::new(&members(), &Parameters::default())
 }
 
-fn parts(range: std::ops::Range<u32>) -> Vec<Message> {
-    range.map(part).collect()
+type File = TransferFile<SimulatedDisk>;
+
+const DEPTH: usize = 2;
+
+/// A state in four parts. The values in part 1 depend on the height.
+struct Source {
+    list: StateParts,
+    leaves: Vec<PartLeaves>,
 }
 
-fn open(disk: &SimulatedDisk) -> (TransferFile<SimulatedDisk>, Vec<Message>) {
-    TransferFile::open(disk.clone(), &caps()).unwrap()
+impl Source {
+    fn at(version: u8) -> Self {
+        let mut leaves = vec![PartLeaves::new(); 1 << DEPTH];
+        for key in 0..40 {
+            let index = part_of_key(&key_hash(&[key]), DEPTH);
+            leaves[index].push((vec![key], vec![if index == 1 { version } else { 0 }; 50]));
+        }
+        let part = |index: usize| {
+            part_with(DEPTH, index, leaves[index].iter().map(|(key, value)| (&key[..], &value[..]))).unwrap()
+        };
+        let parts: Vec<_> = (0..leaves.len()).map(part).collect();
+        let (height, epoch, kind) = (Seq::new(version.into()), Epoch::ZERO, CertificateKind::Checkpoint);
+        let header =
+            Header { state_root: root_of(&parts).unwrap(), ..Header::for_tests(LedgerId([0; 32]), height) };
+        let certificate =
+            BlockCertificate { epoch, height, header: header_hash(&header), kind, signatures: vec![] };
+        Self { list: StateParts { header, certificate, parts }, leaves }
+    }
+
+    /// Opens the file, switches it to this state, and adds up to `most` slices, the last part
+    /// first. Returns the file and the number of added slices.
+    fn fetch(&self, disk: &SimulatedDisk, most: usize) -> io::Result<(File, usize)> {
+        let (mut file, resumed) = open(disk)?;
+        let StateParts { header, parts, .. } = &self.list;
+        let begun = resumed.as_ref().is_some_and(|resumed| resumed.header == *header);
+        let mut assembly =
+            resumed.map_or_else(|| Assembly::new(header, parts.clone()).unwrap(), |kept| kept.assembly);
+        if !begun {
+            assembly.retarget(header, parts.clone()).unwrap();
+            file.begin(&self.list, assembly.held())?;
+        }
+        for added in 0..most {
+            let Some((index, from)) = assembly.missing().last() else { return Ok((file, added)) };
+            let (siblings, leaves) = slice_of(self.leaves[index].clone(), DEPTH, &from, 300).unwrap();
+            let slice = StateSlice {
+                height: header.height,
+                index: u32::try_from(index).unwrap(),
+                from,
+                siblings,
+                leaves,
+            };
+            assembly.accept_slice(&slice).unwrap();
+            file.add(&Message::StateSlice(Box::new(slice)))?;
+        }
+        Ok((file, most))
+    }
+
+    /// Fetches the rest, and checks the leaves and their order. Returns the number of added slices.
+    fn complete(&self, disk: &SimulatedDisk) -> usize {
+        let sorted = |mut leaves: PartLeaves| {
+            leaves.sort_by_cached_key(|(key, _)| key_hash(key));
+            leaves
+        };
+        let (file, added) = self.fetch(disk, usize::MAX).unwrap();
+        for file in [file, open(disk).unwrap().0] {
+            let found: PartLeaves = file.leaves().flat_map(|leaves| sorted(leaves.unwrap())).collect();
+            assert_eq!(found, sorted(self.leaves.concat()));
+        }
+        added
+    }
+
+    fn whole(&self, index: u32) -> Message {
+        let leaves = self.leaves[index as usize].clone();
+        Message::StateLeaves(Box::new(StateLeaves { height: self.list.header.height, index, leaves }))
+    }
+}
+
+fn open(disk: &SimulatedDisk) -> io::Result<(File, Option<ResumedTransfer>)> {
+    File::open_with(disk.clone(), &caps(), |list| match list {
+        Message::StateParts(parts) => Some(*parts),
+        _ => None,
+    })
 }
 
 #[test]
-fn t2_stored_parts_are_read_again() {
-    let disk = SimulatedDisk::new();
-    let (mut file, found) = open(&disk);
-    assert_eq!(found, []);
-    file.add(&part(9)).unwrap();
-    assert_eq!(open(&disk).1, [], "no transfer has begun");
-    file.begin(&parts(0..2)).unwrap();
-    file.add(&part(2)).unwrap();
-    drop(file);
-    let (mut file, found) = open(&disk);
-    assert_eq!(found, parts(0..3));
-    file.add(&part(3)).unwrap();
-    assert_eq!(open(&disk).1, parts(0..4));
-    file.begin(&parts(5..6)).unwrap();
-    assert_eq!(open(&disk).1, parts(5..6));
+fn t2_a_transfer_resumes_after_any_slice() {
+    let source = Source::at(1);
+    let all = source.complete(&SimulatedDisk::new());
+    assert!(all > 8, "{all} slices");
+    for before in 0..=all {
+        let disk = SimulatedDisk::new();
+        source.fetch(&disk, before).unwrap();
+        assert_eq!(source.complete(&disk), all - before);
+    }
+}
+
+#[test]
+fn a_whole_part_replaces_its_slices_and_a_false_part_is_skipped() {
+    let (source, disk) = (Source::at(1), SimulatedDisk::new());
+    let (mut file, _) = source.fetch(&disk, 1).unwrap();
+    file.add(&Source::at(2).whole(1)).unwrap();
+    file.add(&source.whole(3)).unwrap();
+    assert_eq!(open(&disk).unwrap().1.unwrap().assembly.held(), &BTreeSet::from([3]));
+    source.complete(&disk);
     file.end().unwrap();
-    assert_eq!((open(&disk).1, Disk::list(&disk).unwrap()), (Vec::new(), Vec::new()));
+    assert!(disk.list().unwrap().is_empty() && file.add(&source.whole(3)).is_err());
 }
 
-fn indices(messages: &[Message]) -> Vec<u32> {
-    let index = |message: &Message| match message {
-        Message::StateLeaves(leaves) => leaves.index,
-        other => panic!("{other:?}"),
-    };
-    messages.iter().map(index).collect()
-}
-
-/// Cuts the power at each disk operation in turn. Afterwards the file must contain a prefix of the
-/// written messages, and must accept further messages. The last message in the file may contain
-/// wrong leaves, which the replica detects when it checks the part against the state root.
 #[test]
-fn t2_a_crash_leaves_the_first_parts() {
-    let keep = |disk: &SimulatedDisk| -> std::io::Result<()> {
-        let (mut file, _) = TransferFile::open(disk.clone(), &caps())?;
-        file.begin(&parts(0..2))?;
-        file.add(&part(2))?;
-        file.begin(&parts(0..3))?;
-        file.add(&part(3))
-    };
+fn t2_later_states_keep_unchanged_parts_in_a_bounded_file() {
+    let disk = SimulatedDisk::new();
+    Source::at(1).complete(&disk);
+    let size = disk.read(FILE).unwrap().len();
+    for version in 2..20 {
+        let source = Source::at(version);
+        source.fetch(&disk, 1).unwrap();
+        assert_eq!(open(&disk).unwrap().1.unwrap().assembly.progress(), (3, 4));
+        if version % 2 == 0 {
+            source.complete(&disk);
+        }
+        assert!(disk.read(FILE).unwrap().len() <= 2 * size);
+    }
+}
+
+#[test]
+fn t2_damage_is_noticed_and_costs_only_a_refetch() {
+    let source = Source::at(1);
+    for at in (0..).step_by(13) {
+        let mut disk = SimulatedDisk::new();
+        let (file, _) = source.fetch(&disk, usize::MAX).unwrap();
+        let list_bytes = file.entry_at(0).unwrap().len() as u64;
+        let Ok(byte) = disk.read_at(FILE, at, 1) else { break };
+        disk.write_at(FILE, at, &[byte[0] ^ 4]).unwrap();
+        assert_eq!(file.leaves().any(|leaves| leaves.is_err()), at >= list_bytes, "byte {at}");
+        assert!(source.complete(&disk) > 0, "byte {at}");
+    }
+}
+
+/// Cuts the power at each disk operation in turn.
+#[test]
+fn t2_a_transfer_survives_a_crash() {
+    let sources = [1, 2, 3, 4].map(Source::at);
+    let fetch = |disk: &SimulatedDisk| sources.iter().try_for_each(|source| source.fetch(disk, 99).map(drop));
     let counting = SimulatedDisk::new();
-    keep(&counting).unwrap();
+    fetch(&counting).unwrap();
     for at in 0..=counting.operations() {
-        for kept in 0..=20 {
+        for kept in 0..=5 {
             let disk = SimulatedDisk::new();
             disk.fail_at(at);
-            let _ = keep(&disk);
-            disk.crash(|len| len * kept / 20);
-            let (mut file, found) = open(&disk);
-            assert_eq!(indices(&found), (0..).take(found.len()).collect::<Vec<u32>>(), "killed at {at}");
-            let whole = found.iter().zip(parts(0..4)).take_while(|(found, kept)| *found == kept).count();
-            assert!(whole + 1 >= found.len(), "killed at {at}");
-            file.add(&part(7)).unwrap();
-            let again = open(&disk).1;
-            assert!(again.starts_with(&found), "killed at {at}");
-            let begun = Disk::list(&disk).unwrap().iter().any(|name| name == FILE);
-            assert_eq!(again.len() > found.len(), begun, "killed at {at}");
+            let _ = fetch(&disk);
+            disk.crash(|len| len * kept / 5);
+            sources[3].complete(&disk);
         }
     }
+}
+
+#[test]
+fn a_file_without_a_valid_certificate_or_without_checksums_is_removed() {
+    let (source, mut disk) = (Source::at(1), SimulatedDisk::new());
+    source.complete(&disk);
+    assert!(File::open(disk.clone(), &caps(), &members(), &Ed25519Verifier).unwrap().1.is_none());
+    let plain = [Message::StateParts(Box::new(source.list.clone())), source.whole(0)].map(|message| {
+        let entry = entry(0, &message);
+        [&entry[..CHECKSUM_AT], &entry[MESSAGE_AT..]].concat()
+    });
+    disk.create(FILE, 0).unwrap();
+    disk.write_at(FILE, 0, &plain.concat()).unwrap();
+    assert!(open(&disk).unwrap().1.is_none() && disk.list().unwrap().is_empty());
 }

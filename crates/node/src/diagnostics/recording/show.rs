@@ -140,9 +140,13 @@ fn describe(message: &Message) -> String {
         Message::Evidence(pair) => format!("evidence: {}; {}", of_statement(&pair.0), of_statement(&pair.1)),
         Message::Notice(notice) => of_notice(notice),
         Message::StateParts(state) => format!("parts of the state after block {}", state.header.height),
-        Message::StateLeaves(leaves) => {
-            format!("part {} of the state after block {}", leaves.index, leaves.height)
+        Message::StateSlice(slice) => {
+            format!("a slice of part {} of the state after block {}", slice.index, slice.height)
         }
+        Message::StateLeaves(leaves) => match leaves.too_large_part() {
+            Some(index) => format!("part {index} of the state after block {} needs slices", leaves.height),
+            None => format!("part {} of the state after block {}", leaves.index, leaves.height),
+        },
     }
 }
 
@@ -186,6 +190,9 @@ fn of_notice(notice: &Notice) -> String {
             Fetch::ViewChange { sender, .. } => format!("FETCH a VIEW-CHANGE of member {sender}"),
             Fetch::Blocks { from } => format!("FETCH blocks from {from}"),
             Fetch::StateParts { above } => format!("FETCH the parts of a state above block {above}"),
+            Fetch::StateSlice { height, index, .. } => {
+                format!("FETCH a slice of part {index} of the state after block {height}")
+            }
             Fetch::StateLeaves { height, index } => {
                 format!("FETCH part {index} of the state after block {height}")
             }
