@@ -5,7 +5,11 @@ pub mod audit;
 mod base;
 mod dispute;
 mod location;
+mod opening;
+mod places;
 mod proofs;
+mod reader;
+mod sealing;
 mod small_file;
 
 use crate::disk::Disk;
@@ -14,10 +18,12 @@ use bincode::{Decode, Encode};
 use location::{BlockLocation, FrameLocation};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Block, BlockCertificate, Header, LedgerId, Seq, TransactionResult};
+use std::collections::VecDeque;
 use std::io;
 
 pub use base::{Base, read_base};
 pub use dispute::Disputed;
+pub use places::remove_places;
 
 /// When a block file has reached this size, the store begins a new one.
 pub(crate) const FILE_BYTES: usize = 64 * 1024 * 1024;
@@ -52,9 +58,15 @@ pub struct BlockStore<D> {
     disputed: Option<Disputed>,
     file: u64,
     offset: usize,
-    /// The positions of all stored blocks, in order.
-    blocks: Vec<BlockLocation>,
-    /// All blocks up to and including this height have certificates of their own.
+    /// All frames before this position are durable.
+    synced: Position,
+    /// The sealed files, in order. They precede all other files.
+    sealed: Vec<places::Head>,
+    /// The ends of the unsealed files before `file`, in order.
+    closed: VecDeque<Position>,
+    /// The positions of all unsealed blocks, in order.
+    blocks: VecDeque<BlockLocation>,
+    /// All unsealed blocks up to and including this height have certificates of their own.
     certified: Seq,
     /// Files with writes since the last sync.
     dirty: Vec<u64>,
@@ -71,15 +83,27 @@ fn number_of(name: &str) -> Option<u64> {
     (name_of(number) == name).then_some(number)
 }
 
+/// Reads bytes that the store has written. A missing or short file counts as damage.
+fn read_part<D: Disk>(disk: &D, name: &str, offset: usize, length: usize) -> io::Result<Vec<u8>> {
+    disk.read_at(name, offset as u64, length).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof => {
+            io::Error::new(io::ErrorKind::InvalidData, format!("the file {name} is missing or too short"))
+        }
+        _ => error,
+    })
+}
+
 /// The file name suffix that marks damaged files that were set aside.
 const SET_ASIDE_SUFFIX: &str = ".damaged";
 
 /// Sets all blocks on `disk` aside by renaming the block files and the base file. The file
 /// `disputed` stays, since it records the heights at which this replica must not sign again.
+/// This function removes the places files.
 ///
 /// # Errors
 /// If the disk fails.
 pub fn set_aside<D: Disk>(disk: &mut D) -> io::Result<()> {
+    places::remove(disk, |_| true)?;
     let names = disk.list()?;
     for name in names.iter().filter(|name| number_of(name).is_some() || *name == base::NAME) {
         // Find an unused name, since files that were set aside earlier stay on the disk.
@@ -112,7 +136,8 @@ impl<D: Disk> BlockStore<D> {
     /// Like [`BlockStore::open`], but begins a new file after `file_bytes` bytes. The caller
     /// guarantees that the blocks up to `durable` were synced, so damage to them cannot come from
     /// an interrupted write. All blocks above `durable` are rewritten, since the process that wrote
-    /// them may have ended before a sync.
+    /// them may have ended before a sync. The store does not scan sealed files, so it finds damage
+    /// in them only when it reads a block; see [`remove_places`].
     ///
     /// # Errors
     /// As [`BlockStore::open`], and `InvalidData` if a block up to `durable` is damaged or missing.
@@ -125,8 +150,6 @@ impl<D: Disk> BlockStore<D> {
             disk.sync_directory()?;
         }
         let base = read_base(&disk, ledger)?;
-        let mut files: Vec<u64> = disk.list()?.iter().filter_map(|name| number_of(name)).collect();
-        files.sort_unstable();
         let mut store = Self {
             ledger,
             file_bytes: file_bytes.min(FrameLocation::OFFSET_LIMIT),
@@ -134,96 +157,23 @@ impl<D: Disk> BlockStore<D> {
             base,
             disputed: dispute::read_disputed(&disk, ledger)?,
             offset: 0,
-            blocks: Vec::new(),
+            synced: Position::default(),
+            sealed: Vec::new(),
+            closed: VecDeque::new(),
+            blocks: VecDeque::new(),
             certified: Seq::ZERO,
             dirty: Vec::new(),
             directory_dirty: false,
             disk,
         };
-        store.certified = store.below_first();
         store.remove_files_before_base()?;
-        files.retain(|file| *file >= store.file);
-        let mut torn = false;
-        for file in files {
-            if torn {
-                store.disk.remove(&name_of(file))?;
-                continue;
-            }
-            let bytes = store.disk.read(&name_of(file))?;
-            let end = store.scan(file, &bytes);
-            (store.file, store.offset) = (file, end);
-            if end < bytes.len() && store.tip() < durable {
-                let (name, next) = (name_of(file), store.tip().next());
-                let what = format!(
-                    "block {next} is missing: block file {name} is damaged at byte {end}, or the previous file is missing"
-                );
-                return Err(io::Error::new(io::ErrorKind::InvalidData, what));
-            }
-            if end < bytes.len() {
-                // The store will write new frames starting at `end`. Without this truncation, old
-                // frames could follow the new ones after a power cut.
-                store.disk.truncate(&name_of(file), end as u64)?;
-                torn = true;
-            }
-            store.write_again(file, &bytes[..end], durable)?;
-        }
-        if store.tip() < durable {
-            let what =
-                format!("the blocks end at {}, although block {durable} was safely on disk", store.tip());
-            return Err(io::Error::new(io::ErrorKind::InvalidData, what));
-        }
-        store.directory_dirty = torn;
-        store.sync()?;
-        store.advance_certified();
+        store.load(durable)?;
         Ok(store)
     }
 
-    /// Rewrites the bytes of `file` that follow block `durable`. The process that wrote these bytes
-    /// may have been killed before it synced the file, or the sync may have failed. After a failed
-    /// sync the operating system treats the unwritten pages as clean, so simply syncing again would
-    /// write nothing.
-    fn write_again(&mut self, file: u64, bytes: &[u8], durable: Seq) -> io::Result<()> {
-        if mutant(Mutant::TrustUnsyncedBlocks) {
-            return Ok(());
-        }
-        self.dirty.push(file);
-        let proven = match self.at(durable).map(|at| self.blocks[at].block) {
-            Some(last) if last.file() == file => last.offset() + last.length(),
-            // The last durable block is in a later file, so this whole file is durable.
-            None if self.tip() < durable => return Ok(()),
-            _ => 0,
-        };
-        match &bytes[proven..] {
-            [] => Ok(()),
-            unproven => self.disk.write_at(&name_of(file), proven as u64, unproven),
-        }
-    }
-
-    /// Reads the intact frames of `file` and records their positions. Returns the offset after the
-    /// last of these frames.
-    fn scan(&mut self, file: u64, bytes: &[u8]) -> usize {
-        let binding = FrameBinding::new(self.ledger, file);
-        let mut offset = 0;
-        while let Some(frame) = binding.read(bytes, offset) {
-            let place = FrameLocation::new(file, offset, frame.end - offset);
-            match quorate_codec::decode::<Entry>(frame.payload) {
-                Ok(Entry::Block(stored)) if stored.block.header.height == self.tip().next() => {
-                    self.blocks.push(BlockLocation { block: place, certificate: None });
-                }
-                // A certificate is always written after its block. If its block is missing, earlier
-                // frames are lost, perhaps at the end of the previous file, and the rest of the
-                // frames cannot be used.
-                Ok(Entry::Certificate(certificate)) if certificate.height <= self.tip() => {
-                    // If the block itself was removed, nothing needs its certificate.
-                    if let Some(at) = self.at(certificate.height) {
-                        self.blocks[at].certificate = Some(place);
-                    }
-                }
-                _ => break,
-            }
-            offset = frame.end;
-        }
-        offset
+    /// The position after the last frame.
+    fn end(&self) -> Position {
+        Position { file: self.file, offset: self.offset }
     }
 
     /// The height just below the first stored block: the height of the base, or zero without a
@@ -246,30 +196,35 @@ impl<D: Disk> BlockStore<D> {
     /// The height of the last block. In an empty store, this is the height of the base, or zero
     /// without a base.
     pub fn tip(&self) -> Seq {
-        self.below_first().plus(self.blocks.len() as u64)
+        self.last_sealed().plus(self.blocks.len() as u64)
     }
 
     /// The height of the highest block with a certificate. This certificate also proves all lower
     /// blocks.
     pub fn proven(&self) -> Seq {
-        let above = self.blocks.get(self.above_certified()..).unwrap_or_default();
-        let last = above.iter().rposition(|kept| kept.certificate.is_some());
-        last.map_or(self.certified, |at| self.certified.plus(at as u64 + 1))
+        if let Some(at) = self.blocks.iter().rposition(|kept| kept.certificate.is_some()) {
+            return self.last_sealed().plus(at as u64 + 1);
+        }
+        self.sealed
+            .iter()
+            .rfind(|head| head.proven > Seq::ZERO)
+            .map_or(self.below_first(), |head| head.proven)
     }
 
-    /// The index in `blocks` of the block at `height`, if that block is stored.
+    /// The index in `blocks` of the block at `height`, if that block is stored and unsealed.
     fn at(&self, height: Seq) -> Option<usize> {
-        let at = usize::try_from(height.get().checked_sub(self.first().get())?).ok()?;
+        let at = usize::try_from(height.get().checked_sub(self.last_sealed().next().get())?).ok()?;
         (at < self.blocks.len()).then_some(at)
     }
 
     /// The index in `blocks` of the first block above `certified`.
     fn above_certified(&self) -> usize {
-        usize::try_from(self.certified.above(self.below_first()))
+        usize::try_from(self.certified.above(self.last_sealed()))
             .expect("the number of stored blocks must fit into a usize")
     }
 
-    /// All blocks up to and including this height have certificates of their own.
+    /// All blocks up to and including this height are removed, are sealed, or have certificates of
+    /// their own.
     pub fn certified(&self) -> Seq {
         self.certified
     }
@@ -282,22 +237,22 @@ impl<D: Disk> BlockStore<D> {
     /// # Errors
     /// If the disk fails; the process must then stop (D3).
     pub fn prune(&mut self, keep_from: Seq) -> io::Result<bool> {
-        let last_of_file = |file: u64| self.blocks.partition_point(|kept| kept.block.file() <= file);
-        let Some(oldest) = self.blocks.first().map(|kept| kept.block.file()) else { return Ok(false) };
-        let mut found = None;
-        for file in oldest..self.file {
-            let last = self.below_first().plus(last_of_file(file) as u64);
-            if last.next() > keep_from {
-                break;
-            }
-            if let (Some(header), Some(certificate)) = (self.header(last)?, self.certificate(last)?) {
-                found = Some(Base { header, certificate, first_file: file + 1 });
-            }
-        }
-        let Some(base) = found else { return Ok(false) };
-        let removed = usize::try_from(base.header.height.above(self.below_first())).unwrap_or(usize::MAX);
-        self.blocks.drain(..removed);
-        self.begin_at(base)?;
+        let sealed = self.sealed.iter().map(|head| (head.end.file, head.last()));
+        let last_of = |file| self.last_sealed().plus(self.unsealed_up_to(file) as u64);
+        let files = sealed.chain(self.closed.iter().map(|end| (end.file, last_of(end.file))));
+        let has_certificate = |last| match self.at(last) {
+            Some(at) => self.blocks[at].certificate.is_some(),
+            None => self.sealed_from(last).first().is_some_and(|head| head.proven == last),
+        };
+        let found = files
+            .take_while(|(_, last)| *last < keep_from)
+            .filter(|(_, last)| *last >= self.first() && has_certificate(*last))
+            .last();
+        let Some((file, last)) = found else { return Ok(false) };
+        let (Some(header), Some(certificate)) = (self.header(last)?, self.certificate(last)?) else {
+            return Ok(false);
+        };
+        self.begin_at(Base { header, certificate, first_file: file + 1 })?;
         Ok(true)
     }
 
@@ -313,7 +268,6 @@ impl<D: Disk> BlockStore<D> {
         assert!(header.height > self.tip(), "the block must be above the last stored one");
         assert_eq!(certificate.height, header.height, "the certificate must be for this block");
         let first_file = self.file + 1;
-        self.blocks.clear();
         self.begin_at(Base { header, certificate, first_file })?;
         (self.file, self.offset) = (first_file, 0);
         Ok(())
@@ -321,16 +275,17 @@ impl<D: Disk> BlockStore<D> {
 
     fn begin_at(&mut self, base: Base) -> io::Result<()> {
         base::write_base(&mut self.disk, self.ledger, &base)?;
+        self.blocks.drain(..self.unsealed_up_to(base.first_file - 1));
+        self.sealed.retain(|head| head.end.file >= base.first_file);
+        self.closed.retain(|end| end.file >= base.first_file);
         self.base = Some(base);
-        // The base proves all lower blocks, so they count as certified. The next blocks may have
-        // certificates too.
-        self.certified = self.certified.max(self.below_first());
         self.advance_certified();
         self.remove_files_before_base()
     }
 
     fn remove_files_before_base(&mut self) -> io::Result<()> {
         let kept = oldest_kept(&self.base);
+        places::remove(&mut self.disk, |file| file < kept)?;
         let mut removed = false;
         for name in self.disk.list()? {
             if number_of(&name).is_some_and(|file| file < kept) {
@@ -343,13 +298,16 @@ impl<D: Disk> BlockStore<D> {
     }
 
     fn advance_certified(&mut self) {
-        let above = self.blocks.get(self.above_certified()..).unwrap_or_default();
-        let more = above.iter().take_while(|kept| kept.certificate.is_some()).count();
+        // Removed and sealed blocks count as certified. The next blocks may have certificates too.
+        self.certified = self.certified.max(self.last_sealed());
+        let more =
+            self.blocks.range(self.above_certified()..).take_while(|kept| kept.certificate.is_some()).count();
         self.certified = self.certified.plus(more as u64);
     }
 
     fn write(&mut self, entry: &Entry) -> io::Result<FrameLocation> {
         if self.offset >= self.file_bytes {
+            self.closed.push_back(self.end());
             (self.file, self.offset) = (self.file + 1, 0);
         }
         let name = name_of(self.file);
@@ -382,11 +340,11 @@ impl<D: Disk> BlockStore<D> {
     pub fn append(&mut self, stored: StoredBlock) -> io::Result<()> {
         assert_eq!(stored.block.header.height, self.tip().next(), "blocks are stored in order");
         let block = self.write(&Entry::Block(stored))?;
-        self.blocks.push(BlockLocation { block, certificate: None });
+        self.blocks.push_back(BlockLocation { block, certificate: None });
         Ok(())
     }
 
-    /// Stores `certificate`, unless its block already has a certificate or has been pruned.
+    /// Stores `certificate`, unless its block already has a certificate, is sealed or is pruned.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).
@@ -414,12 +372,13 @@ impl<D: Disk> BlockStore<D> {
         if std::mem::take(&mut self.directory_dirty) {
             self.disk.sync_directory()?;
         }
+        self.synced = self.end();
         Ok(())
     }
 
     fn read(&self, place: FrameLocation) -> io::Result<Entry> {
         let (file, offset) = (place.file(), place.offset());
-        let bytes = self.disk.read_at(&name_of(file), offset as u64, place.length())?;
+        let bytes = read_part(&self.disk, &name_of(file), offset, place.length())?;
         let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("block file {file} is damaged"));
         // The checksum covers the frame's offset in the file, so `read_alone` needs this offset.
         let frame = FrameBinding::new(self.ledger, file).read_alone(&bytes, offset).ok_or_else(damaged)?;
@@ -431,9 +390,10 @@ impl<D: Disk> BlockStore<D> {
     /// # Errors
     /// If the disk fails or the block is damaged.
     pub fn block(&self, height: Seq) -> io::Result<Option<StoredBlock>> {
-        match self.at(height).map(|at| self.read(self.blocks[at].block)).transpose()? {
-            Some(Entry::Block(stored)) => Ok(Some(stored)),
-            _ => Ok(None),
+        let Some(kept) = self.locate(height)? else { return Ok(None) };
+        match self.read(kept.block)? {
+            Entry::Block(stored) if stored.block.header.height == height => Ok(Some(stored)),
+            _ => Err(small_file::damaged(&name_of(kept.block.file()))),
         }
     }
 
@@ -457,10 +417,10 @@ impl<D: Disk> BlockStore<D> {
         if let Some(base) = self.base.as_ref().filter(|base| base.header.height == height) {
             return Ok(Some(base.certificate.clone()));
         }
-        let place = self.at(height).and_then(|at| self.blocks[at].certificate);
-        match place.map(|place| self.read(place)).transpose()? {
-            Some(Entry::Certificate(certificate)) => Ok(Some(certificate)),
-            _ => Ok(None),
+        let Some(place) = self.locate(height)?.and_then(|kept| kept.certificate) else { return Ok(None) };
+        match self.read(place)? {
+            Entry::Certificate(certificate) if certificate.height == height => Ok(Some(certificate)),
+            _ => Err(small_file::damaged(&name_of(place.file()))),
         }
     }
 }

@@ -12,6 +12,11 @@ use quorate_types::LedgerId;
 /// The size of a frame without its payload: 4 bytes of length, 8 of mark and 16 of checksum.
 pub(crate) const OVERHEAD: usize = 28;
 
+/// The size of the frame at the start of `bytes`, according to its unchecked length field.
+pub(crate) fn claimed_size(bytes: &[u8]) -> Option<usize> {
+    OVERHEAD.checked_add(u32::from_be_bytes(*bytes.first_chunk()?) as usize)
+}
+
 /// Binds frames to one ledger and one file: each frame's checksum covers the ledger id and the file
 /// number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,7 +95,18 @@ impl FrameBinding {
 
     /// Reads the frame at `offset` if its mark is at least `least`.
     fn read_marked<'a>(&self, bytes: &'a [u8], offset: usize, least: Position) -> Option<Frame<'a>> {
-        let head = bytes.get(offset..offset.checked_add(12)?)?;
+        self.read_first(bytes.get(offset..)?, offset, least)
+    }
+
+    /// Reads the frame at the start of `bytes` if its mark is at least `least`. `offset` is where
+    /// `bytes` begin in the file.
+    pub(crate) fn read_first<'a>(
+        &self,
+        bytes: &'a [u8],
+        offset: usize,
+        least: Position,
+    ) -> Option<Frame<'a>> {
+        let head = bytes.get(..12)?;
         let length = u32::from_be_bytes(head[..4].try_into().ok()?) as usize;
         let mark = Position::unpack(u64::from_be_bytes(head[4..].try_into().ok()?));
         // Recovery calls this function for every offset after the last intact frame. This check
@@ -100,8 +116,8 @@ impl FrameBinding {
             return None;
         }
         let end = offset.checked_add(OVERHEAD)?.checked_add(length)?;
-        let payload = bytes.get(offset + 12..offset + 12 + length)?;
-        let checksum = bytes.get(end - 16..end)?;
+        let payload = bytes.get(12..12 + length)?;
+        let checksum = bytes.get(12 + length..OVERHEAD + length)?;
         (self.checksum(offset, head, payload) == checksum).then_some(Frame { mark, payload, end })
     }
 

@@ -2,9 +2,9 @@
 //! same time.
 
 use super::base::read_base;
+use super::reader::FrameReader;
 use super::{Entry, name_of, number_of, oldest_kept};
 use crate::disk::Disk;
-use crate::frame::{FrameBinding, Position};
 use quorate_types::{BlockCertificate, LedgerId, Seq};
 use std::io;
 
@@ -55,27 +55,24 @@ pub fn read_entries<D: Disk>(
         if file != expected {
             return Err(AuditError::Missing(name_of(expected)));
         }
-        let bytes = disk.read(&name_of(file))?;
-        let binding = FrameBinding::new(ledger, file);
+        let mut reader = FrameReader::new(disk, ledger, file, 0)?;
         let mut offset = 0;
-        while let Some(frame) = binding.read(&bytes, offset) {
+        while let Some(frame) = reader.next(disk)? {
             let Ok(entry) = quorate_codec::decode(frame.payload) else {
                 return Err(AuditError::Damaged { file: name_of(file), offset });
             };
-            offset = frame.end;
+            offset += frame.bytes.len();
             if !see(entry, before + offset as u64) {
                 return Ok(Tail { torn: 0 });
             }
         }
-        before += bytes.len() as u64;
-        let more_follows = || {
-            last != Some(file) || binding.highest_mark_after(&bytes, offset, Position::default()).is_some()
-        };
-        if offset < bytes.len() && more_follows() {
+        before += offset as u64;
+        let torn = reader.length().saturating_sub(offset);
+        if torn > 0 && (last != Some(file) || reader.intact_frame_follows(disk)?) {
             return Err(AuditError::Damaged { file: name_of(file), offset });
         }
         if last == Some(file) {
-            return Ok(Tail { torn: bytes.len() - offset });
+            return Ok(Tail { torn });
         }
     }
     Ok(Tail { torn: 0 })
@@ -128,14 +125,12 @@ fn from_last_file<D: Disk, T>(
     let mut files: Vec<u64> = disk.list()?.iter().filter_map(|name| number_of(name)).collect();
     files.sort_unstable();
     for file in files.into_iter().rev() {
-        let bytes = disk.read(&name_of(file))?;
-        let binding = FrameBinding::new(ledger, file);
-        let (mut offset, mut newest) = (0, None);
-        while let Some(frame) = binding.read(&bytes, offset) {
+        let mut reader = FrameReader::new(disk, ledger, file, 0)?;
+        let mut newest = None;
+        while let Some(frame) = reader.next(disk)? {
             if let Some(found) = quorate_codec::decode(frame.payload).ok().and_then(&mut see) {
                 newest = Some(found);
             }
-            offset = frame.end;
         }
         if newest.is_some() {
             return Ok(newest);

@@ -4,7 +4,7 @@
 //! certified. The replica may have signed the disputed headers, so it signs nothing more at the
 //! disputed heights.
 
-use super::{BlockStore, name_of, small_file};
+use super::{BlockStore, name_of, remove_places, small_file};
 use crate::disk::Disk;
 use bincode::{Decode, Encode};
 use quorate_types::{LedgerId, Seq};
@@ -44,10 +44,15 @@ impl<D: Disk> BlockStore<D> {
     /// # Panics
     /// If the block at `height` is not stored, or a stored certificate proves it.
     pub fn dispute(&mut self, height: Seq) -> io::Result<Disputed> {
-        assert!(self.next_certified(height).is_none(), "a certified block cannot be disputed");
-        let at = usize::try_from(height.above(self.below_first()) - 1)
-            .expect("the number of stored blocks must fit into a usize");
-        let place = self.blocks[at].block;
+        assert!(height > self.proven(), "a certified block cannot be disputed");
+        let place = self.locate(height)?.expect("the disputed block must be stored").block;
+        if self.sealed.iter().any(|head| head.reach > place.start()) {
+            // No places file may point to the frames that this function removes.
+            self.sync()?;
+            remove_places(&mut self.disk)?;
+            self.load(self.tip())?;
+        }
+        let at = self.at(height).expect("the disputed block must not be sealed");
         let (file, offset) = (place.file(), place.offset());
         for file in file..=self.file {
             self.keep_as_evidence(&name_of(file))?;
@@ -69,9 +74,11 @@ impl<D: Disk> BlockStore<D> {
             kept.certificate = kept.certificate.filter(|other| other.is_before(place));
         }
         (self.file, self.offset) = (file, offset);
+        self.closed.retain(|end| end.file < file);
+        self.synced = self.synced.min(self.end());
         self.certified = self.below_first();
         self.advance_certified();
-        self.dirty.clear();
+        self.dirty.retain(|other| *other < file);
         Ok(disputed)
     }
 

@@ -1,6 +1,7 @@
 //! Positions of blocks and certificates in the block files. These types are small, since the store
-//! keeps the position of each block in memory.
+//! keeps the position of each unsealed block in memory.
 
+use crate::frame::Position;
 use std::num::NonZeroU32;
 
 /// The position of a frame in the block files.
@@ -40,6 +41,14 @@ impl FrameLocation {
         self.length.get() as usize
     }
 
+    pub(super) fn start(self) -> Position {
+        Position { file: self.file(), offset: self.offset() }
+    }
+
+    pub(super) fn end(self) -> Position {
+        Position { file: self.file(), offset: self.offset() + self.length() }
+    }
+
     /// Whether this frame is before the one at `other`.
     pub(super) fn is_before(self, other: Self) -> bool {
         (self.file, self.offset) < (other.file, other.offset)
@@ -52,6 +61,32 @@ impl FrameLocation {
 pub(super) struct BlockLocation {
     pub(super) block: FrameLocation,
     pub(super) certificate: Option<FrameLocation>,
+}
+
+impl BlockLocation {
+    /// The size of a location in a places file.
+    pub(super) const BYTES: usize = 24;
+
+    /// The file, offset and length of both frames. Zeros stand for a missing certificate.
+    pub(super) fn encode(self) -> impl Iterator<Item = u8> {
+        let numbers = |place: FrameLocation| [place.file, place.offset, place.length.get()];
+        numbers(self.block)
+            .into_iter()
+            .chain(self.certificate.map_or([0; 3], numbers))
+            .flat_map(u32::to_be_bytes)
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+        let number = |at: usize| Some(u32::from_be_bytes(*bytes.get(at * 4..)?.first_chunk()?));
+        let place = |at| {
+            Some(FrameLocation {
+                file: number(at)?,
+                offset: number(at + 1)?,
+                length: NonZeroU32::new(number(at + 2)?)?,
+            })
+        };
+        Some(Self { block: place(0)?, certificate: place(3) })
+    }
 }
 
 const _: () = assert!(size_of::<BlockLocation>() == 24);

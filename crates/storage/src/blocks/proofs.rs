@@ -12,13 +12,28 @@ const HEADER_BYTES: usize = 256;
 impl<D: Disk> BlockStore<D> {
     /// The first block at or above `height` that has a certificate of its own. `None` if the block
     /// at `height` is not stored.
-    pub(super) fn next_certified(&self, height: Seq) -> Option<Seq> {
+    fn next_certified(&self, height: Seq) -> io::Result<Option<Seq>> {
         if self.base.as_ref().is_some_and(|base| base.header.height == height) {
-            return Some(height);
+            return Ok(Some(height));
         }
-        let from = usize::try_from(height.get().checked_sub(self.first().get())?).ok()?;
-        let at = self.blocks.get(from..)?.iter().position(|kept| kept.certificate.is_some())?;
-        Some(height.plus(at as u64))
+        if height < self.first() {
+            return Ok(None);
+        }
+        if let Some(head) = self.sealed_from(height).iter().find(|head| head.proven >= height) {
+            let mut next = height.max(head.first);
+            while next < head.proven {
+                let group = head.locations_from(&self.disk, self.ledger, next)?;
+                if let Some(at) = group.iter().position(|kept| kept.certificate.is_some()) {
+                    return Ok(Some(next.plus(at as u64)));
+                }
+                next = next.plus(group.len() as u64);
+            }
+            return Ok(Some(head.proven));
+        }
+        let next = height.max(self.last_sealed().next());
+        let Some(from) = self.at(next) else { return Ok(None) };
+        let at = self.blocks.range(from..).position(|kept| kept.certificate.is_some());
+        Ok(at.map(|at| next.plus(at as u64)))
     }
 
     /// The proof of a block (M8): its own certificate, or the certificate of the next certified
@@ -28,7 +43,7 @@ impl<D: Disk> BlockStore<D> {
     /// # Errors
     /// If the disk fails or is damaged.
     pub fn proof(&self, height: Seq, most_links: u64) -> io::Result<Option<(Vec<Header>, BlockCertificate)>> {
-        let Some(at) = self.next_certified(height).filter(|at| at.above(height) <= most_links) else {
+        let Some(at) = self.next_certified(height)?.filter(|at| at.above(height) <= most_links) else {
             return Ok(None);
         };
         let mut links = VecDeque::new();
@@ -54,7 +69,7 @@ impl<D: Disk> BlockStore<D> {
         let mut height = from.max(Seq::new(1));
         let mut links = VecDeque::new();
         while found.len() < most && bytes < most_bytes {
-            let Some(certified) = self.next_certified(height) else { break };
+            let Some(certified) = self.next_certified(height)? else { break };
             let (Some(stored), Some(certificate)) = (self.block(height)?, self.certificate(certified)?)
             else {
                 break;

@@ -1,0 +1,149 @@
+//! How the store finds its blocks at a start, and makes them durable.
+
+use super::location::{BlockLocation, FrameLocation};
+use super::places::{self, Head};
+use super::reader::{FrameReader, WINDOW_BYTES};
+use super::{BlockStore, Entry, name_of, number_of, oldest_kept};
+use crate::disk::Disk;
+use crate::frame::Position;
+use quorate_types::Seq;
+use quorate_types::mutants::{Mutant, mutant};
+use std::io;
+
+impl<D: Disk> BlockStore<D> {
+    /// Finds all blocks on the disk, and makes them durable; see [`BlockStore::open_with`].
+    pub(super) fn load(&mut self, durable: Seq) -> io::Result<()> {
+        let mut files: Vec<u64> = self.disk.list()?.iter().filter_map(|name| number_of(name)).collect();
+        files.sort_unstable();
+        self.read_heads(&files);
+        let mut torn = self.scan_unsealed(&files, durable)?;
+        if self.sealed.iter().any(|head| head.reach > self.end()) {
+            // A places file points to a lost certificate, whose space the store will use again.
+            self.sealed.clear();
+            torn = self.scan_unsealed(&files, durable)?;
+        }
+        let unsealed = self.first_unsealed_file();
+        places::remove(&mut self.disk, |file| file >= unsealed)?;
+        for end in self.closed.clone() {
+            self.write_again(end, durable)?;
+        }
+        if torn {
+            // The store will write new frames starting at `offset`. Without this truncation, old
+            // frames could follow the new ones after a power cut.
+            self.disk.truncate(&name_of(self.file), self.offset as u64)?;
+        }
+        if files.contains(&self.file) {
+            self.write_again(self.end(), durable)?;
+        }
+        for file in files.into_iter().filter(|file| *file > self.file) {
+            self.disk.remove(&name_of(file))?;
+        }
+        self.directory_dirty |= torn;
+        self.sync()?;
+        self.certified = Seq::ZERO;
+        self.advance_certified();
+        Ok(())
+    }
+
+    fn first_unsealed_file(&self) -> u64 {
+        self.sealed.last().map_or(oldest_kept(&self.base), |head| head.end.file + 1)
+    }
+
+    /// Accepts the leading `files` as sealed while their heads are valid and leave no gap.
+    fn read_heads(&mut self, files: &[u64]) {
+        self.sealed.clear();
+        for &file in files {
+            let follows =
+                |head: &Head| file == self.first_unsealed_file() && head.first == self.last_sealed().next();
+            let Some(head) = Head::read(&self.disk, self.ledger, file).filter(follows) else { break };
+            self.sealed.push(head);
+        }
+    }
+
+    /// Scans the unsealed ones of `files` without changing them. Returns whether the scan has
+    /// stopped at the remains of an interrupted write.
+    fn scan_unsealed(&mut self, files: &[u64], durable: Seq) -> io::Result<bool> {
+        self.blocks.clear();
+        self.closed.clear();
+        (self.file, self.offset) = (self.first_unsealed_file(), 0);
+        let mut torn = false;
+        for &file in &files[self.sealed.len()..] {
+            torn = self.scan(file)?;
+            self.closed.push_back(self.end());
+            if torn {
+                break;
+            }
+        }
+        // The store continues to write the last file.
+        self.closed.pop_back();
+        if self.tip() >= durable {
+            return Ok(torn);
+        }
+        let what = if torn {
+            let (name, next, end) = (name_of(self.file), self.tip().next(), self.offset);
+            format!(
+                "block {next} is missing: block file {name} is damaged at byte {end}, or the previous file is missing"
+            )
+        } else {
+            format!("the blocks end at {}, although block {durable} was safely on disk", self.tip())
+        };
+        Err(io::Error::new(io::ErrorKind::InvalidData, what))
+    }
+
+    /// Records the positions of the intact frames of `file`, and moves the end of the store behind
+    /// these frames. Returns whether more bytes follow.
+    fn scan(&mut self, file: u64) -> io::Result<bool> {
+        let mut reader = FrameReader::new(&self.disk, self.ledger, file, 0)?;
+        (self.file, self.offset) = (file, 0);
+        while let Some(frame) = reader.next(&self.disk)? {
+            let place = FrameLocation::new(file, frame.offset, frame.bytes.len());
+            match quorate_codec::decode::<Entry>(frame.payload) {
+                Ok(Entry::Block(stored)) if stored.block.header.height == self.tip().next() => {
+                    self.blocks.push_back(BlockLocation { block: place, certificate: None });
+                }
+                // A certificate is always written after its block. If its block is missing, earlier
+                // frames are lost, perhaps at the end of the previous file, and the rest of the
+                // frames cannot be used.
+                Ok(Entry::Certificate(certificate)) if certificate.height <= self.tip() => {
+                    // The store keeps no location in memory for a removed or sealed block.
+                    if let Some(at) = self.at(certificate.height) {
+                        self.blocks[at].certificate = Some(place);
+                    }
+                }
+                _ => break,
+            }
+            self.offset = place.end().offset;
+        }
+        Ok(self.offset < reader.length())
+    }
+
+    /// Rewrites the bytes that follow block `durable` in the file that ends at `end`. The process
+    /// that wrote these bytes may have been killed before it synced the file, or the sync may have
+    /// failed. After a failed sync the operating system treats the unwritten pages as clean, so
+    /// simply syncing again would write nothing.
+    fn write_again(&mut self, end: Position, durable: Seq) -> io::Result<()> {
+        if mutant(Mutant::TrustUnsyncedBlocks) {
+            return Ok(());
+        }
+        self.dirty.push(end.file);
+        let proven = self.at(durable).map_or(Position::default(), |at| self.blocks[at].block.end());
+        if proven >= end {
+            return Ok(());
+        }
+        let mut offset = if proven.file == end.file { proven.offset } else { 0 };
+        let mut reader = FrameReader::new(&self.disk, self.ledger, end.file, offset)?;
+        let (name, mut bytes) = (name_of(end.file), Vec::new());
+        while offset < end.offset {
+            // The reader checks each frame again, since the operating system may have dropped an
+            // unwritten page after the scan.
+            let changed = || io::Error::other(format!("block file {name} changed while the store read it"));
+            bytes.extend_from_slice(reader.next(&self.disk)?.ok_or_else(changed)?.bytes);
+            if bytes.len() >= WINDOW_BYTES.min(end.offset - offset) {
+                self.disk.write_at(&name, offset as u64, &bytes)?;
+                offset += bytes.len();
+                bytes.clear();
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,147 @@
+//! The files `NNNN.places`. Each holds the locations of the blocks of one sealed block file, and
+//! of their certificates. The store can derive these files from the block files.
+//!
+//! The first frame is the [`Head`]. Each further frame holds the locations of one group of blocks.
+
+use super::location::BlockLocation;
+use super::{read_part, reader, small_file};
+use crate::disk::{Disk, replace_file};
+use crate::frame::{FrameBinding, OVERHEAD, Position};
+use quorate_types::{LedgerId, Seq};
+use std::io;
+
+/// The number of blocks in each group but the last.
+const GROUP_BLOCKS: usize = 32;
+const GROUP_BYTES: usize = OVERHEAD + GROUP_BLOCKS * BlockLocation::BYTES;
+const HEAD_BYTES: usize = OVERHEAD + 6 * 8;
+
+/// What the store keeps in memory about a sealed file.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Head {
+    /// The number and the length of the block file.
+    pub(super) end: Position,
+    /// The height of the first block. A file without blocks has the height of the next block.
+    pub(super) first: Seq,
+    pub(super) count: usize,
+    /// The highest block of the file that has a certificate of its own, or zero.
+    pub(super) proven: Seq,
+    /// The file and the certificates of its blocks end at this position.
+    pub(super) reach: Position,
+}
+
+pub(super) fn name_of(file: u64) -> String {
+    format!("{file:016}.places")
+}
+
+/// Parses the number from the name of a places file or of its draft.
+fn number_of(name: &str) -> Option<u64> {
+    let name = name.strip_suffix(".new").unwrap_or(name);
+    let number = name.strip_suffix(".places")?.parse().ok()?;
+    (name_of(number) == name).then_some(number)
+}
+
+/// The highest bit keeps the frames of a places file from being valid in a block file.
+fn binding(ledger: LedgerId, file: u64) -> FrameBinding {
+    FrameBinding::new(ledger, file | 1 << 63)
+}
+
+fn read_frame<D: Disk>(
+    disk: &D,
+    ledger: LedgerId,
+    file: u64,
+    offset: usize,
+    size: usize,
+) -> io::Result<Vec<u8>> {
+    let name = name_of(file);
+    let bytes = read_part(disk, &name, offset, size)?;
+    let payload = binding(ledger, file).read_alone(&bytes, offset);
+    payload.map(<[u8]>::to_vec).ok_or_else(|| small_file::damaged(&name))
+}
+
+impl Head {
+    /// The height of the last block in this file or before it.
+    pub(super) fn last(&self) -> Seq {
+        self.first.plus(self.count as u64).previous()
+    }
+
+    /// Reads the head for the block file `file`. Returns `None` if the head cannot be read, or if
+    /// the block file has another length. The caller then scans the block file.
+    pub(super) fn read<D: Disk>(disk: &D, ledger: LedgerId, file: u64) -> Option<Self> {
+        let payload = read_frame(disk, ledger, file, 0, HEAD_BYTES).ok()?;
+        let number = |at: usize| Some(u64::from_be_bytes(*payload.get(at * 8..)?.first_chunk()?));
+        let size = |at| usize::try_from(number(at)?).ok();
+        let head = Self {
+            first: Seq::new(number(0)?),
+            count: size(1)?,
+            end: Position { file, offset: size(2)? },
+            proven: Seq::new(number(3)?),
+            reach: Position { file: number(4)?, offset: size(5)? },
+        };
+        let reaches = |length| reader::reaches(disk, &super::name_of(file), length).ok();
+        (reaches(head.end.offset)? && !reaches(head.end.offset + 1)?).then_some(head)
+    }
+
+    /// Writes the places file, atomically and durably.
+    pub(super) fn write<D: Disk>(
+        &self,
+        disk: &mut D,
+        ledger: LedgerId,
+        blocks: &[BlockLocation],
+    ) -> io::Result<()> {
+        let numbers = [
+            self.first.get(),
+            self.count as u64,
+            self.end.offset as u64,
+            self.proven.get(),
+            self.reach.file,
+            self.reach.offset as u64,
+        ];
+        let (binding, mut bytes) = (binding(ledger, self.end.file), Vec::new());
+        binding.write(0, Position::default(), numbers.map(u64::to_be_bytes).as_flattened(), &mut bytes);
+        for group in blocks.chunks(GROUP_BLOCKS) {
+            let payload: Vec<u8> = group.iter().flat_map(|kept| kept.encode()).collect();
+            binding.write(bytes.len(), Position::default(), &payload, &mut bytes);
+        }
+        replace_file(disk, &name_of(self.end.file), &bytes)
+    }
+
+    /// Reads the locations from `height` to the end of its group. The result is never empty.
+    pub(super) fn locations_from<D: Disk>(
+        &self,
+        disk: &D,
+        ledger: LedgerId,
+        height: Seq,
+    ) -> io::Result<Vec<BlockLocation>> {
+        let damaged = || small_file::damaged(&name_of(self.end.file));
+        let at = usize::try_from(height.above(self.first))
+            .ok()
+            .filter(|at| *at < self.count)
+            .ok_or_else(damaged)?;
+        let group = at / GROUP_BLOCKS;
+        let size = OVERHEAD + GROUP_BLOCKS.min(self.count - group * GROUP_BLOCKS) * BlockLocation::BYTES;
+        let payload = read_frame(disk, ledger, self.end.file, HEAD_BYTES + group * GROUP_BYTES, size)?;
+        let wanted = payload.chunks(BlockLocation::BYTES).skip(at % GROUP_BLOCKS);
+        wanted.map(|bytes| BlockLocation::decode(bytes).ok_or_else(damaged)).collect()
+    }
+}
+
+/// Durably removes the places files and drafts whose numbers are `unwanted`. The oldest file goes
+/// first, so the next start trusts none of the rest after an interruption.
+pub(super) fn remove<D: Disk>(disk: &mut D, unwanted: impl Fn(u64) -> bool) -> io::Result<()> {
+    let mut names = disk.list()?;
+    names.retain(|name| number_of(name).is_some_and(&unwanted));
+    names.sort_unstable();
+    names.iter().try_for_each(|name| disk.remove(name))?;
+    if names.is_empty() { Ok(()) } else { disk.sync_directory() }
+}
+
+/// Durably removes all places files, so that the next start scans every block file. A store that is
+/// still open may then fail with `InvalidData` when it looks up a sealed block.
+///
+/// # Errors
+/// If the disk fails.
+pub fn remove_places<D: Disk>(disk: &mut D) -> io::Result<()> {
+    // An earlier process may have removed the files and ended before its sync.
+    disk.sync_directory()?;
+    remove(disk, |_| true)
+}

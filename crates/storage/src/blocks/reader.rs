@@ -1,0 +1,127 @@
+//! Reads the frames of a block file through a window of bounded size.
+
+use super::name_of;
+use crate::disk::Disk;
+use crate::frame::{self, FrameBinding, Position};
+use quorate_types::LedgerId;
+use std::io;
+
+/// The reader reads this many bytes at once, or one frame if that frame is larger.
+pub(super) const WINDOW_BYTES: usize = 1 << 20;
+
+/// Whether the file `name` has at least `length` bytes.
+pub(super) fn reaches<D: Disk>(disk: &D, name: &str, length: usize) -> io::Result<bool> {
+    let Some(last) = length.checked_sub(1) else { return Ok(true) };
+    match disk.read_at(name, last as u64, 1) {
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
+        read => read.map(|_| true),
+    }
+}
+
+/// Finds the length of a file by bisection, since a [`Disk`] does not report lengths.
+fn length_of<D: Disk>(disk: &D, name: &str) -> io::Result<usize> {
+    let (mut reached, mut beyond) = (0, WINDOW_BYTES);
+    while reaches(disk, name, beyond)? {
+        (reached, beyond) = (beyond, beyond * 2);
+    }
+    while beyond - reached > 1 {
+        let middle = reached.midpoint(beyond);
+        if reaches(disk, name, middle)? {
+            reached = middle;
+        } else {
+            beyond = middle;
+        }
+    }
+    Ok(reached)
+}
+
+/// An intact frame of a block file.
+pub(super) struct ReadFrame<'a> {
+    pub(super) offset: usize,
+    /// The frame with its head and its checksum.
+    pub(super) bytes: &'a [u8],
+    pub(super) payload: &'a [u8],
+}
+
+/// Reads the frames of one block file in order.
+pub(super) struct FrameReader {
+    name: String,
+    binding: FrameBinding,
+    length: usize,
+    /// The offset of the next frame.
+    offset: usize,
+    window: Vec<u8>,
+    /// The offset of `window` in the file.
+    start: usize,
+    /// Whether `window` is the result of reading the whole file.
+    whole: bool,
+}
+
+impl FrameReader {
+    /// A reader that begins with the frame at `offset`.
+    pub(super) fn new<D: Disk>(disk: &D, ledger: LedgerId, file: u64, offset: usize) -> io::Result<Self> {
+        let (name, binding) = (name_of(file), FrameBinding::new(ledger, file));
+        let length = length_of(disk, &name)?;
+        Ok(Self { name, binding, length, offset, window: Vec::new(), start: offset, whole: false })
+    }
+
+    /// The length of the file.
+    pub(super) fn length(&self) -> usize {
+        self.length
+    }
+
+    /// The next frame; `None` at the end of the file or at a damaged frame.
+    pub(super) fn next<D: Disk>(&mut self, disk: &D) -> io::Result<Option<ReadFrame<'_>>> {
+        let offset = self.offset;
+        if offset >= self.length {
+            return Ok(None);
+        }
+        self.fill(disk, frame::OVERHEAD)?;
+        self.fill(disk, frame::claimed_size(self.unread()).unwrap_or(0))?;
+        let unread = self.window.get(offset - self.start..).unwrap_or_default();
+        let Some(frame) = self.binding.read_first(unread, offset, Position::default()) else {
+            return Ok(None);
+        };
+        self.offset = frame.end;
+        Ok(Some(ReadFrame { offset, bytes: &unread[..frame.end - offset], payload: frame.payload }))
+    }
+
+    /// Whether an intact frame follows the damaged frame at which the reader has stopped.
+    pub(super) fn intact_frame_follows<D: Disk>(&mut self, disk: &D) -> io::Result<bool> {
+        self.read_whole(disk)?;
+        Ok(self.binding.highest_mark_after(&self.window, self.offset, Position::default()).is_some())
+    }
+
+    fn unread(&self) -> &[u8] {
+        self.window.get(self.offset - self.start..).unwrap_or_default()
+    }
+
+    /// Moves the window so that it holds the next `needed` bytes, if the file has them. The window
+    /// never exceeds the file, whatever a damaged length field claims.
+    fn fill<D: Disk>(&mut self, disk: &D, needed: usize) -> io::Result<()> {
+        if needed <= self.unread().len() {
+            return Ok(());
+        }
+        let left = self.length.saturating_sub(self.offset);
+        if needed <= left {
+            match disk.read_at(&self.name, self.offset as u64, needed.max(WINDOW_BYTES).min(left)) {
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
+                read => {
+                    (self.window, self.start) = (read?, self.offset);
+                    return Ok(());
+                }
+            }
+        }
+        // The frame is damaged, or a running node has changed the length of the file. The reader
+        // judges the rest of the file from a single read.
+        self.read_whole(disk)
+    }
+
+    fn read_whole<D: Disk>(&mut self, disk: &D) -> io::Result<()> {
+        if !self.whole {
+            (self.window, self.start, self.whole) = (disk.read(&self.name)?, 0, true);
+            self.length = self.window.len();
+        }
+        Ok(())
+    }
+}

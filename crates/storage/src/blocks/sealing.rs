@@ -1,0 +1,71 @@
+//! Sealed block files. The store keeps the locations of their blocks on disk, and does not read
+//! these block files when it starts.
+
+use super::BlockStore;
+use super::location::BlockLocation;
+use super::places::Head;
+use crate::disk::Disk;
+use quorate_types::Seq;
+use std::io;
+
+impl<D: Disk> BlockStore<D> {
+    /// Seals the oldest closed files whose blocks are all below `below`. A file qualifies only
+    /// if the file and the certificates of its blocks are synced and stand before block `below`.
+    /// Sealed blocks count as certified, and the store ignores further certificates for them. The
+    /// store does not touch the disk if there is nothing to seal.
+    ///
+    /// # Errors
+    /// If the disk fails; the process must then stop (D3).
+    pub fn seal(&mut self, below: Seq) -> io::Result<()> {
+        let Some(at) = self.at(below.min(self.tip())) else { return Ok(()) };
+        let limit = self.blocks[at].block.start().min(self.synced);
+        while let Some(&end) = self.closed.front().filter(|end| **end <= limit) {
+            let count = self.unsealed_up_to(end.file);
+            let certificates = self.blocks.range(..count).filter_map(|kept| kept.certificate);
+            let reach = certificates.fold(end, |reach, place| reach.max(place.end()));
+            if reach > limit {
+                break;
+            }
+            let blocks: Vec<_> = self.blocks.range(..count).copied().collect();
+            let first = self.last_sealed().next();
+            let proven = blocks.iter().rposition(|kept| kept.certificate.is_some());
+            let proven = proven.map_or(Seq::ZERO, |at| first.plus(at as u64));
+            let head = Head { end, first, count, proven, reach };
+            head.write(&mut self.disk, self.ledger, &blocks)?;
+            self.sealed.push(head);
+            self.closed.pop_front();
+            self.blocks.drain(..count);
+            if self.blocks.len() < self.blocks.capacity() / 4 {
+                self.blocks.shrink_to_fit();
+            }
+            self.advance_certified();
+        }
+        Ok(())
+    }
+
+    /// The height just below the first unsealed block.
+    pub(super) fn last_sealed(&self) -> Seq {
+        self.sealed.last().map_or(self.below_first(), Head::last)
+    }
+
+    /// The number of unsealed blocks in the files up to and including `file`.
+    pub(super) fn unsealed_up_to(&self, file: u64) -> usize {
+        self.blocks.partition_point(|kept| kept.block.file() <= file)
+    }
+
+    /// The sealed files from the one that holds the block at `height`.
+    pub(super) fn sealed_from(&self, height: Seq) -> &[Head] {
+        &self.sealed[self.sealed.partition_point(|head| head.last() < height)..]
+    }
+
+    /// The location of the block at `height`, if that block is stored.
+    pub(super) fn locate(&self, height: Seq) -> io::Result<Option<BlockLocation>> {
+        match self.sealed_from(height).first().filter(|head| head.first <= height) {
+            Some(head) => Ok(Some(head.locations_from(&self.disk, self.ledger, height)?[0])),
+            None => Ok(self.at(height).map(|at| self.blocks[at])),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
