@@ -50,7 +50,7 @@ fn a_stored_ledger_is_verified_with_nothing_but_the_genesis() {
     let place = Place::beside_others(34);
     let net = at_rest(&place);
     let running = verified(&net, "node0", &[]);
-    assert_eq!(running["state"], "a running node has the file open");
+    assert!(running["state"].as_str().unwrap().starts_with("after block "), "{running}");
     assert!(running["transactions"].as_u64() > Some(100), "{running}");
     place.succeed(&["testnet", "down", "net"]);
     let heads: Vec<Value> = (0..4)

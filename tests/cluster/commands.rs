@@ -150,8 +150,8 @@ fn every_command_runs_against_a_live_testnet() {
         "node recover",
     ];
     run.extend(changes.map(str::to_owned));
-    // rules.rs tests raising the rules version.
-    run.insert("rules raise".to_owned());
+    // rules.rs tests raising the rules version, and going back.
+    run.extend(["rules raise", "node downgrade"].map(str::to_owned));
     // The tests of `quorate-examples` read the state of an application.
     run.insert("app get".to_owned());
     // locks.rs tests leases.

@@ -167,9 +167,9 @@ fn every_damaged_file_is_repaired_or_named() {
         ("META.toml", &|| data.join("META.toml")),
         ("a handover", &|| newest(&data.join("handovers"))),
         ("the log", &|| newest(&data.join("wal"))),
-        ("the state", &|| data.join("state.redb")),
+        ("the state", &|| data.join("state/checkpoint")),
         ("the blocks", &|| newest(&data.join("blocks"))),
-        ("the state without all blocks", &|| data.join("state.redb")),
+        ("the state without all blocks", &|| data.join("state/checkpoint")),
     ];
     let ledger = trust(&net.dir()).ledger();
     // If the kill interrupted a compaction of the log, the image still has the old log beside the
@@ -207,12 +207,9 @@ fn every_damaged_file_is_repaired_or_named() {
                     copy(&data, &image);
                     between_two_logs = numbered(&image.join("wal")).len() > 1;
                 }
-                // The replica recovers from its stored state, or by executing all blocks again.
+                // The replica recovers from its stored state, from its blocks, or from its peers.
                 ("the blocks" | "the state" | "the state without all blocks", Fate::Votes) => {
                     copy(&data, &image)
-                }
-                ("the state without all blocks", Fate::Refused(74, error)) => {
-                    assert!(error.contains("state"), "{error}");
                 }
                 (name, fate) => panic!("{name} {what}: {fate:?}\n{}", results.join("\n")),
             }

@@ -212,7 +212,7 @@ impl Drop for Net<'_> {
 }
 
 /// Waits until `condition` holds, for at most [`TIME_LIMIT`]. `what` describes the condition.
-pub(crate) fn until(what: &str, condition: impl Fn() -> bool) {
+pub(crate) fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
         assert!(start.elapsed() < TIME_LIMIT, "{what}: not within {TIME_LIMIT:?}");

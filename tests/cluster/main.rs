@@ -24,6 +24,7 @@ mod lost_rights;
 mod machines;
 mod many_clients;
 mod members;
+mod migration;
 mod old_installation;
 mod operating;
 mod outcomes;

@@ -104,11 +104,11 @@ fn d3_a_full_or_failing_disk_ends_a_replica_until_it_is_mended() {
     let load = Load::start(&net, 4);
     for (fault, path) in [
         ("full", "node2/data/blocks/"),
-        ("full", "node2/data/state.redb"),
+        ("full", "node2/data/state/"),
         ("full", "node2/data/wal/"),
         ("eio", "node2/data/wal/"),
         ("eio", "node2/data/blocks/"),
-        ("eio", "node2/data/state.redb"),
+        ("eio", "node2/data/state/"),
     ] {
         load.progress(50);
         disks.inject(fault, path);

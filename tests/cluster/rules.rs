@@ -24,7 +24,7 @@ fn a_testnet_follows_the_newest_rules_once_it_is_ready() {
     let place = Place::beside_others(80);
     let net = place.testnet(&[]);
     assert_eq!(versions(&net), [(3, 3); 4]);
-    assert!((0..4).all(|node| meta(&net, node).contains("format = 2")));
+    assert!((0..4).all(|node| meta(&net, node).contains("[[rules]]")));
 }
 
 /// Raising the rules version fails while one member is down, and succeeds once that member is up.
@@ -35,15 +35,17 @@ fn a_raise_needs_every_member_and_outlives_restarts_and_lost_disks() {
     let place = Place::beside_others(81);
     let net = place.testnet_with_first_rules(&["--checkpoint-every", "64"]);
     assert_eq!(versions(&net), [(1, 3); 4]);
-    assert!((0..4).all(|node| meta(&net, node).contains("format = 1")));
+    assert!((0..4).all(|node| !meta(&net, node).contains("[[rules]]")));
     net.succeed(&["testnet", "kill", "3"]);
     let refused = net.fail(&["rules", "raise"], 4);
     assert_eq!(refused["code"], "Q0702");
     assert!(refused["what"].as_str().unwrap().contains("node3"), "{refused}");
     assert_eq!(versions(&net)[..3], [(1, 3); 3]);
-    // Members that have declared themselves ready mark their data directories with format 2, which
-    // the older program refuses to open.
-    assert!(meta(&net, 0).contains("format = 2") && meta(&net, 3).contains("format = 1"));
+    // Members that have declared themselves ready mark their data directories. They cannot go back
+    // to an older program.
+    assert!(meta(&net, 0).contains("[[rules]]") && !meta(&net, 3).contains("[[rules]]"));
+    net.succeed(&["node", "downgrade", "--dir", "node3"]);
+    assert!(meta(&net, 3).contains("format = 1") && meta(&net, 0).contains("format = 3"));
     net.succeed(&["testnet", "start", "3"]);
     until("all vote", || net.status().0);
     let raised = net.json(&["rules", "raise"]);
@@ -60,7 +62,7 @@ fn a_raise_needs_every_member_and_outlives_restarts_and_lost_disks() {
     net.succeed(&["testnet", "start", "2"]);
     until("node2 follows", || net.run(&["node", "recover", "--dir", "node2"]).status.success());
     until("node2 votes again", || all_equal(&net));
-    assert!(meta(&net, 2).contains("format = 2"));
+    assert!(meta(&net, 2).contains("[[rules]]"));
     net.succeed(&["testnet", "down"]);
     for node in ["node0", "node1"] {
         net.succeed(&["verify", node, "--replay"]);

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// Unpacks a stored testnet. The replicas listen on their original addresses.
-fn unpacked<'p>(place: &'p Place, format: &str, name: &str) -> Net<'p> {
+pub(crate) fn unpacked<'p>(place: &'p Place, format: &str, name: &str) -> Net<'p> {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/ledgers").join(format).join(name);
     let archive = archive.with_extension("tar.gz");
     let unpacked = Command::new("tar").arg("-xzf").arg(&archive).arg("-C").arg(place.dir.path()).status();
@@ -85,4 +85,21 @@ fn a_ledger_of_format_1_without_its_first_blocks_opens_and_goes_on() {
     let net = unpacked(&place, "format-1", "pruned");
     assert!(net.json(&["verify", "node0"])["pruned"].as_u64().unwrap() > 0);
     commits_new_transactions(&net);
+}
+
+/// The ledger has sealed block files, several index files and a topic.
+#[test]
+fn a_ledger_of_format_3_opens_whole_and_goes_on() {
+    let place = Place::beside_others(108);
+    let net = unpacked(&place, "format-3", "paged");
+    assert!(
+        net.json(&["verify", "node0", "--replay"])["state"].as_str().unwrap().starts_with("after block ")
+    );
+    net.succeed(&["testnet", "up", "--detach"]);
+    assert_eq!(net.json(&["kv", "get", "key/7"])["value"], "7");
+    let read = net.run(&["topic", "read", "journal"]);
+    assert!(String::from_utf8_lossy(&read.stdout).contains("first-entry"), "{read:?}");
+    net.succeed(&["testnet", "down"]);
+    let log = std::fs::read_to_string(net.dir().join("node0/node.log")).unwrap();
+    assert!(!log.contains("damaged"), "{log}");
 }

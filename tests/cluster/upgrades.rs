@@ -88,6 +88,10 @@ impl<'p> Mixed<'p> {
     /// Replaces the program of a replica, as docs/upgrading.md describes.
     fn upgrade(&mut self, node: usize, which: &str) {
         self.stop(node);
+        if which == OLD {
+            assert_eq!(self.ends(node, OLD).code(), Some(9), "the old program refuses the new format");
+            self.net.succeed(&["node", "downgrade", "--dir", &format!("node{node}")]);
+        }
         self.run(node, which);
         until("all replicas vote after the upgrade", || self.net.status().0);
     }
@@ -240,13 +244,14 @@ fn a_member_can_downgrade_until_it_has_declared_itself_ready() {
     mixed.stop(0);
     let meta = mixed.net.dir().join("node0/data/META.toml");
     let before = std::fs::read_to_string(&meta).unwrap();
+    assert!(!mixed.net.run(&["node", "downgrade", "--dir", "node0"]).status.success());
     assert_eq!(mixed.ends(0, OLD).code(), Some(9));
     assert_eq!(std::fs::read_to_string(&meta).unwrap(), before);
     mixed.run(0, THIS);
-    until("the data directories have the new format", || {
+    until("the data directories have no marks", || {
         (0..3).all(|node| {
             let meta = mixed.net.dir().join(format!("node{node}/data/META.toml"));
-            std::fs::read_to_string(meta).unwrap().contains("format = 1")
+            !std::fs::read_to_string(meta).unwrap().contains("[[rules]]")
         })
     });
     for node in 0..3 {

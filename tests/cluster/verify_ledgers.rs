@@ -52,7 +52,6 @@ pub(crate) fn execute_again(trust: &TrustRoot, blocks: &[StoredBlock]) -> Verdic
         let executed = machine.execute(height, batch);
         let same = executed.header == block.block.header && executed.results == block.results;
         ensure(same, || format!("executing block {height} again gives other results"))?;
-        machine.committed(height);
     }
     Ok(())
 }

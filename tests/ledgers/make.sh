@@ -12,16 +12,20 @@
 #   (cd ../old && cargo test -p quorate-examples --test panics --no-run)
 #   QUORATE=../old/target/debug/quorate CARELESS=../old/target/debug/deps/panics-* tests/ledgers/make.sh format-1
 #
+# The archive in format-3 is from the commit "Keep the certified state on disk":
+#
+#   QUORATE=target/release/quorate tests/ledgers/make.sh format-3
+#
 # The script needs bash, python3, openssl and tar.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 quorate=$(realpath "$QUORATE")
-careless=$(realpath "$CARELESS")
+careless=$(realpath "${CARELESS:-$QUORATE}")
 export CARELESS_IS_THE_PROGRAM=1
 into=$here/${1:?name the format, as in format-1}
 work=$(mktemp -d)
 export HOME=$work
-trap 'cd /; for net in whole pruned panicked; do "$quorate" -q testnet down "$work/$net" 2> /dev/null || true; done; rm -rf "$work"' EXIT
+trap 'cd /; for net in whole pruned panicked paged; do "$quorate" -q testnet down "$work/$net" 2> /dev/null || true; done; rm -rf "$work"' EXIT
 mkdir -p "$into"
 
 q() { "$quorate" -q "$@" > /dev/null; }
@@ -38,6 +42,21 @@ pack() {
   rm -f "$1"/*.log "$1"/node*/*.log "$1"/*.sock "$1"/testnet.lock
   tar --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 -c "$1" | gzip -9n > "$into/$1.tar.gz"
 }
+
+# A ledger with the files that format 3 adds: pages, index files and places of blocks.
+if [ "$1" = format-3 ]; then
+  cd "$work"
+  q testnet new paged --address 127.77.108.1 --base-port 18080 --checkpoint-every 8
+  for node in 0 1 2 3; do printf '\n[storage]\nblock-file-mib = 1\n' >> "paged/node$node/quorate.toml"; done
+  q testnet up paged --detach
+  cd paged
+  q topic append journal first-entry
+  for number in $(seq 20); do q kv put long "$(printf '%060000d' "$number")"; done
+  for number in $(seq 40); do q kv put "key/$number" "$number"; done
+  until_true test -e node0/data/blocks/0000000000000001.places
+  pack paged
+  exit
+fi
 
 # A ledger with all its blocks and every kind of transaction result.
 cd "$work"

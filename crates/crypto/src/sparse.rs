@@ -25,6 +25,9 @@ fn tagged_hash(tag: &str, one: &Digest, other: &Digest) -> Digest {
 /// The hash of `key`. The bits of the hash spell out the path from the root to the key's leaf,
 /// beginning with the highest bit of byte 0.
 pub fn key_hash(key: &[u8]) -> Digest {
+    if key.len() <= 96 {
+        return sha256_short(&[KEY_TAG.as_bytes(), &[0], key]);
+    }
     let hash = Sha256::new().chain_update(KEY_TAG).chain_update([0]).chain_update(key);
     Digest(hash.finalize().into())
 }

@@ -3,6 +3,7 @@
 //! ask for which part, and processes the answers.
 
 use quorate_ledger::{Assembly, ResumedTransfer, StateProof, TransferRecord};
+use quorate_types::limits::MAX_PARALLEL_PARTS;
 use quorate_types::probes::hit;
 use quorate_types::{
     BlockCertificate, Fetch, Header, Message, Monotonic, Notice, ReplicaId, Seq, StateLeaves, StateParts,
@@ -15,8 +16,6 @@ use std::time::Duration;
 /// each round without answers, because the network may be slow.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_ANSWER_TIMEOUT: Duration = Duration::from_secs(32);
-/// How many parts the host may request at the same time, from all peers together.
-const MAX_PARALLEL_PARTS: usize = 8;
 
 /// What the transfer did with an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,9 +8,9 @@ mod draft;
 
 use crate::application::Execution;
 use crate::governance::GovernanceCall;
+use crate::leaves::Changes;
 use crate::namespace::BlockState;
 use crate::registry::{approvals, person};
-use crate::tree::Changes;
 use draft::Draft;
 use quorate_crypto::{Claim, Rule};
 use quorate_types::rules::AccessRules;

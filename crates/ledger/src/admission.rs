@@ -6,11 +6,11 @@ mod own_leaves;
 use crate::block::ExecutedBlock;
 use crate::config::LedgerConfig;
 use crate::kv::needs_later_rules;
+use crate::leaves::Changes;
 use crate::program::version_in;
 use crate::registry::{concerned_sender, is_registered, view_timeouts};
 use crate::sessions;
 use crate::state::State;
-use crate::tree::Changes;
 use own_leaves::OwnLeaves;
 use quorate_types::{
     AccessRequest, ErrorCode, LedgerTime, PublicKey, RuleSet, StateKey, Transaction, ViewTimeouts,

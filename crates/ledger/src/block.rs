@@ -1,6 +1,6 @@
 //! Executed blocks with their results.
 
-use crate::tree::Changes;
+use crate::leaves::Changes;
 use quorate_crypto::{HashedBatch, MerklePath, MerkleTree};
 use quorate_types::{
     Block, Digest, Header, PendingWork, SignedTransaction, TransactionId, TransactionNonce, TransactionResult,

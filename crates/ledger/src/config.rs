@@ -27,8 +27,7 @@ pub(crate) struct LedgerConfig {
 /// If the genesis cannot be used.
 pub fn genesis_header(genesis: &Genesis) -> Result<Header, LedgerError> {
     let config = LedgerConfig::new(genesis)?;
-    let mut tree = Tree::default();
-    tree.apply(&genesis_leaves(genesis));
+    let tree = Tree::default().changed(&genesis_leaves(genesis))?;
     Ok(config.genesis_header(genesis.created, tree.root()))
 }
 

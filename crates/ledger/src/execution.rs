@@ -5,12 +5,13 @@ use crate::application::{Execution, TransactionContext};
 use crate::block::{ApplicationPanic, PANIC_OUTPUT};
 use crate::config::LedgerConfig;
 use crate::governance::{Epochs, GovernanceCall};
+use crate::leaves::Changes;
 use crate::namespace::{BlockState, Namespace};
 use crate::panics;
 use crate::program::{ActiveRules, Chosen};
 use crate::registry::{is_registered, remove_ended_keys};
 use crate::sessions::{Sessions, check_validity};
-use crate::tree::{Changes, Leaves};
+use crate::state::State;
 use quorate_types::{
     FailReason, LedgerTime, Seq, SignedTransaction, Transaction, TransactionId, TransactionNonce,
     TransactionResult, VoidReason, governance,
@@ -51,12 +52,12 @@ impl<'a> BlockExecution<'a> {
     pub(crate) fn new(
         (config, active): (&'a LedgerConfig, ActiveRules),
         program: &'a Chosen,
-        leaves: &'a Leaves,
+        before: &'a State,
         (epochs, height, time): (&'a Epochs, Seq, LedgerTime),
     ) -> Self {
         let mut sessions = Sessions::new(active.ledger);
-        sessions.evict_idle(leaves, time, &config.parameters);
-        let mut state = BlockState::new(leaves);
+        sessions.evict_idle(before.leaves(), time, &config.parameters);
+        let mut state = BlockState::new(before.leaves(), &before.tree);
         if let Some(rules) = active.ledger.access {
             remove_ended_keys(&mut state, time, rules.max_key_ends);
         }
@@ -174,10 +175,10 @@ impl<'a> BlockExecution<'a> {
         }
     }
 
-    /// Ends the block, and returns the results and changes.
-    pub(crate) fn finish(mut self) -> BlockEffects {
+    /// Ends the block, and returns the results and changes. Fails if a read has failed.
+    pub(crate) fn finish(mut self) -> std::io::Result<BlockEffects> {
         self.sessions.write_to(&mut self.state);
-        let changes = self.state.into_changes();
-        BlockEffects { results: self.results, consumed: self.consumed, changes, panics: self.panics }
+        let changes = self.state.into_changes()?;
+        Ok(BlockEffects { results: self.results, consumed: self.consumed, changes, panics: self.panics })
     }
 }

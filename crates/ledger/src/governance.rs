@@ -7,8 +7,8 @@
 
 use crate::application::Execution;
 use crate::config::LedgerConfig;
+use crate::leaves::{Changes, Leaves, prefixed};
 use crate::namespace::BlockState;
-use crate::tree::{Changes, Leaves, prefixed};
 use quorate_crypto::Verifier;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{

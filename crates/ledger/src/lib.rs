@@ -1,13 +1,13 @@
 //! Deterministic execution of batches, and the state that the members of a ledger certify.
 //!
 //! - [`Machine`] executes batches and returns an [`ExecutedBlock`] for each.
-//! - [`State`] is the state after the last block. Replicas answer reads from this state, with
-//!   proofs.
+//! - [`State`] is the state after the last block. Replicas answer reads from a [`Snapshot`] of it,
+//!   with proofs.
 //! - [`AdmissionControl`] predicts for a gateway whether a new transaction could take effect.
 //! - [`Application`] is the trait for applications, which execute the payloads of transactions.
 //!   [`kv::Kv`] is built in. With [`TestLedger`], a unit test can execute single payloads.
-//! - [`tree`] implements the data structure that holds the state. [`StateStore`] is the trait for
-//!   storage of the state.
+//! - [`tree`] implements the data structure that holds the state. It keeps the state on disk, and
+//!   only a cache in memory.
 //! - [`transfer`] cuts a state into parts, from which another replica assembles the state again.
 //!
 //! Names in brackets in the comments, such as C1, refer to clauses of `docs/protocol.md`.
@@ -20,6 +20,7 @@ mod config;
 mod execution;
 mod governance;
 pub mod kv;
+mod leaves;
 pub mod machine;
 pub mod namespace;
 pub mod panics;
@@ -27,6 +28,7 @@ mod program;
 mod raise;
 mod registry;
 mod sessions;
+mod snapshot;
 pub mod state;
 pub mod store;
 mod test_ledger;
@@ -34,20 +36,18 @@ mod test_ledger;
 mod testing;
 pub mod transfer;
 pub mod tree;
-mod uncommitted;
 
 pub use admission::{Admission, AdmissionControl};
 pub use application::{Application, Execution, TransactionContext};
 pub use block::{ApplicationPanic, ExecutedBlock, SealedBlock};
 pub use config::genesis_header;
+pub use leaves::Changes;
 pub use machine::{LedgerError, Machine, add_applications, applications, built_in_applications};
 pub use namespace::Namespace;
 pub use program::{Program, UnknownRules, Versions};
-pub use state::{KvPage, SharedState, State};
-pub use store::{
-    Checkpointed, Interrupted, Interruption, MemoryStateStore, StateChanges, StateProof, StateStore,
-    StoredState,
-};
+pub use snapshot::{KvPage, Snapshot};
+pub use state::{SharedState, State};
+pub use store::{StateProof, StoredState};
 pub use test_ledger::TestLedger;
 pub use transfer::{
     Assembly, Fetched, PartLeaves, PartedState, ResumedTransfer, TransferError, TransferRecord,

@@ -6,20 +6,20 @@ use crate::block::{ExecutedBlock, SealedBlock, transaction_leaf};
 use crate::config::LedgerConfig;
 use crate::execution::{BlockEffects, BlockExecution};
 use crate::governance::{self, Epochs};
+use crate::leaves::Changes;
 use crate::namespace::{BlockState, Namespace};
 use crate::panics;
-use crate::program::{Chosen, Program, UnknownRules, Versions, version_leaves};
+use crate::program::{Chosen, Program, UnknownRules, Versions};
 use crate::registry::{genesis_leaves, next_key_end};
 use crate::state::{SharedState, State};
-use crate::store::{Checkpointed, StateChanges, StateProof, StateStore, StoredState};
-use crate::tree::{Changes, Tree};
-use crate::uncommitted::Uncommitted;
+use crate::store::StoredState;
+use crate::tree::Tree;
 use quorate_crypto::{HashedBatch, MerkleTree, header_hash, null_batch_digest};
 use quorate_types::genesis::GenesisError;
 use quorate_types::mutants::{Mutant, mutant};
-use quorate_types::{
-    Digest, Epoch, Genesis, Header, LedgerTime, Members, PendingWork, QuorumError, Seq, StateKey,
-};
+use quorate_types::{Epoch, Genesis, Header, LedgerTime, Members, PendingWork, QuorumError, Seq, StateKey};
+use std::collections::VecDeque;
+use std::io;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 /// Why a ledger cannot be started.
@@ -44,6 +44,15 @@ pub enum LedgerError {
     /// The program is too old: it does not know the rules that the ledger follows.
     #[error("{0}")]
     Rules(#[from] UnknownRules),
+    /// A page of the state cannot be read or written. The kind is `InvalidData` after damage.
+    #[error("{1}")]
+    Pages(io::ErrorKind, String),
+}
+
+impl From<io::Error> for LedgerError {
+    fn from(error: io::Error) -> Self {
+        Self::Pages(error.kind(), error.to_string())
+    }
 }
 
 /// Executes batches in order and keeps the resulting state.
@@ -58,7 +67,9 @@ pub struct Machine {
     /// ends.
     epochs: Epochs,
     pending_work: PendingWork,
-    uncommitted: Uncommitted,
+    /// The states of the checkpoints that the store has not taken yet, oldest first. Execution can
+    /// be several checkpoints ahead of the store (K1).
+    checkpoints: VecDeque<StoredState>,
 }
 
 impl std::fmt::Debug for Machine {
@@ -94,22 +105,29 @@ pub fn applications() -> Vec<Arc<dyn Application>> {
 }
 
 impl Machine {
-    /// Creates a machine in the genesis state, that is, after block 0.
+    /// Creates a machine in the genesis state, that is, after block 0. The state stays in memory.
     ///
     /// # Errors
     /// If the genesis is invalid, or `program` does not have the application that the genesis
     /// names.
     pub fn genesis(genesis: &Genesis, program: impl Into<Program>) -> Result<Self, LedgerError> {
+        Self::genesis_in(genesis, program, &Tree::default())
+    }
+
+    /// Like [`Machine::genesis`], but the state goes to the log of the tree `empty`.
+    ///
+    /// # Errors
+    /// As [`Machine::genesis`]. Also if the disk fails.
+    pub fn genesis_in(
+        genesis: &Genesis,
+        program: impl Into<Program>,
+        empty: &Tree,
+    ) -> Result<Self, LedgerError> {
         let config = Arc::new(LedgerConfig::new(genesis)?);
         let program = program.into().choose(genesis)?;
-        let leaves = genesis_leaves(genesis);
-        let mut tree = Tree::default();
-        tree.apply(&leaves);
-        let hash = header_hash(&config.genesis_header(genesis.created, tree.root()));
-        let mut uncommitted = Uncommitted::default();
-        uncommitted.add(Seq::ZERO, hash, leaves);
-        let state = State::new(config.clone(), Seq::ZERO, genesis.created, hash, tree);
-        Ok(Self::at(config, program, state, uncommitted))
+        let tree = empty.changed(&genesis_leaves(genesis))?;
+        let state = State::new(config.clone(), &config.genesis_header(genesis.created, tree.root()), tree)?;
+        Self::at(config, program, state)
     }
 
     /// Restores the machine from `stored`. `header` is the header of the last block applied to that
@@ -128,7 +146,7 @@ impl Machine {
         let program = program.into().choose(genesis)?;
         let state = stored_state(&config, stored, header)?;
         program.rules_in(state.leaves())?;
-        Ok(Self::at(config, program, state, Uncommitted::default()))
+        Self::at(config, program, state)
     }
 
     /// Replaces the state with `stored`, which another replica has computed (T3). `header` is the
@@ -140,17 +158,19 @@ impl Machine {
     pub fn install(&mut self, stored: StoredState, header: &Header) -> Result<(), LedgerError> {
         let state = stored_state(&self.config, stored, header)?;
         self.program.rules_in(state.leaves())?;
-        self.epochs = Epochs::after(&self.config, state.leaves(), state.height());
-        self.pending_work = pending_work(&self.program, &self.epochs, &state);
-        self.uncommitted = Uncommitted::default();
+        let epochs = Epochs::after(&self.config, state.leaves(), state.height());
+        self.pending_work = pending_work(&self.program, &epochs, &state)?;
+        self.epochs = epochs;
+        self.checkpoints.clear();
         *self.state.write() = state;
         Ok(())
     }
 
-    fn at(config: Arc<LedgerConfig>, program: Chosen, state: State, uncommitted: Uncommitted) -> Self {
+    fn at(config: Arc<LedgerConfig>, program: Chosen, state: State) -> Result<Self, LedgerError> {
         let epochs = Epochs::after(&config, state.leaves(), state.height());
-        let pending_work = pending_work(&program, &epochs, &state);
-        Self { config, program, state: SharedState::new(state), epochs, pending_work, uncommitted }
+        let pending_work = pending_work(&program, &epochs, &state)?;
+        let (state, checkpoints) = (SharedState::new(state), VecDeque::new());
+        Ok(Self { config, program, state, epochs, pending_work, checkpoints })
     }
 
     /// The height of the last executed block.
@@ -201,18 +221,36 @@ impl Machine {
     /// of these rules. Call this function before you [install](Machine::install) the state.
     ///
     /// # Errors
-    /// If the program does not know these rules.
-    pub fn check_rules_of(&self, stored: &StoredState) -> Result<Versions, UnknownRules> {
-        self.program.rules_in(&version_leaves(stored))?;
-        Ok(Versions::in_stored(stored, &self.config.application))
+    /// If the program does not know these rules, or the state cannot be read.
+    pub fn check_rules_of(&self, stored: &StoredState) -> Result<Versions, LedgerError> {
+        let leaves = stored.tree.leaves(&StateKey::RULES_VERSIONS, &[]);
+        let leaves =
+            leaves.map(|leaf| leaf.map(|(key, value)| (key, value.into()))).collect::<Result<_, _>>()?;
+        self.program.rules_in(&leaves)?;
+        Ok(Versions::in_state(&leaves, &self.config.application))
+    }
+
+    /// Like [`Machine::try_execute`], for a machine whose state is in memory.
+    ///
+    /// # Panics
+    /// If [`Machine::try_execute`] panics or fails.
+    pub fn execute(&mut self, seq: Seq, batch: Option<Arc<HashedBatch>>) -> Arc<ExecutedBlock> {
+        self.try_execute(seq, batch).expect("a state in memory reads no pages")
     }
 
     /// Executes the next batch (N9); `None` is the null batch (M5).
     ///
+    /// # Errors
+    /// If a page of the state cannot be read or written. The process must then stop (D3).
+    ///
     /// # Panics
     /// If `seq` is not the next height, or if the program does not know the rules: see
     /// [`Machine::check_rules`].
-    pub fn execute(&mut self, seq: Seq, batch: Option<Arc<HashedBatch>>) -> Arc<ExecutedBlock> {
+    pub fn try_execute(
+        &mut self,
+        seq: Seq,
+        batch: Option<Arc<HashedBatch>>,
+    ) -> io::Result<Arc<ExecutedBlock>> {
         let state = self.state.read();
         let active = self.program.rules_in(state.leaves()).expect("the caller must have checked the rules");
         assert_eq!(seq, state.height().next(), "blocks are executed in order, exactly once");
@@ -220,13 +258,17 @@ impl Machine {
         let time = batch.as_ref().map_or(state.time(), |batch| state.time().max(batch.batch().time));
         let place = (&self.epochs, seq, time);
         let rules = (&*self.config, active);
-        let mut execution = BlockExecution::new(rules, &self.program, state.leaves(), place);
+        let mut execution = BlockExecution::new(rules, &self.program, &state, place);
         for (id, signed) in batch.iter().flat_map(|batch| batch.transactions()) {
             execution.transaction(id, signed);
         }
-        let outcome = execution.finish();
+        let outcome = execution.finish()?;
         drop(state);
-        self.seal(seq, time, batch, outcome)
+        let block = self.seal(seq, time, batch, outcome)?;
+        if seq.is_checkpoint(self.config.parameters.checkpoint_every) {
+            self.save()?;
+        }
+        Ok(block)
     }
 
     fn seal(
@@ -235,17 +277,19 @@ impl Machine {
         time: LedgerTime,
         batch: Option<Arc<HashedBatch>>,
         effects: BlockEffects,
-    ) -> Arc<ExecutedBlock> {
+    ) -> io::Result<Arc<ExecutedBlock>> {
         let BlockEffects { results, consumed, changes, panics } = effects;
         let transactions = || batch.iter().flat_map(|batch| batch.transactions());
         let transactions_tree =
             MerkleTree::new(transactions().map(|(id, signed)| transaction_leaf(&id, signed)));
         let result_leaves = transactions().zip(&results).map(|((id, _), result)| result.leaf_bytes(&id));
         let results_tree = MerkleTree::new(result_leaves);
+        let own_changes = own_changes(&changes);
         let mut state = self.state.write();
+        state.tree.apply(&changes)?;
         let parent = state.header_hash();
         let epoch = self.epochs.members.epoch();
-        let (header, header_hash) = state.advance(&changes, |state_root, leaves| {
+        let (header, header_hash) = state.advance(&own_changes, |state_root, leaves| {
             let closed = self.epochs.closes.is_some_and(|last| seq >= last);
             if closed || changes_members(&changes) {
                 self.epochs = Epochs::after(&self.config, leaves, seq);
@@ -265,14 +309,12 @@ impl Machine {
                     .expect("a batch must have fewer than 2^32 transactions"),
             }
         });
-        self.pending_work = pending_work(&self.program, &self.epochs, &state);
         drop(state);
-        let own_changes = own_changes(&changes);
-        self.uncommitted.add(seq, header_hash, changes);
+        self.pending_work = pending_work(&self.program, &self.epochs, &self.state.read())?;
         let trees = (transactions_tree, results_tree);
         let pending_work = self.pending_work;
         let sealed = SealedBlock { header, header_hash, batch, results, consumed, pending_work, trees };
-        Arc::new(ExecutedBlock { sealed: Arc::new(sealed), own_changes, panics })
+        Ok(Arc::new(ExecutedBlock { sealed: Arc::new(sealed), own_changes, panics }))
     }
 
     /// Flips a bit in the value of a key, in memory only, as faulty memory would do. Testnets and
@@ -282,34 +324,30 @@ impl Machine {
         self.state.write().corrupt(key)
     }
 
-    /// Returns the header hash of block `upto`, and the changes up to and including that block that
-    /// are not yet in the state store. Leaves out the changes of later blocks (K1). `None` if the
-    /// state after block `upto` is stored already, or the block is not executed yet.
-    pub fn changes_since_commit(&self, upto: Seq) -> Option<(Digest, StateChanges)> {
-        self.uncommitted.merged(upto)
+    /// Writes the current state to the log of pages, and keeps it for the store.
+    fn save(&mut self) -> io::Result<()> {
+        let mut state = self.state.write();
+        let height = state.height();
+        if state.tree.has_log() && self.checkpoints.back().is_none_or(|last| last.height < height) {
+            state.tree.save()?;
+            let tree = state.tree.clone();
+            self.checkpoints.push_back(StoredState { height, header_hash: state.header_hash(), tree });
+        }
+        Ok(())
     }
 
-    /// Forgets the changes up to and including block `upto`. The caller must have stored these
-    /// changes.
-    pub fn committed(&mut self, upto: Seq) {
-        self.uncommitted.forget(upto);
-    }
-
-    /// Stores the state after block `upto` durably. Returns `false` if this state is stored already
-    /// or the block is not executed yet.
+    /// Hands over the latest available state at or below `upto`, and forgets earlier ones. The
+    /// machine has the current state, and those of the checkpoints that no caller has taken. A
+    /// machine in memory has none.
     ///
     /// # Errors
-    /// If `store` fails. The machine then keeps the changes, but the process must stop (D3).
-    pub fn commit_to<S: StateStore>(
-        &mut self,
-        store: &mut S,
-        upto: Seq,
-        proof: Option<&StateProof>,
-    ) -> Result<bool, S::Error> {
-        let Some((header_hash, changes)) = self.changes_since_commit(upto) else { return Ok(false) };
-        store.commit(Checkpointed { height: upto, header_hash, proof }, &changes)?;
-        self.committed(upto);
-        Ok(true)
+    /// As [`Machine::try_execute`].
+    pub fn take_checkpoint(&mut self, upto: Seq) -> io::Result<Option<StoredState>> {
+        if upto == self.height() {
+            self.save()?;
+        }
+        let count = self.checkpoints.partition_point(|state| state.height <= upto);
+        Ok(self.checkpoints.drain(..count).next_back())
     }
 }
 
@@ -321,25 +359,25 @@ fn stored_state(
 ) -> Result<State, LedgerError> {
     let height = stored.height;
     let hash = header_hash(header);
-    let tree = Tree::from_leaves(stored.leaves);
+    let state = State::new(config.clone(), header, stored.tree)?;
     // The state of every ledger has the members of epoch 0. If they are missing, an incompatible
     // program has written this state.
-    if governance::member_set(tree.leaves(), Epoch::ZERO).is_none()
+    if governance::member_set(state.leaves(), Epoch::ZERO).is_none()
         || header.ledger != config.ledger
         || header.height != height
         || hash != stored.header_hash
-        || header.state_root != tree.root()
+        || header.state_root != state.root()
     {
         return Err(LedgerError::StateMismatch { height });
     }
-    Ok(State::new(config.clone(), height, header.time, hash, tree))
+    Ok(state)
 }
 
 /// Why the ledger needs more blocks after `state` even if no client sends a transaction. The
 /// possible reasons are that an epoch is about to end, a replaced key will expire, or the
 /// application needs a block at some time (K6).
-fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> PendingWork {
-    let unchanged = BlockState::new(state.leaves());
+fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> io::Result<PendingWork> {
+    let unchanged = BlockState::new(state.leaves(), &state.tree);
     let closing = epochs.closes.filter(|last| *last > state.height()).map(|_| state.time());
     // If the program does not know the rules, the process ends before the next block, so it does
     // not matter when the application needs a block.
@@ -352,7 +390,7 @@ fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> PendingWork
     });
     let key_end = next_key_end(state.leaves()).filter(|_| !mutant(Mutant::EndKeysWithoutBlock));
     let obligation = obligation.into_iter().chain(closing).chain(key_end).min();
-    PendingWork { obligation, closes: epochs.closes }
+    unchanged.into_changes().map(|_| PendingWork { obligation, closes: epochs.closes })
 }
 
 /// Whether a block has changed the members.

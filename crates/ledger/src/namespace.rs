@@ -1,20 +1,32 @@
 //! The part of the state that an application sees: its own keys. The application also sees its
 //! earlier writes in the same block and in the same transaction.
 
+use crate::leaves::{Changes, Leaves};
 use crate::program::ActiveRules;
 use crate::registry;
-use crate::tree::{Changes, Leaves};
+use crate::tree::Tree;
 use quorate_types::{PublicKey, Refusal, RuleSet, StateKey, TransactionId};
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
+
+/// How many searches a block remembers. Each write of the built-in application repeats the same few
+/// searches for expiries and leases.
+const REMEMBERED_SEARCHES: usize = 16;
 
 /// The state before a block, with the changes that the block has made so far.
 #[derive(Debug)]
 pub(crate) struct BlockState<'a> {
+    /// The ledger's own leaves.
     leaves: &'a Leaves,
+    tree: &'a Tree,
     changes: Changes,
+    /// The first read from `tree` that failed. The block then has no result.
+    failure: OnceCell<io::Error>,
+    /// Recent results of [`BlockState::first_stored`].
+    searches: RefCell<BTreeMap<Vec<u8>, Option<Vec<u8>>>>,
     /// The cached result of [`BlockState::persons`], computed on first use.
     persons: OnceCell<BTreeMap<PublicKey, i64>>,
     /// The clients that have asked for a new key in this block.
@@ -25,9 +37,12 @@ pub(crate) struct BlockState<'a> {
 }
 
 impl<'a> BlockState<'a> {
-    pub(crate) fn new(leaves: &'a Leaves) -> Self {
+    pub(crate) fn new(leaves: &'a Leaves, tree: &'a Tree) -> Self {
         Self {
             leaves,
+            tree,
+            failure: OnceCell::new(),
+            searches: RefCell::default(),
             changes: Changes::new(),
             persons: OnceCell::new(),
             rotations: BTreeSet::new(),
@@ -35,21 +50,54 @@ impl<'a> BlockState<'a> {
         }
     }
 
-    /// The state before the block, without the changes of the block.
+    /// The ledger's own leaves, without the changes of the block.
     pub(crate) fn leaves(&self) -> &'a Leaves {
         self.leaves
     }
 
-    pub(crate) fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
+    fn try_get(&self, key: &[u8]) -> io::Result<Option<Arc<[u8]>>> {
         match self.changes.get(key) {
-            Some(changed) => changed.clone(),
-            None => self.leaves.get(key).cloned(),
+            Some(changed) => Ok(changed.clone()),
+            None if StateKey::is_own(key) => Ok(self.leaves.get(key).cloned()),
+            None => self.tree.get(key),
         }
     }
 
-    /// The keys that begin with `prefix`, with their current values, in order.
+    /// The value of a key, for reads outside an application, where nothing catches an unwind.
+    /// A failed read returns `None`, and [`BlockState::into_changes`] then discards the block.
+    pub(crate) fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
+        self.try_get(key).unwrap_or_else(|error| {
+            self.failure.get_or_init(|| error);
+            None
+        })
+    }
+
+    /// The first key that is `from` or greater in the state before the block.
+    fn first_stored(&self, from: &[u8]) -> Option<Vec<u8>> {
+        if let Some(found) = self.searches.borrow().get(from) {
+            return found.clone();
+        }
+        let found = self.or_abort(self.tree.keys(&[], from).next().transpose());
+        let mut searches = self.searches.borrow_mut();
+        if searches.len() == REMEMBERED_SEARCHES {
+            searches.clear();
+        }
+        searches.insert(from.to_vec(), found.clone());
+        found
+    }
+
+    /// Unwinds out of the application if `read` has failed, since a failed read is not an absent
+    /// key. [`BlockState::into_changes`] reports the failure, even if the application catches it.
+    fn or_abort<T>(&self, read: io::Result<T>) -> T {
+        read.unwrap_or_else(|error| {
+            self.failure.get_or_init(|| error);
+            std::panic::resume_unwind(Box::new("the state cannot be read"))
+        })
+    }
+
+    /// The ledger's own keys that begin with `prefix`, with their current values, in order.
     pub(crate) fn prefixed(&self, prefix: &[u8]) -> Changes {
-        let before = crate::tree::prefixed(self.leaves, prefix, &[]);
+        let before = crate::leaves::prefixed(self.leaves, prefix, &[]);
         let mut found: Changes = before.map(|(key, value)| (key.to_vec(), Some(value.clone()))).collect();
         let changed = self.changes.range(prefix.to_vec()..).take_while(|(key, _)| key.starts_with(prefix));
         found.extend(changed.map(|(key, value)| (key.clone(), value.clone())));
@@ -76,7 +124,8 @@ impl<'a> BlockState<'a> {
             if !proposals.iter().any(|kind| key.starts_with(kind)) {
                 self.refused.get_mut().clear();
             }
-            if value.is_some() || self.leaves.contains_key(&key) {
+            // Operators can also remove a lease (A8), which is not in `leaves`.
+            if value.is_some() || !StateKey::is_own(&key) || self.leaves.contains_key(&key) {
                 self.changes.insert(key, value);
             } else {
                 self.changes.remove(&key);
@@ -123,8 +172,9 @@ impl<'a> BlockState<'a> {
         self.rotations.insert(client)
     }
 
-    pub(crate) fn into_changes(self) -> Changes {
-        self.changes
+    /// The changes of the block, unless a read has failed.
+    pub(crate) fn into_changes(self) -> io::Result<Changes> {
+        self.failure.into_inner().map_or(Ok(self.changes), Err)
     }
 }
 
@@ -160,7 +210,7 @@ impl<'a> Namespace<'a> {
     fn get_full(&self, key: &[u8]) -> Option<Arc<[u8]>> {
         match self.changes.get(key) {
             Some(changed) => changed.clone(),
-            None => self.block.get(key),
+            None => self.block.or_abort(self.block.try_get(key)),
         }
     }
 
@@ -185,11 +235,9 @@ impl<'a> Namespace<'a> {
     pub fn next(&self, from: &[u8]) -> Option<(Vec<u8>, Arc<[u8]>)> {
         let mut from = self.full_key(from);
         loop {
-            let candidates = [
-                first_from(self.block.leaves, &from),
-                first_from(&self.block.changes, &from),
-                first_from(&self.changes, &from),
-            ];
+            let stored = self.block.first_stored(&from);
+            let candidates =
+                [stored.as_deref(), first_from(&self.block.changes, &from), first_from(&self.changes, &from)];
             let key = candidates.into_iter().flatten().min()?;
             let own = key.strip_prefix(self.prefix.as_slice())?;
             if let Some(value) = self.get_full(key) {

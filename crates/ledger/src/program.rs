@@ -1,9 +1,9 @@
 //! The applications and rule versions that a program supports.
 
 use crate::application::Application;
+use crate::leaves::{Leaves, Lookup};
 use crate::machine::LedgerError;
-use crate::store::StoredState;
-use crate::tree::{Leaves, Lookup};
+use crate::tree::Leaf;
 use quorate_crypto::{Ed25519Verifier, Verifier};
 use quorate_types::{Genesis, RuleSet, StateKey, raise, rules};
 use std::sync::Arc;
@@ -79,20 +79,14 @@ pub(crate) fn read_version(leaf: &[u8]) -> u32 {
 }
 
 impl Versions {
-    /// The versions in a stored state.
-    pub fn in_stored(stored: &StoredState, application: &str) -> Self {
-        Self::in_state(&version_leaves(stored), application)
+    /// The versions that `leaves` record. These are the leaves below [`StateKey::RULES_VERSIONS`].
+    pub fn in_leaves(leaves: Vec<Leaf>, application: &str) -> Self {
+        Self::in_state(&leaves.into_iter().map(|(key, value)| (key, value.into())).collect(), application)
     }
 
     pub(crate) fn in_state(leaves: &Leaves, application: &str) -> Self {
         Self { ledger: version_in(leaves, raise::LEDGER), application: version_in(leaves, application) }
     }
-}
-
-/// The leaves of `stored` that record which versions of the rules are in force.
-pub(crate) fn version_leaves(stored: &StoredState) -> Leaves {
-    let own = stored.leaves.iter().filter(|(key, _)| key.starts_with(&StateKey::RULES_VERSIONS));
-    own.map(|(key, value)| (key.clone(), Arc::from(value.as_slice()))).collect()
 }
 
 impl Program {

@@ -1,9 +1,9 @@
 //! Execution of a raise: a transaction that makes the ledger follow the next version of its rules.
 
 use crate::governance::{GovernanceCall, member_set};
+use crate::leaves::{Changes, prefixed};
 use crate::namespace::BlockState;
 use crate::program::read_version;
-use crate::tree::{Changes, prefixed};
 use quorate_crypto::{Claim, Rule};
 use quorate_types::{Declaration, MemberSet, Raise, StateKey, raise, rules};
 use std::collections::BTreeSet;

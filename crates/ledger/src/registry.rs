@@ -3,8 +3,8 @@
 
 use crate::config::LedgerConfig;
 use crate::governance;
+use crate::leaves::{Changes, Leaves, Lookup, prefixed};
 use crate::namespace::BlockState;
-use crate::tree::{Changes, Leaves, Lookup, prefixed};
 use quorate_types::{
     Genesis, KeyRecord, LedgerTime, NamedKey, OperatorRecord, PublicKey, RegistryMode, StateKey, ViewTimeouts,
 };

@@ -7,8 +7,8 @@
 //! reschedules the review for the time of the last activity plus `evict-after`. So transactions
 //! need not update the review of their session.
 
+use crate::leaves::{Leaves, Lookup, prefixed};
 use crate::namespace::BlockState;
-use crate::tree::{Leaves, Lookup, prefixed};
 use quorate_types::layout::Writer;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::rules::ExtraSessions;

@@ -3,15 +3,16 @@
 use crate::admission::AdmissionControl;
 use crate::config::LedgerConfig;
 use crate::governance;
+use crate::leaves::{Changes, Leaves, change, prefixed};
 use crate::program::Versions;
 use crate::registry::{self, is_registered, registry_mode};
 use crate::sessions;
-use crate::tree::{Changes, Leaves, Tree, prefixed};
-use quorate_crypto::{SparsePath, header_hash};
-use quorate_types::operation::StoredValue;
+use crate::snapshot::Snapshot;
+use crate::tree::Tree;
+use quorate_crypto::header_hash;
 use quorate_types::{
     Digest, Epoch, Header, LedgerTime, MemberSet, Pending, PendingAccess, PublicKey, RegistryMode, Seq,
-    SessionId, SessionLeaf, StateKey, TopicLeaf, TransactionId, ViewTimeouts, limits,
+    SessionId, SessionLeaf, StateKey, TransactionId, ViewTimeouts, limits,
 };
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
@@ -22,7 +23,10 @@ pub struct State {
     height: Seq,
     time: LedgerTime,
     header_hash: Digest,
-    tree: Tree,
+    pub(crate) tree: Tree,
+    /// A copy of the ledger's own leaves, such as clients and sessions. No method of this type reads
+    /// from disk.
+    own: Leaves,
 }
 
 /// A handle on the state. Many threads can read the state while the machine executes blocks.
@@ -41,54 +45,52 @@ impl SharedState {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The current state, for reads that may wait for the disk.
+    pub fn snapshot(&self) -> Snapshot {
+        self.read().snapshot()
+    }
+
     pub(crate) fn write(&self) -> RwLockWriteGuard<'_, State> {
         self.0.write().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// One page of the list that [`State::kv_list`] returns.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KvPage {
-    /// The keys with their values, in order.
-    pub entries: Vec<(Vec<u8>, StoredValue)>,
-    /// The key after which the next page starts, if there may be more entries. Even an empty page
-    /// can have a next page, since a page also ends when the search has stepped over many expired
-    /// keys.
-    pub rest: Option<Vec<u8>>,
-}
-
 impl State {
-    pub(crate) fn new(
-        config: Arc<LedgerConfig>,
-        height: Seq,
-        time: LedgerTime,
-        header_hash: Digest,
-        tree: Tree,
-    ) -> Self {
-        Self { config, height, time, header_hash, tree }
+    /// The state after the block with `header`. Reads the ledger's own leaves from `tree`.
+    pub(crate) fn new(config: Arc<LedgerConfig>, header: &Header, tree: Tree) -> std::io::Result<Self> {
+        let own = tree.leaves(&StateKey::OWN, &[]).map(|leaf| leaf.map(|(key, value)| (key, value.into())));
+        let own = own.collect::<Result<_, _>>()?;
+        Ok(Self {
+            config,
+            height: header.height,
+            time: header.time,
+            header_hash: header_hash(header),
+            tree,
+            own,
+        })
     }
 
-    /// Applies the changes of the next block. Then calls `header`, which makes the block's header
-    /// from the new state root and leaves. Returns the header with its hash.
+    /// Completes the next block, whose changes the tree already has. `own_changes` is the part of
+    /// the block's changes that concerns the ledger's own leaves. `header` makes the block's header
+    /// from the new state root and these leaves. Returns the header with its hash.
     pub(crate) fn advance(
         &mut self,
-        changes: &Changes,
+        own_changes: &Changes,
         header: impl FnOnce(Digest, &Leaves) -> Header,
     ) -> (Header, Digest) {
-        self.tree.apply(changes);
-        let header = header(self.tree.root(), self.tree.leaves());
+        own_changes.iter().for_each(|(key, value)| change(&mut self.own, key, value.as_ref()));
+        let header = header(self.tree.root(), &self.own);
         (self.height, self.time, self.header_hash) = (header.height, header.time, header_hash(&header));
         (header, self.header_hash)
     }
 
     /// See [`crate::Machine::corrupt`].
     pub(crate) fn corrupt(&mut self, key: &[u8]) -> bool {
-        let Some(mut stored) = self.kv_get(key) else { return false };
+        let Ok(Some(mut stored)) = self.snapshot().kv_get(key) else { return false };
         let Some(last) = stored.value.last_mut() else { return false };
         *last ^= 1;
-        let leaf: Arc<[u8]> = stored.to_bytes().into();
-        self.tree.apply(&Changes::from([(StateKey::Kv(key).to_bytes(), Some(leaf))]));
-        true
+        let changes = Changes::from([(StateKey::Kv(key).to_bytes(), Some(stored.to_bytes().into()))]);
+        self.tree.apply(&changes).is_ok()
     }
 
     /// The versions of the rules that the next block follows.
@@ -122,14 +124,14 @@ impl State {
         self.tree.root()
     }
 
-    /// The state tree.
-    pub fn tree(&self) -> &Tree {
-        &self.tree
+    /// This state, including the keys of the application.
+    pub fn snapshot(&self) -> Snapshot {
+        Snapshot { height: self.height, time: self.time, tree: self.tree.clone() }
     }
 
-    /// All keys with their values.
+    /// The ledger's own leaves.
     pub(crate) fn leaves(&self) -> &Leaves {
-        self.tree.leaves()
+        &self.own
     }
 
     /// The members of an epoch, if it has begun or its first slot is known (G1).
@@ -220,76 +222,14 @@ impl State {
             .collect()
     }
 
-    /// The value that the built-in application stores under `key`.
-    pub fn kv_get(&self, key: &[u8]) -> Option<StoredValue> {
-        let stored = StoredValue::from_bytes(self.get(&StateKey::Kv(key))?).ok()?;
-        stored.holds_at(self.time()).then_some(stored)
-    }
-
-    /// Lists the built-in application's key-value pairs in key order. Includes only keys that begin
-    /// with `prefix` and are greater than `after`. Returns up to `limit` pairs, but never more than
-    /// [`limits::MAX_LIST_ENTRIES`].
-    pub fn kv_list(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Vec<(Vec<u8>, StoredValue)> {
-        let mut page = self.kv_page(prefix, after, limit);
-        while let Some(after) = page.rest {
-            let next = self.kv_page(prefix, Some(&after), limit - page.entries.len());
-            page.entries.extend(next.entries);
-            page.rest = next.rest;
-        }
-        page.entries
-    }
-
-    /// One page of [`State::kv_list`]. This function examines at most a few thousand leaves,
-    /// because it blocks execution while it runs. The page also ends when its size exceeds
-    /// [`limits::MAX_PAGE_BYTES`].
-    pub fn kv_page(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> KvPage {
-        const MAX_LEAVES: usize = 4_096;
-        let begin = StateKey::Kv(prefix).to_bytes();
-        let after = after.map(|key| StateKey::Kv(key).to_bytes());
-        let limit = limit.min(limits::MAX_LIST_ENTRIES);
-        let (mut entries, mut last, mut bytes) = (Vec::new(), None, 0);
-        for (looked, (rest, leaf)) in self.list(&begin, after.as_deref()).enumerate() {
-            if entries.len() == limit {
-                return KvPage { entries, rest: None };
-            }
-            if looked == MAX_LEAVES || bytes > limits::MAX_PAGE_BYTES {
-                let rest = last.map(|rest: &[u8]| [prefix, rest].concat());
-                return KvPage { entries, rest };
-            }
-            last = Some(rest);
-            bytes += rest.len() + leaf.len();
-            let stored = StoredValue::from_bytes(leaf).ok().filter(|stored| stored.holds_at(self.time()));
-            entries.extend(stored.map(|stored| ([prefix, rest].concat(), stored)));
-        }
-        KvPage { entries, rest: None }
-    }
-
-    /// A log topic; `None` if it has no entries.
-    pub fn topic(&self, topic: &[u8]) -> Option<TopicLeaf> {
-        self.get(&StateKey::Topic(topic)).and_then(|leaf| TopicLeaf::from_bytes(leaf).ok())
-    }
-
-    /// The topics whose names begin with `prefix` and are greater than `after`, in order. Returns
-    /// up to `limit` topics, but never more than [`limits::MAX_LIST_ENTRIES`].
-    pub fn topics(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Vec<(Vec<u8>, TopicLeaf)> {
-        let begin = StateKey::Topic(prefix).to_bytes();
-        let after = after.map(|topic| StateKey::Topic(topic).to_bytes());
-        self.list(&begin, after.as_deref())
-            .take(limit.min(limits::MAX_LIST_ENTRIES))
-            .filter_map(|(rest, leaf)| Some(([prefix, rest].concat(), TopicLeaf::from_bytes(leaf).ok()?)))
-            .collect()
-    }
-
-    /// The bytes of the leaf stored under `key`, if there is one.
+    /// One of the ledger's own leaves, if it exists.
+    ///
+    /// # Panics
+    /// If `key` belongs to an application. [`Snapshot::get`] reads such keys.
     pub fn get(&self, key: &StateKey<'_>) -> Option<&[u8]> {
-        self.tree.get(&key.to_bytes()).map(AsRef::as_ref)
-    }
-
-    /// A proof of the value stored under `key`, or a proof that `key` is absent (X5).
-    /// [`SparsePath::verify`] checks the proof against [`State::root`], the bytes of the key and
-    /// the result of [`State::get`].
-    pub fn prove(&self, key: &StateKey<'_>) -> SparsePath {
-        self.tree.prove(&key.to_bytes())
+        let key = key.to_bytes();
+        assert!(StateKey::is_own(&key), "only a snapshot can read the keys of an application");
+        self.own.get(&key).map(AsRef::as_ref)
     }
 
     /// The leaves whose key begins with `begin` and is greater than `after`. The returned keys omit

@@ -1,11 +1,16 @@
 //! [`TestLedger`]: executes payloads of an application in a unit test.
 
 use crate::application::{Application, Execution, TransactionContext};
+use crate::leaves::Leaves;
 use crate::namespace::{BlockState, Namespace};
 use crate::program::ActiveRules;
-use crate::tree::{Leaves, change};
+use crate::tree::Tree;
 use quorate_types::{LedgerTime, PublicKey, Seq, TransactionId, rules};
 use std::sync::Arc;
+
+/// A test ledger has no clients, sessions or members.
+static NO_LEAVES: Leaves = Leaves::new();
+const IN_MEMORY: &str = "a tree in memory reads no pages";
 
 /// Executes payloads of an application like a replica does, but needs no replicas and no keys. A
 /// test can set the state, the ledger time and the sender.
@@ -49,7 +54,7 @@ pub struct TestLedger<A> {
     /// starts with the newest version.
     pub rules_version: u32,
     application: A,
-    leaves: Leaves,
+    tree: Tree,
 }
 
 impl<A: Application> TestLedger<A> {
@@ -64,7 +69,7 @@ impl<A: Application> TestLedger<A> {
             id: id_at(Seq::new(1)),
             output_limit: ledger_rules().max_output_bytes,
         };
-        Self { context, rules_version: application.newest_rules(), application, leaves: Leaves::new() }
+        Self { context, rules_version: application.newest_rules(), application, tree: Tree::default() }
     }
 
     /// Executes a payload. The state changes only if the result is [`Execution::Committed`].
@@ -72,15 +77,13 @@ impl<A: Application> TestLedger<A> {
     /// # Panics
     /// If the application panics. On a real ledger, only the transaction would fail.
     pub fn execute(&mut self, payload: &[u8]) -> Execution {
-        let block = BlockState::new(&self.leaves);
+        let block = BlockState::new(&NO_LEAVES, &self.tree);
         let mut state = Namespace::new(&block, self.application.name(), self.rules());
         let execution = self.application.execute(&self.context, payload, &mut state);
         let execution = execution.within(self.context.output_limit);
         let changes = state.into_changes();
         if matches!(execution, Execution::Committed { .. }) {
-            for (key, value) in changes {
-                change(&mut self.leaves, &key, value.as_ref());
-            }
+            self.tree.apply(&changes).expect(IN_MEMORY);
         }
         self.context.height = self.context.height.next();
         self.context.id = id_at(self.context.height);
@@ -89,19 +92,20 @@ impl<A: Application> TestLedger<A> {
 
     /// The result of [`Application::obligation`] for the current state and ledger time.
     pub fn obligation(&self) -> Option<LedgerTime> {
-        let block = BlockState::new(&self.leaves);
+        let block = BlockState::new(&NO_LEAVES, &self.tree);
         let state = Namespace::new(&block, self.application.name(), self.rules());
         self.application.obligation(self.context.time, &state)
     }
 
     /// The value that the application's state holds under `key`.
     pub fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
-        self.leaves.get(&self.full_key(key)).cloned()
+        self.tree.get(&self.full_key(key)).expect(IN_MEMORY)
     }
 
     /// Sets `key` to `value` in the application's state.
     pub fn put(&mut self, key: &[u8], value: impl Into<Vec<u8>>) {
-        self.leaves.insert(self.full_key(key), Arc::from(value.into()));
+        let changes = [(self.full_key(key), Some(Arc::from(value.into())))].into();
+        self.tree.apply(&changes).expect(IN_MEMORY);
     }
 
     fn full_key(&self, key: &[u8]) -> Vec<u8> {

@@ -1,7 +1,9 @@
 //! Ledgers, transactions and batches for the tests of this crate.
 
 use crate::machine::{Machine, built_in_applications};
-use crate::{Application, ExecutedBlock, Program};
+use crate::tree::TreeSizes;
+use crate::tree::tests::MemoryLog;
+use crate::{Application, ExecutedBlock, Program, Snapshot};
 use quorate_crypto::{Claim, HashedBatch, Verifier, genesis_ledger_id, sha256};
 use quorate_types::{
     Approval, Batch, Declaration, Genesis, GenesisMember, LedgerTime, NamedKey, Number, Operation,
@@ -88,6 +90,18 @@ impl Ledger {
         let program = Program { verifier: Arc::new(TestVerifier), ..program.into() };
         let machine = Machine::genesis(&genesis, program).expect("the test genesis is legal");
         Self { genesis, machine }
+    }
+
+    /// A ledger that writes its state to `log`, and has a checkpoint every eight blocks.
+    pub(crate) fn in_log(log: &MemoryLog) -> Self {
+        let mut genesis = genesis();
+        genesis.parameters.checkpoint_every = 8;
+        let machine = Machine::genesis_in(&genesis, built_in_applications(), &log.tree(TreeSizes::TINY));
+        Self { genesis, machine: machine.expect("the test genesis is legal") }
+    }
+
+    pub(crate) fn snapshot(&self) -> Snapshot {
+        self.machine.state().snapshot()
     }
 
     /// A valid request to raise the rules, with enough approvals and the declarations of all

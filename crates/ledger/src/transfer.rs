@@ -5,19 +5,19 @@
 pub mod slices;
 
 use crate::store::StoredState;
-use quorate_crypto::sparse::key_hash;
-use quorate_crypto::sparse::parts::{MAX_DEPTH, hash_of, part_of_key, part_with, root_of};
+use quorate_crypto::sparse::parts::{MAX_DEPTH, hash_of, part_with, root_of};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     BlockCertificate, Digest, Header, Message, Seq, StatePart, StateParts, StateSlice, limits,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 
 /// Keys with their values.
 pub type PartLeaves = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// A completely fetched state, read into memory for its installation.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A completely fetched state, ready for its installation.
+#[derive(Clone, Debug)]
 pub struct Fetched {
     /// The header of the last block applied to the state.
     pub header: Header,
@@ -56,42 +56,35 @@ pub enum TransferRecord {
     End,
 }
 
-/// A stored state that is cut into parts. A replica keeps this copy in memory while peers fetch the
-/// state.
+/// A snapshot of a state, cut into parts. The leaves stay on disk until a peer asks for them.
+///
+/// # Errors
+/// The methods fail like those of [`crate::tree::Tree`].
 #[derive(Debug)]
 pub struct PartedState {
-    height: Seq,
-    header_hash: Digest,
-    leaves: Vec<PartLeaves>,
+    state: StoredState,
     parts: Vec<StatePart>,
 }
 
 impl PartedState {
     /// Cuts a state into parts of about [`limits::STATE_PART_BYTES`].
-    pub fn new(stored: StoredState) -> Self {
-        let bytes: usize = stored.leaves.iter().map(|(key, value)| key.len() + value.len()).sum();
-        Self::cut(stored, depth_for(bytes))
+    pub fn new(state: StoredState) -> io::Result<Self> {
+        let bytes = usize::try_from(state.tree.bytes()).unwrap_or(usize::MAX);
+        Self::cut(state, depth_for(bytes))
     }
 
-    fn cut(stored: StoredState, depth: usize) -> Self {
-        let StoredState { height, header_hash, leaves } = stored;
-        let leaves = by_part(depth, leaves);
-        let parts = leaves.iter().enumerate().map(|(index, leaves)| {
-            part_with(depth, index, borrowed(leaves))
-                .expect("each leaf must be in its own part, and no key may occur twice")
-        });
-        let parts = parts.collect();
-        Self { height, header_hash, leaves, parts }
+    fn cut(state: StoredState, depth: usize) -> io::Result<Self> {
+        Ok(Self { parts: state.tree.parts(depth)?, state })
     }
 
     /// The height of the last block applied to the state.
     pub fn height(&self) -> Seq {
-        self.height
+        self.state.height
     }
 
-    /// The hash of the header of the block at [`PartedState::height`].
-    pub fn header_hash(&self) -> Digest {
-        self.header_hash
+    /// The total size of the keys and values.
+    pub fn bytes(&self) -> u64 {
+        self.state.tree.bytes()
     }
 
     /// All parts. The number of parts is a power of two.
@@ -99,9 +92,15 @@ impl PartedState {
         &self.parts
     }
 
-    /// The keys and values of one part.
-    pub fn leaves_of(&self, index: usize) -> Option<&PartLeaves> {
-        self.leaves.get(index)
+    /// The depth of the parts in the tree.
+    pub fn depth(&self) -> usize {
+        self.parts.len().trailing_zeros() as usize
+    }
+
+    /// The slice that begins at `from`: see [`crate::tree::Tree::slice`]. A whole part has no
+    /// siblings.
+    pub fn slice(&self, from: &Digest, max_bytes: usize) -> io::Result<Option<(Vec<Digest>, PartLeaves)>> {
+        self.state.tree.slice(self.depth(), from, max_bytes)
     }
 }
 
@@ -114,15 +113,6 @@ pub fn depth_for(bytes: usize) -> usize {
 
 fn borrowed(leaves: &PartLeaves) -> impl Iterator<Item = (&[u8], &[u8])> {
     leaves.iter().map(|(key, value)| (&key[..], &value[..]))
-}
-
-fn by_part(depth: usize, leaves: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> Vec<PartLeaves> {
-    let mut parts = vec![PartLeaves::new(); 1 << depth];
-    for (key, value) in leaves {
-        let index = part_of_key(&key_hash(&key), depth);
-        parts[index].push((key, value));
-    }
-    parts
 }
 
 /// Why a replica refuses parts or leaves of a state.

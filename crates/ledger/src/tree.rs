@@ -1,115 +1,295 @@
-//! The data structure of the state: a map from keys to values in memory, with a Merkle root.
+//! The data structure of the state: a map from keys to values, with a Merkle root.
 //!
-//! A [`Tree`] keeps its entries in two forms. A map sorted by key serves lookups and listings. A
-//! sparse Merkle tree, indexed by key hash, provides the root and the proofs
-//! (`quorate_crypto::sparse` defines that tree's shape). A block changes both forms in place and
-//! copies nothing.
+//! A [`Tree`] has two indexes. The Merkle tree orders the leaves by key hash, and provides values,
+//! the root and proofs. A B-tree orders the keys, for lists and expiries.
 //!
-//! The whole state is in memory. [`crate::StateStore`] stores the changes of the blocks.
+//! Both are copy-on-write, so a clone of a tree is a cheap snapshot. The tree appends changed nodes
+//! to a [`PageLog`] as pages: at a checkpoint, or earlier if they take much memory. A parent has
+//! the checksum of each page below it, so a read notices a damaged, missing or outdated page.
+//!
+//! Replaced pages are garbage. Once the log is two to three times as long as the live pages, each
+//! change also moves some of the oldest live pages to the end. The store then removes the start of
+//! the log.
 
-mod hashed;
+mod builder;
+mod cache;
+mod keys;
+mod merkle;
+mod node;
+mod page;
+mod pages;
+mod row;
 
+use crate::leaves::Changes;
+use merkle::Change;
+use node::{Link, Place, Subtree, Target};
+use pages::Pages;
 use quorate_crypto::sparse::key_hash;
-use quorate_crypto::{SparsePath, sha256};
-use quorate_types::{Digest, StateKey};
-use std::collections::BTreeMap;
-use std::ops::Bound;
+use quorate_crypto::{SparsePath, sha256_of};
+use quorate_types::probes::hit;
+use quorate_types::{Digest, StateKey, StatePart};
+use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
-/// The changes of a block: each key with its new value, or `None` if it is removed.
-pub type Changes = BTreeMap<Vec<u8>, Option<Arc<[u8]>>>;
+pub use builder::TreeBuilder;
+pub use pages::{PageLog, PageReader, TreeSizes};
 
-/// Keys with their values, sorted.
-pub type Leaves = BTreeMap<Vec<u8>, Arc<[u8]>>;
+/// A key with its value.
+pub type Leaf = (Vec<u8>, Vec<u8>);
 
-/// A collection of leaves that supports lookup by key.
-pub(crate) trait Lookup {
-    /// The value of a leaf, if there is one.
-    fn leaf(&self, key: &StateKey<'_>) -> Option<&[u8]>;
-}
+/// How many changes the tree applies between two checks of its memory.
+const CHANGES_PER_STEP: usize = 1_024;
 
-impl Lookup for Leaves {
-    fn leaf(&self, key: &StateKey<'_>) -> Option<&[u8]> {
-        self.get(&key.to_bytes()).map(AsRef::as_ref)
-    }
-}
-
-/// Sets or removes one leaf. Removing an absent key is not an error.
-pub(crate) fn change(leaves: &mut Leaves, key: &[u8], value: Option<&Arc<[u8]>>) {
-    match (value, leaves.get_mut(key)) {
-        (Some(value), Some(held)) => *held = value.clone(),
-        (Some(value), None) => {
-            leaves.insert(key.to_vec(), value.clone());
-        }
-        (None, Some(_)) => {
-            leaves.remove(key);
-        }
-        (None, None) => {}
-    }
-}
-
-/// The leaves whose key begins with `prefix` and is `from` or greater, in order.
-pub(crate) fn prefixed<'a>(
-    leaves: &'a Leaves,
-    prefix: &'a [u8],
-    from: &[u8],
-) -> impl Iterator<Item = (&'a [u8], &'a Arc<[u8]>)> + use<'a> {
-    let begin = (Bound::Included(from.max(prefix)), Bound::Unbounded);
-    leaves
-        .range::<[u8], _>(begin)
-        .map(|(key, value)| (key.as_slice(), value))
-        .take_while(move |(key, _)| key.starts_with(prefix))
-}
-
-/// The state.
-#[derive(Debug, Default)]
+/// One version of the state. The default tree is empty, and stays in memory however it grows.
+///
+/// # Errors
+/// A method that returns a `Result` fails if the disk fails. The error has the kind
+/// [`io::ErrorKind::InvalidData`] if a page is damaged. An error never means that a key is absent.
+#[derive(Clone, Default)]
 pub struct Tree {
-    leaves: Leaves,
-    hashed: hashed::Tree,
+    merkle: Subtree,
+    keys: Link,
+    pages: Pages,
+    /// Live pages below this address must move to the end of the log.
+    compact_below: u64,
+}
+
+impl std::fmt::Debug for Tree {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Tree").field("root", &self.root()).finish_non_exhaustive()
+    }
+}
+
+fn damaged(why: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why.into())
+}
+
+/// What the B-tree keeps beside `key`. It has a copy of the ledger's own values, since a replica
+/// reads all of them when it starts.
+fn copied_value<'a>(key: &[u8], value: &'a [u8]) -> &'a [u8] {
+    if StateKey::is_own(key) { value } else { &[] }
 }
 
 impl Tree {
-    /// Builds a tree from `leaves`. If a key occurs twice, the last value wins.
-    pub fn from_leaves(leaves: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> Self {
+    /// An empty tree that writes to `log`. All trees that derive from it share one cache.
+    pub fn empty_in(log: Arc<dyn PageLog>, sizes: TreeSizes) -> Self {
+        Self { pages: Pages::new(log, sizes), ..Self::default() }
+    }
+
+    /// Builds a tree in memory. If a key occurs twice, the last value wins.
+    pub fn from_leaves(leaves: impl IntoIterator<Item = Leaf>) -> Self {
         let changes = leaves.into_iter().map(|(key, value)| (key, Some(Arc::from(value)))).collect();
-        let mut tree = Self::default();
-        tree.apply(&changes);
-        tree
+        Self::default().changed(&changes).expect("a tree in memory reads no pages")
     }
 
-    /// Applies `changes`. Each inner node is hashed only once, even if many leaves below it change.
-    pub fn apply(&mut self, changes: &Changes) {
-        let mut hashed = Vec::with_capacity(changes.len());
-        for (key, value) in changes {
-            change(&mut self.leaves, key, value.as_ref());
-            let value_hash = value.as_ref().map(|value| sha256(value));
-            hashed.push(hashed::Change { key_hash: key_hash(key), value_hash });
+    /// Opens another tree in the same log. `roots` comes from [`Tree::roots`]. Reads no page.
+    pub fn open(&self, roots: &[u8]) -> io::Result<Self> {
+        let (merkle, keys) = page::decode_roots(roots).ok_or_else(|| damaged("the roots are damaged"))?;
+        let mut tree = Self { merkle, keys, pages: self.pages.clone(), compact_below: 0 };
+        tree.pages.read_from(tree.addresses().start)?;
+        Ok(tree)
+    }
+
+    /// The bytes from which [`Tree::open`] restores this tree. `None` unless the tree is saved.
+    pub fn roots(&self) -> Option<Vec<u8>> {
+        (self.unsaved_bytes() == 0).then(|| page::encode_roots(&self.merkle, &self.keys))
+    }
+
+    /// The part of the log that contains all pages of a saved tree.
+    pub fn addresses(&self) -> Range<u64> {
+        self.merkle.link.oldest.min(self.keys.oldest)..self.merkle.link.end().max(self.keys.end())
+    }
+
+    /// Whether the tree writes to a log.
+    pub fn has_log(&self) -> bool {
+        self.pages.has_log()
+    }
+
+    /// The memory of the nodes that are not in the log.
+    fn unsaved_bytes(&self) -> usize {
+        self.merkle.link.memory() + self.keys.memory()
+    }
+
+    /// Returns the tree after `changes`.
+    pub fn changed(&self, changes: &Changes) -> io::Result<Self> {
+        let mut tree = self.clone();
+        tree.apply(changes).map(|()| tree)
+    }
+
+    /// Applies `changes`. Copies only the nodes that a snapshot shares. After an error, every read
+    /// from this tree fails.
+    pub fn apply(&mut self, changes: &Changes) -> io::Result<()> {
+        self.try_apply(changes).inspect_err(|_| self.spoil())
+    }
+
+    fn spoil(&mut self) {
+        self.keys.target = Target::Page(Place { address: 0, length: 0, checksum: [0; 8] });
+        (self.merkle.link, self.pages) = (self.keys.clone(), Pages::default());
+    }
+
+    fn try_apply(&mut self, changes: &Changes) -> io::Result<()> {
+        let by_key: Vec<_> = changes.iter().map(|(key, value)| Change::new(key, value.as_deref())).collect();
+        let mut by_hash: Vec<_> = by_key.iter().collect();
+        by_hash.sort_unstable_by_key(|change| change.key_hash);
+        for some in by_hash.chunks(CHANGES_PER_STEP) {
+            self.merkle.apply(&self.pages, 0, some)?;
+            self.tidy(
+                some.iter()
+                    .map(|change| change.value.map_or(0, <[u8]>::len) / self.pages.sizes.row_bytes + 1)
+                    .sum(),
+            )?;
         }
-        hashed.sort_unstable_by_key(|change| change.key_hash);
-        self.hashed.apply(&hashed);
+        let listed: Vec<keys::Change<'_>> = by_key
+            .iter()
+            .filter(|change| StateKey::is_own(change.key) || change.existed.get() != change.value.is_some())
+            .map(|change| (change.key, change.value.map(|value| copied_value(change.key, value))))
+            .collect();
+        for some in listed.chunks(CHANGES_PER_STEP) {
+            self.keys = keys::changed(&self.pages, &self.keys, some)?;
+            self.tidy(some.len())?;
+        }
+        Ok(())
     }
 
-    /// All keys with their values, in order.
-    pub fn leaves(&self) -> &Leaves {
-        &self.leaves
+    /// Compacts in proportion to the `rows` that have changed, and frees memory if necessary.
+    fn tidy(&mut self, rows: usize) -> io::Result<()> {
+        if !self.has_log() {
+            return Ok(());
+        }
+        self.renew_reader()?;
+        self.compact(2 * rows)?;
+        let (unsaved, most) = (self.unsaved_bytes(), self.pages.sizes.unsaved_bytes());
+        self.pages.writes_early = unsaved > most / 8;
+        if unsaved > most { self.write() } else { Ok(()) }
+    }
+
+    fn renew_reader(&mut self) -> io::Result<()> {
+        self.pages.read_from(self.addresses().start)
+    }
+
+    /// Moves up to `rows` of the oldest live rows, if a compaction is under way.
+    fn compact(&mut self, mut rows: usize) -> io::Result<()> {
+        if self.addresses().start >= self.compact_below {
+            return Ok(());
+        }
+        self.pages.lift(&mut self.merkle.link, self.compact_below, &mut rows)?;
+        self.pages.lift(&mut self.keys, self.compact_below, &mut rows)?;
+        self.renew_reader()
+    }
+
+    fn write(&mut self) -> io::Result<()> {
+        self.pages.write(&mut self.merkle.link)?;
+        self.pages.write(&mut self.keys)?;
+        self.renew_reader()
+    }
+
+    /// Returns the tree after [`Tree::save`].
+    pub fn saved(&self) -> io::Result<Self> {
+        let mut tree = self.clone();
+        tree.save().map(|()| tree)
+    }
+
+    /// Writes all nodes to the log. The store makes them durable. Fails like [`Tree::apply`].
+    pub fn save(&mut self) -> io::Result<()> {
+        let TreeSizes { min_garbage_bytes, row_bytes, .. } = self.pages.sizes;
+        // Compaction must also advance on a ledger that changes few keys.
+        let rows = (min_garbage_bytes / 64).div_ceil(row_bytes);
+        self.compact(rows).and_then(|()| self.write()).inspect_err(|_| self.spoil())?;
+        let Range { start, end } = self.addresses();
+        let (length, live) = (end.saturating_sub(start), self.merkle.link.page_bytes + self.keys.page_bytes);
+        // The longer the log, the fewer of its oldest pages are still live. A small state can
+        // afford more space.
+        let wanted = 2 * live + live.min(16 * min_garbage_bytes as u64);
+        if start >= self.compact_below && length > wanted + min_garbage_bytes as u64 {
+            hit("the pages of a state are compacted");
+            self.compact_below = (start + length / 8).max(end - wanted);
+        }
+        Ok(())
+    }
+
+    /// The root of the Merkle tree. The root of an empty state is
+    /// [`quorate_crypto::sparse::EMPTY`].
+    pub fn root(&self) -> Digest {
+        self.merkle.hash
+    }
+
+    /// The number of keys.
+    pub fn key_count(&self) -> u64 {
+        self.merkle.leaves
+    }
+
+    /// The total size of all keys and values.
+    pub fn bytes(&self) -> u64 {
+        self.merkle.bytes
     }
 
     /// The value of a key.
-    pub fn get(&self, key: &[u8]) -> Option<&Arc<[u8]>> {
-        self.leaves.get(key)
-    }
-
-    /// The root of the sparse Merkle tree. The root of an empty state is
-    /// [`quorate_crypto::sparse::EMPTY`].
-    pub fn root(&self) -> Digest {
-        self.hashed.root()
+    pub fn get(&self, key: &[u8]) -> io::Result<Option<Arc<[u8]>>> {
+        self.merkle.get(&self.pages, key)
     }
 
     /// The proof of a key's value, or of the key's absence (X5).
-    pub fn prove(&self, key: &[u8]) -> SparsePath {
-        self.hashed.prove(&key_hash(key))
+    pub fn prove(&self, key: &[u8]) -> io::Result<SparsePath> {
+        self.merkle.prove(&self.pages, &key_hash(key))
+    }
+
+    /// The keys that begin with `prefix` and are `from` or greater, in order.
+    pub fn keys(&self, prefix: &[u8], from: &[u8]) -> impl Iterator<Item = io::Result<Vec<u8>>> + use<> {
+        keys::Cursor::new(&self.pages, &self.keys, prefix, from).map(|entry| entry.map(|(key, _)| key))
+    }
+
+    /// Like [`Tree::keys`], with the values.
+    pub fn leaves(&self, prefix: &[u8], from: &[u8]) -> impl Iterator<Item = io::Result<Leaf>> + use<> {
+        let tree = self.clone();
+        keys::Cursor::new(&self.pages, &self.keys, prefix, from).map(move |entry| {
+            let (key, copy) = entry?;
+            if StateKey::is_own(&key) {
+                return Ok((key, copy));
+            }
+            let value = tree.get(&key)?.ok_or_else(|| damaged("a listed key has no value"))?;
+            Ok((key, value.to_vec()))
+        })
+    }
+
+    /// The 2^`depth` parts of the state (T2).
+    pub fn parts(&self, depth: usize) -> io::Result<Vec<StatePart>> {
+        self.merkle.parts(&self.pages, depth)
+    }
+
+    /// The leaves of the largest subtree at `depth` or below that begins at the key hash `from`,
+    /// and that has at most `max_bytes` or a single leaf. Also returns the subtree's siblings, from
+    /// `depth` down. `None` if no subtree begins at `from`.
+    pub fn slice(
+        &self,
+        depth: usize,
+        from: &Digest,
+        max_bytes: usize,
+    ) -> io::Result<Option<(Vec<Digest>, Vec<Leaf>)>> {
+        self.merkle.slice(&self.pages, depth, from, max_bytes as u64)
+    }
+
+    /// Reads every page. Checks that the keys and values hash to [`Tree::root`], and that the
+    /// B-tree lists the same keys.
+    pub fn verify(&self) -> io::Result<()> {
+        // The two indexes have different orders, so they are compared by a sum of hashes.
+        let term = |key: &[u8], value: &[u8]| {
+            let hash = sha256_of(&[&(key.len() as u64).to_be_bytes(), key, copied_value(key, value)]);
+            u128::from_be_bytes(*hash.0.first_chunk().expect("a hash has 32 bytes"))
+        };
+        let (mut sum, mut count, mut last) = (0_u128, 0, None);
+        self.merkle.verify(&self.pages, 0, &mut |key, value| sum = sum.wrapping_add(term(key, value)))?;
+        for entry in keys::Cursor::new(&self.pages, &self.keys, &[], &[]) {
+            let (key, value) = entry?;
+            (sum, count) = (sum.wrapping_sub(term(&key, &value)), count + 1);
+            if last.replace(key) >= last {
+                return Err(damaged("the list of keys is not sorted"));
+            }
+        }
+        let same = sum == 0 && count == self.key_count();
+        if same { Ok(()) } else { Err(damaged("the list of keys does not match the state")) }
     }
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

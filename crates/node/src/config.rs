@@ -6,6 +6,7 @@
 mod names;
 
 pub use names::{nearest, variables};
+use quorate_ledger::tree::TreeSizes;
 use quorate_types::text_file::{self, TextFileError};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -185,16 +186,23 @@ pub struct StorageSection {
     /// The node warns the operator when the data directory exceeds this size in MiB. Exceeding this
     /// limit never makes the node remove data.
     pub max_disk_mib: Option<u64>,
+    /// The memory for pages of the state, in MiB. The rest of the state stays on disk.
+    pub cache_mib: NonZeroU16,
 }
 
 impl Default for StorageSection {
     fn default() -> Self {
         let block_file_mib = NonZeroU16::new(64).expect("64 is not zero");
-        Self { retain_blocks: None, block_file_mib, max_disk_mib: None }
+        let cache_mib = NonZeroU16::new(128).expect("128 is not zero");
+        Self { retain_blocks: None, block_file_mib, max_disk_mib: None, cache_mib }
     }
 }
 
 impl StorageSection {
+    pub(crate) fn tree_sizes(&self) -> TreeSizes {
+        TreeSizes { cache_bytes: usize::from(self.cache_mib.get()) << 20, ..TreeSizes::default() }
+    }
+
     pub(crate) fn block_file_bytes(&self) -> usize {
         usize::from(self.block_file_mib.get()) << 20
     }

@@ -13,9 +13,11 @@
 //! thread performs the effects itself. Second, the core thread sends PRE-PREPAREs and PREPAREs at
 //! once if a durable reservation covers them (D7).
 
+mod block_holds;
 pub(crate) mod channel;
 pub(crate) mod checkpoints;
 pub(crate) mod core_thread;
+mod damage;
 pub(crate) mod disk_space;
 pub(crate) mod dispatch;
 pub(crate) mod execution;

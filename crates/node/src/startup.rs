@@ -4,6 +4,7 @@ pub(crate) mod epochs;
 pub(crate) mod identity;
 pub(crate) mod init;
 pub(crate) mod load;
+pub(crate) mod migration;
 pub(crate) mod peer_names;
 pub(crate) mod stores;
 pub(crate) mod threads;

@@ -3,6 +3,7 @@
 use crate::outbox::{Effect, Outbox};
 use crate::repair::STATEMENT_BYTES;
 use crate::replica::Replica;
+use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
@@ -10,6 +11,8 @@ use quorate_types::probes::hit;
 use quorate_types::{Digest, Fetch, Message, NewView, Now, ReplicaId, Statement, limits};
 use std::sync::Arc;
 use std::time::Duration;
+
+const BUDGET_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The approximate size of a NEW-VIEW with its VIEW-CHANGEs, in bytes.
 fn size_of(new_view: &NewView) -> usize {
@@ -41,11 +44,7 @@ impl<S: Signer> Replica<S> {
                 return Verdict::Accepted;
             }
             Fetch::StateParts { .. } | Fetch::StateLeaves { .. } | Fetch::StateSlice { .. } => {
-                if !self.may_give(now, from, limits::STATE_PART_BYTES) {
-                    return Verdict::Ignored(Ignored::OverBudget);
-                }
-                out.push(Effect::SupplyState { to: from, fetch: fetch.clone() });
-                return Verdict::Accepted;
+                return self.supply_state(now, from, fetch.clone(), out);
             }
         };
         let Some((bytes, message)) = found else { return Verdict::Ignored(Ignored::Unasked) };
@@ -56,11 +55,35 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
+    /// T2: supplies a part of the state, at once or with the peer's next budget. If the replica
+    /// dropped the request instead, the peer would wait for a timeout after each budget.
+    fn supply_state(&mut self, now: Now, to: ReplicaId, fetch: Fetch, out: &mut Outbox) -> Verdict {
+        if self.may_give(now, to, limits::STATE_PART_BYTES) {
+            out.push(Effect::SupplyState { to, fetch });
+            return Verdict::Accepted;
+        }
+        let deferred = self.peers.deferred.entry(to).or_default();
+        if deferred.len() > limits::MAX_PARALLEL_PARTS {
+            return Verdict::Ignored(Ignored::OverBudget);
+        }
+        deferred.push(fetch);
+        let began = self.peers.fetched.get(&to).map_or(now.monotonic, |(began, _)| *began);
+        self.timers.set_no_later(Timer::Supply, began.plus(BUDGET_INTERVAL));
+        Verdict::Accepted
+    }
+
+    pub(crate) fn on_supply_timer(&mut self, now: Now, out: &mut Outbox) {
+        for (to, deferred) in std::mem::take(&mut self.peers.deferred) {
+            for fetch in deferred {
+                let _ = self.supply_state(now, to, fetch, out);
+            }
+        }
+    }
+
     /// R1: whether the peer `to` may get another answer. A small FETCH can trigger a large answer,
     /// so each peer gets a limited number of bytes per `BUDGET_INTERVAL`. At least one answer is
     /// allowed in every interval.
     fn may_give(&mut self, now: Now, to: ReplicaId, bytes: usize) -> bool {
-        const BUDGET_INTERVAL: Duration = Duration::from_millis(100);
         let given = self.peers.fetched.entry(to).or_insert((now.monotonic, 0));
         if now.monotonic.since(given.0) >= BUDGET_INTERVAL {
             *given = (now.monotonic, 0);

@@ -146,7 +146,7 @@ impl<S: Signer> Replica<S> {
             None => view > self.view.number(),
             Some(seq) => {
                 let forgotten = || {
-                    (seq > self.settled() || mutant(Mutant::SuspectOldVotes))
+                    (seq > self.settled().max(self.given_up()) || mutant(Mutant::SuspectOldVotes))
                         && !self.safety.holds(&signed.statement)
                         && !self.safety.may_lack(signed)
                 };

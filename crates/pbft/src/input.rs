@@ -79,5 +79,8 @@ pub struct Recovered {
     pub pending_work: PendingWork,
     /// This replica may have signed wrong headers up to this height. It signs no ATTEST or
     /// CHECKPOINT at or below this height (K4).
+    ///
+    /// A replica that has given up a damaged state names its stable checkpoint here. It may have
+    /// reported the blocks up to there, and has dropped its votes on some of them (D4).
     pub disputed: Seq,
 }

@@ -7,7 +7,7 @@ use quorate_crypto::{CheckedMessage, Signer};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
-    Digest, Monotonic, Now, ReplicaId, Seq, SignedStatement, Status, Suspicion, View, limits,
+    Digest, Fetch, Monotonic, Now, ReplicaId, Seq, SignedStatement, Status, Suspicion, View, limits,
 };
 use std::collections::{BTreeMap, VecDeque};
 
@@ -21,6 +21,8 @@ pub(crate) struct Peers {
     /// The FETCH budget of each peer: the start of the current interval, and how many bytes this
     /// replica has since sent in answer to the peer's FETCHes.
     pub(crate) fetched: BTreeMap<ReplicaId, (Monotonic, usize)>,
+    /// The requests for a state that wait for the next budget of their peer.
+    pub(crate) deferred: BTreeMap<ReplicaId, Vec<Fetch>>,
     /// When each peer was last sent certified blocks that it had not asked for.
     pub(crate) supplied: BTreeMap<ReplicaId, Monotonic>,
     /// R2: a few messages of each peer for views or slots that this replica has not reached.

@@ -21,7 +21,8 @@ impl<S: Signer> Replica<S> {
         let Recovered { records, executed, batches, certified, headers, pending_work, disputed } = recovered;
         // The first record of a log is the anchor. If the anchor is the only record, and no block
         // of this epoch is executed, then no earlier run has signed a statement in this epoch.
-        self.handshake.first_start = records.len() <= 1 && executed.0 == self.config.members.after();
+        self.handshake.first_start =
+            records.len() <= 1 && executed.0 == self.config.members.after() && disputed <= executed.0;
         let (seq, header, time) = executed;
         self.progress = Progress::new(self.config.members.opening(), seq, time);
         if records.is_empty() {
@@ -49,13 +50,19 @@ impl<S: Signer> Replica<S> {
         // For a linearizable read, a client trusts the answers of any quorum of this epoch, new
         // members included. So each member must have executed all blocks of earlier epochs before
         // it answers.
-        self.read_index_floor = self.highest_certificate().max(self.config.members.after());
+        self.read_index_floor =
+            self.highest_certificate().max(self.config.members.after()).max(self.given_up());
         self.next_proposal = self.highest_proposed().max(self.progress.stable_checkpoint()).next();
         self.catching_up = self.progress.stable_checkpoint() > self.progress.executed();
         self.drop_overtaken_slots();
         self.start_handshake(now, out);
         self.store_opening(out);
         self.close_epoch(out);
+    }
+
+    /// D4: the last stable slot whose block this replica may have executed and then set aside.
+    pub(crate) fn given_up(&self) -> Seq {
+        self.disputed.min(self.progress.stable_checkpoint())
     }
 
     /// The first record of a log. It names the present view and checkpoints.

@@ -228,6 +228,7 @@ impl<S: Signer> Replica<S> {
                 Timer::Status => self.on_status_timer(now, out),
                 Timer::Forward => self.on_forward_timer(now, out),
                 Timer::Hello => self.on_hello_timer(now, out),
+                Timer::Supply => self.on_supply_timer(now, out),
                 Timer::Tick => self.on_tick(now, out),
                 Timer::Fetch => self.on_fetch_timer(now, out),
                 Timer::Gather => self.on_gather_timer(now),

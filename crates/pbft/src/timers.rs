@@ -26,10 +26,12 @@ pub(crate) enum Timer {
     Gather,
     /// The primary did not propose waiting requests in time (V12).
     Order,
+    /// A peer has a new budget for its deferred requests for a state (T2).
+    Supply,
 }
 
 impl Timer {
-    const ALL: [Timer; 9] = [
+    const ALL: [Timer; 10] = [
         Self::Request,
         Self::NewView,
         Self::Status,
@@ -39,6 +41,7 @@ impl Timer {
         Self::Fetch,
         Self::Gather,
         Self::Order,
+        Self::Supply,
     ];
 }
 

@@ -281,10 +281,11 @@ pub struct Totals {
 #[derive(Clone, Debug)]
 pub struct Chain {
     time: LedgerTime,
-    /// The height of the first block of the chain. `hashes` begins with the hash of that block's
-    /// header.
+    /// The height of the first block of the chain.
     start: Seq,
-    /// The header hash of every block from `start` on.
+    /// The height of the first hash in `hashes`.
+    hashes_from: Seq,
+    /// The header hash of every block from `hashes_from` on.
     hashes: Vec<Digest>,
     outcomes: BTreeSet<(LedgerTime, TransactionId)>,
     /// Certificates for blocks that are not in the chain yet.
@@ -334,6 +335,7 @@ impl Chain {
         Self {
             time: header.time,
             start: header.height,
+            hashes_from: header.height,
             hashes: vec![header_hash(header)],
             outcomes: BTreeSet::new(),
             early: BTreeMap::new(),
@@ -345,7 +347,7 @@ impl Chain {
 
     /// The height of the last block.
     pub fn height(&self) -> Seq {
-        self.start.plus(self.hashes.len() as u64 - 1)
+        self.hashes_from.plus(self.hashes.len() as u64 - 1)
     }
 
     /// The height of the first block; 0 for the genesis.
@@ -358,15 +360,23 @@ impl Chain {
         self.hash_at(self.height()).expect("a chain must have at least one block")
     }
 
-    /// The hash of the header at `height`; `None` if that block is not in the chain.
+    /// The hash of the header at `height`; `None` if the chain does not have that hash.
     pub fn hash_at(&self, height: Seq) -> Option<Digest> {
-        self.hashes.get(usize::try_from(height.get().checked_sub(self.start.get())?).ok()?).copied()
+        self.hashes.get(usize::try_from(height.get().checked_sub(self.hashes_from.get())?).ok()?).copied()
     }
 
     /// The height up to which every block is proven, by its own certificate or by that of a later
     /// block.
     pub fn certified(&self) -> Seq {
         self.certified
+    }
+
+    /// Removes and returns the hashes below [`Chain::certified`], in order. The caller must keep
+    /// them for [`Chain::certify_with`].
+    pub fn take_old_hashes(&mut self) -> Vec<Digest> {
+        let count = self.certified.get().saturating_sub(self.hashes_from.get());
+        self.hashes_from = self.hashes_from.plus(count);
+        self.hashes.drain(..usize::try_from(count).expect("these hashes are in memory")).collect()
     }
 
     /// The members that signed at least one certificate, with their epoch.
@@ -424,15 +434,28 @@ impl Chain {
     /// # Errors
     /// If the chain has a different header at the certificate's height.
     pub fn certify(&mut self, certificate: CheckedCertificate) -> Result<(), ChainError> {
+        self.certify_with(certificate, None)
+    }
+
+    /// Like [`Chain::certify`]. `taken` is the hash at the certificate's height, if
+    /// [`Chain::take_old_hashes`] has returned that hash.
+    ///
+    /// # Errors
+    /// As [`Chain::certify`]. Also if `taken` is needed and missing.
+    pub fn certify_with(
+        &mut self,
+        certificate: CheckedCertificate,
+        taken: Option<Digest>,
+    ) -> Result<(), ChainError> {
         let height = certificate.height;
         if height < self.start {
             return Ok(());
         }
-        let Some(hash) = self.hash_at(height) else {
+        if height > self.height() {
             self.early.insert(height, certificate);
             return Ok(());
-        };
-        if hash != certificate.header {
+        }
+        if self.hash_at(height).or(taken) != Some(certificate.header) {
             return Err(ChainError { height, fault: Fault::OtherCertified });
         }
         let totals = &mut self.totals;

@@ -294,7 +294,7 @@ impl Cluster {
         if let Some(lost) = node.lost.take() {
             self.checkers.lost_records(me, lost);
         }
-        if let Some(why) = node.blocks_lost.take() {
+        if let Some(why) = node.set_aside.take() {
             self.checkers.unreadable(member, &why);
         }
         if let Some(process) = &node.process {

@@ -433,6 +433,7 @@ fn faulty(random: &mut Random, n: u16, most_liars: usize, f: usize) -> Faulty {
         HardwareFault::Damage(DiskFault::BlockBit),
         HardwareFault::Damage(DiskFault::LogAstray),
         HardwareFault::Damage(DiskFault::BlockAstray),
+        HardwareFault::Damage(DiskFault::StateBits),
     ];
     let bad = if left > 0 && random.permille(300) { 1 + random.index(left) } else { 0 };
     let faulty_hardware: Vec<_> = members.drain(..bad).map(|member| (member, random.pick(&faults))).collect();

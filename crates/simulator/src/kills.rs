@@ -12,6 +12,8 @@ pub(crate) enum ProcessFault {
     Kill(Option<CrashPoint>),
     /// The next sync of the block store fails, so the process exits (D3).
     FailBlocks,
+    /// The state store fails after this many operations, so the process exits there.
+    FailState(u64),
     /// A restart. If the process is still running because its kill waits for the next log sync, the
     /// simulator kills it first.
     Restart,
@@ -23,6 +25,8 @@ pub(crate) enum ProcessFault {
 #[derive(Debug)]
 pub(crate) struct Kills {
     random: Random,
+    /// A third stream, for the faults of the state store.
+    state_random: Random,
     /// The probability, in permille, that a process is killed in a given step.
     permille: u64,
     step: u64,
@@ -32,7 +36,13 @@ pub(crate) struct Kills {
 
 impl Kills {
     pub(crate) fn new(seed: u64, permille: u64) -> Self {
-        Self { random: Random::new(seed ^ 0xD1E_0F91), permille, step: 0, planned: Vec::new() }
+        Self {
+            random: Random::new(seed ^ 0xD1E_0F91),
+            state_random: Random::new(seed ^ 0x57A7E),
+            permille,
+            step: 0,
+            planned: Vec::new(),
+        }
     }
 
     /// Advances by one step and returns the faults that are due.
@@ -41,6 +51,12 @@ impl Kills {
         let step = self.step;
         let due = self.planned.extract_if(.., |(at, ..)| *at <= step);
         let mut faults: Vec<_> = due.map(|(_, member, fault)| (member, fault)).collect();
+        let random = &mut self.state_random;
+        if random.permille(self.permille) {
+            let victim = members[random.index(members.len())];
+            faults.push((victim, ProcessFault::FailState(random.below(32))));
+            self.planned.push((step + random.between(10, 60), victim, ProcessFault::CutPower));
+        }
         let random = &mut self.random;
         if !random.permille(self.permille) {
             return faults;

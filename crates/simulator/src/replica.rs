@@ -4,13 +4,12 @@ use crate::expected_log::{ExpectedLog, LostRecords, WatchedLog};
 use quorate_codec::Caps;
 use quorate_crypto::Signer;
 use quorate_engine::{Host, HostConfig};
+use quorate_ledger::tree::TreeSizes;
 use quorate_ledger::{Machine, Program, applications};
 use quorate_pbft::{Config, Outbox, Tuning};
-use quorate_storage::recovery::{
-    Opened, OpenedEpoch, Replayed, local_checkpoint_in, open_blocks, open_epoch, recover, replay_with,
-};
+use quorate_storage::recovery::{LedgerSource, Opened, OpenedEpoch, OpenedLedger, open_epoch, recover};
 use quorate_storage::{
-    BlockStore, Handovers, SegmentedLog, SimulatedDisk, SimulatedDisks, StateSupply, TransferFile,
+    BlockStore, Handovers, SegmentedLog, SimulatedDisk, SimulatedDisks, StateStore, StateSupply, TransferFile,
 };
 use quorate_test_signer::{TestSigner, TestVerifier};
 use quorate_types::{
@@ -58,6 +57,7 @@ pub(crate) struct Process {
     pub(crate) key: TestSigner,
     pub(crate) log: SegmentedLog<SimulatedDisk>,
     pub(crate) blocks: BlockStore<SimulatedDisk>,
+    pub(crate) state: StateStore,
     pub(crate) machine: Machine,
     /// Outboxes that wait for the next sync of the log.
     pub(crate) outboxes: VecDeque<Outbox>,
@@ -139,9 +139,10 @@ pub(crate) struct Node {
     /// Records that the log should have kept but that were missing at the last start.
     pub(crate) lost: Option<LostRecords>,
     pub(crate) crash_history: CrashHistory,
-    /// Why the stored blocks were unusable at the last start, if they were. In that case the
-    /// replica renamed the block files.
-    pub(crate) blocks_lost: Option<String>,
+    /// Whether a fault has damaged the state store. The replica must repair that by itself.
+    pub(crate) state_was_damaged: bool,
+    /// Why the replica set aside blocks or an undamaged state at its last start, if it did.
+    pub(crate) set_aside: Option<String>,
 }
 
 impl Node {
@@ -163,7 +164,8 @@ impl Node {
             retain_blocks: None,
             lost: None,
             crash_history: CrashHistory::default(),
-            blocks_lost: None,
+            state_was_damaged: false,
+            set_aside: None,
         }
     }
 
@@ -188,7 +190,8 @@ impl Node {
             retain_blocks: None,
             lost: None,
             crash_history: CrashHistory::default(),
-            blocks_lost: None,
+            state_was_damaged: self.state_was_damaged,
+            set_aside: None,
         }
     }
 
@@ -204,16 +207,8 @@ impl Node {
         now: Now,
     ) -> Result<Outbox, String> {
         self.incarnation += 1;
-        let (mut log, records, mut blocks) = self.open_stores(ledger)?;
-        let local_checkpoint = local_checkpoint_in(&records);
-        let Replayed { machine, .. } = replay_with(
-            &program(),
-            genesis,
-            &mut blocks,
-            (&mut self.disks.state, local_checkpoint),
-            |_, _| {},
-        )
-        .map_err(refused("replay"))?;
+        let (mut log, records, OpenedLedger { mut blocks, state, machine, .. }) =
+            self.open_stores(genesis, ledger)?;
         let mut handovers = Handovers::new(self.disks.handovers.clone(), ledger);
         let mut watched = WatchedLog { log: &mut log, expected_log: &mut self.expected_log };
         let OpenedEpoch { members, records } =
@@ -242,6 +237,7 @@ impl Node {
             key: signer,
             log,
             blocks,
+            state,
             machine,
             outboxes: VecDeque::new(),
             sync_due: false,
@@ -256,22 +252,29 @@ impl Node {
         Ok(turn.outbox)
     }
 
-    /// Opens the log and the block store. Notes in `lost` which records are missing, and in
-    /// `blocks_lost` why stored blocks were set aside.
-    fn open_stores(&mut self, ledger: LedgerId) -> Result<Stores, String> {
-        let (log, found) =
+    /// Opens the log, the blocks and the state. Notes in `lost` which records are missing, and in
+    /// `set_aside` why files were set aside.
+    fn open_stores(&mut self, genesis: &Genesis, ledger: LedgerId) -> Result<Stores, String> {
+        let (mut log, mut found) =
             SegmentedLog::open_with(self.disks.log.clone(), ledger, SEGMENT_BYTES).map_err(refused("log"))?;
         self.lost = self.expected_log.found(&found.records).err();
-        let disk = || Ok(self.disks.blocks.clone());
-        let handovers = Handovers::new(self.disks.handovers.clone(), ledger);
-        let opening = handovers.opening(&found.records).map_err(refused("handovers"))?;
-        let records = (&found.records[..], opening);
-        let (blocks, opened) = open_blocks(disk, (ledger, BLOCK_FILE_BYTES), &self.disks.state, records)
-            .map_err(refused("blocks"))?;
-        if let Opened::SetAside(why) = opened {
-            self.blocks_lost = Some(why);
+        let source = LedgerSource {
+            program: &program(),
+            genesis,
+            ledger,
+            blocks: &|| Ok(self.disks.blocks.clone()),
+            block_file_bytes: BLOCK_FILE_BYTES,
+            state: Arc::new(self.disks.state.clone()),
+            sizes: TreeSizes::TINY,
+            handovers: &Handovers::new(self.disks.handovers.clone(), ledger),
+        };
+        let mut watched = WatchedLog { log: &mut log, expected_log: &mut self.expected_log };
+        let note = |why: &str, _| self.set_aside = (!self.state_was_damaged).then(|| why.to_owned());
+        let opened = source.open((&mut watched, &mut found.records), note).map_err(refused("ledger"))?;
+        if let Opened::SetAside(why) = &opened.opened {
+            self.set_aside = Some(why.clone());
         }
-        Ok((log, found.records, blocks))
+        Ok((log, found.records, opened))
     }
 
     fn config(&self, me: ReplicaId, members: &Members, genesis: &Genesis) -> Config {
@@ -294,8 +297,8 @@ pub(crate) fn program() -> Program {
     Program { verifier: Arc::new(TestVerifier), ..applications().into() }
 }
 
-/// The log, the records in it, and the block store.
-type Stores = (SegmentedLog<SimulatedDisk>, Vec<Record>, BlockStore<SimulatedDisk>);
+/// The log, the records in it, and the ledger.
+type Stores = (SegmentedLog<SimulatedDisk>, Vec<Record>, OpenedLedger<SimulatedDisk>);
 
 /// Prefixes an error with the name of the startup step that failed.
 fn refused<E: std::fmt::Display>(step: &str) -> impl Fn(E) -> String {
@@ -329,6 +332,6 @@ pub(crate) fn transport_key(member: ReplicaId) -> TestSigner {
 
 /// Odd-numbered members serve even small states in slices, so that seeds exercise slices.
 fn supply_of(member: ReplicaId, caps: &Caps) -> StateSupply {
-    const TINY_SLICE_BYTES: usize = 1_024;
+    const TINY_SLICE_BYTES: usize = 4_096;
     if member.get() % 2 == 1 { StateSupply::with_limit(TINY_SLICE_BYTES) } else { StateSupply::new(caps) }
 }

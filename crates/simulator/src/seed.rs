@@ -321,7 +321,8 @@ impl<'d> Run<'d> {
             match fault {
                 ProcessFault::Kill(None) => self.cluster.kill(member),
                 ProcessFault::Kill(Some(point)) => self.cluster.kill_at(member, point),
-                ProcessFault::FailBlocks if !self.cluster.is_up(member) => {}
+                ProcessFault::FailBlocks | ProcessFault::FailState(_) if !self.cluster.is_up(member) => {}
+                ProcessFault::FailState(operations) => self.cluster.fail_state_after(member, operations),
                 ProcessFault::FailBlocks => self.cluster.fail_block_syncs(member),
                 ProcessFault::Restart => {
                     self.cluster.kill(member);
@@ -525,12 +526,21 @@ impl<'d> Run<'d> {
         Err(self.failure(progress::kept_waiting(bound, &self.positions())))
     }
 
-    /// Clause V13: every replica that is allowed to vote eventually does.
+    /// Clause V13: every replica that is allowed to vote eventually does. The view change that
+    /// brings one replica back can leave another one behind, so the bound holds for each replica.
+    /// All must vote together within a few such rounds.
     fn all_vote(&mut self, watch: Watcher<'_>, slowest_clock: u64) -> Result<(), Box<Failure>> {
         let bound = progress::bound_of_votes(&self.draw.parameters, slowest_clock);
-        for _ in 0..bound.as_millis() / STEP.as_millis() {
-            if self.who_should_vote().all(|status| status.phase == Phase::Normal) {
-                return Ok(());
+        const ROUNDS: u128 = 4;
+        let steps = bound.as_millis() / STEP.as_millis();
+        let mut absent_since = std::collections::BTreeMap::new();
+        for step in 0..ROUNDS * steps {
+            let absent = self.who_should_vote().filter(|status| status.phase != Phase::Normal);
+            absent_since =
+                absent.map(|status| (status.me, *absent_since.get(&status.me).unwrap_or(&step))).collect();
+            let Some(earliest) = absent_since.values().min() else { return Ok(()) };
+            if step - earliest >= steps {
+                break;
             }
             self.step(watch)?;
         }

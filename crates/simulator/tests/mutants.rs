@@ -16,6 +16,8 @@ mod removed_keys;
 #[path = "known_failures/short_views.rs"]
 #[allow(dead_code, reason = "a test of known failures uses the rest")]
 mod short_views;
+#[path = "known_failures/state_store.rs"]
+mod state_store;
 #[path = "known_failures/transfer.rs"]
 mod transfer;
 #[path = "known_failures/world.rs"]
@@ -23,12 +25,17 @@ mod transfer;
 mod world;
 
 use quorate_crypto::{HashedBatch, null_batch_digest};
+use quorate_ledger::StoredState;
+use quorate_ledger::tree::TreeSizes;
 use quorate_simulator::{run_seed, scenario};
+use quorate_storage::{SimulatedDisk, StateStore};
 use quorate_types::mutants::{Mutant, activate};
-use quorate_types::{Batch, LedgerTime, Quorums};
+use quorate_types::{Batch, Digest, LedgerId, LedgerTime, Message, Quorums, Seq};
 use std::panic::catch_unwind;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
+use world::{World, id, small};
 
 fn scenario_holds(name: &str) -> bool {
     let path =
@@ -98,7 +105,20 @@ fn proofs_of_expiry_stay_true() -> bool {
 
 /// V13: a member that left its view too early votes again.
 fn stragglers_vote_again() -> bool {
-    run_seed(1439).is_ok()
+    let mut world = World::new(4, small(), 3);
+    world.run(Duration::from_secs(1));
+    world.submit(id(1));
+    world.run(Duration::from_secs(1));
+    // The restarted primary leaves its view, and member 3 misses the NEW-VIEW.
+    world.cluster.crash(id(0));
+    world.cluster.start(id(0));
+    let is_left_behind = (0..3_000).any(|_| {
+        world.step_with(&mut |flight| flight.to != id(3) || !matches!(flight.message(), Message::NewView(_)));
+        world.status(1).active && world.status(3).view > world.status(1).view
+    });
+    assert!(is_left_behind);
+    world.run(3 * small().view_timeout_max());
+    world.status(3).active
 }
 
 /// N11: a holder stops relying on its lease before the lease expires on the ledger.
@@ -140,7 +160,7 @@ fn restarts_serve_no_old_reads() -> bool {
 
 /// D4: at startup, a replica syncs the data that it reads.
 fn starts_make_durable_what_they_read() -> bool {
-    [1, 8, 63].iter().all(|seed| catch_unwind(|| run_seed(*seed).is_ok()).unwrap_or(false))
+    [1, 8, 25, 39, 63].iter().all(|seed| catch_unwind(|| run_seed(*seed).is_ok()).unwrap_or(false))
 }
 
 /// A6: the removal of a client revokes all its keys.
@@ -156,6 +176,33 @@ fn removals_change_no_view() -> bool {
 /// A7: an idle ledger makes a block when a replaced key expires.
 fn replaced_keys_end() -> bool {
     catch_unwind(removed_keys::replaced_keys_end).is_ok()
+}
+
+/// D1: after a crash at any write, the state store has a whole checkpoint.
+fn crashes_damage_no_state() -> bool {
+    catch_unwind(state_store::crashes_damage_no_state).is_ok()
+}
+
+/// D4: a power cut does not take back the checkpoint that a restarted replica has found.
+fn found_checkpoints_are_durable() -> bool {
+    (0..12).all(|operations| {
+        let disk = SimulatedDisk::new();
+        let open = || StateStore::open(Arc::new(disk.clone()), LedgerId([1; 32]), TreeSizes::TINY).unwrap();
+        let store = open();
+        let tree =
+            store.empty_tree().changed(&[(vec![1], Some(Arc::from([1])))].into()).unwrap().saved().unwrap();
+        disk.fail_at(disk.operations() + operations);
+        // The process is killed at some point of this commit.
+        let _ = store.commit(
+            StoredState { height: Seq::new(1), header_hash: Digest::ZERO, tree },
+            None,
+            Seq::ZERO,
+        );
+        disk.mend();
+        let found = open().position();
+        disk.crash(|_| 0);
+        open().position() == found
+    })
 }
 
 type Test = fn() -> bool;
@@ -212,6 +259,11 @@ const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::KeepOtherKeys, removed_clients_stay_out),
     (Mutant::KeepRemovedRequests, removals_change_no_view),
     (Mutant::EndKeysWithoutBlock, replaced_keys_end),
+    (Mutant::TrustPages, || catch_unwind(|| state_store::damage_is_repaired(None)).is_ok()),
+    (Mutant::ForgetOldPages, crashes_damage_no_state),
+    (Mutant::CommitUnsyncedPages, crashes_damage_no_state),
+    (Mutant::RemovePagesEarly, crashes_damage_no_state),
+    (Mutant::TrustUnsyncedCheckpoint, found_checkpoints_are_durable),
 ];
 
 #[test]

@@ -15,11 +15,11 @@ use crate::blocks::{BlockStore, Entry, FILE_BYTES, read_base};
 use crate::directory::create_folder;
 use crate::disk::{Disk, RealDisk};
 use crate::handovers::Handovers;
-use crate::index::index_entries;
+use crate::index::stored_entries;
 use crate::log::LogError;
-use crate::state::{RedbStateStore, StateDraft, StateError};
-use quorate_crypto::{header_hash, transaction_id};
-use quorate_ledger::{Machine, StateProof, StateStore};
+use crate::state_file::{NAME as STATE_FILE, StateDraft, StateError, StateFile};
+use quorate_crypto::header_hash;
+use quorate_ledger::{Machine, StateProof};
 use quorate_types::{BlockCertificate, CertificateKind, Digest, Handover, Header, LedgerId, Seq};
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
@@ -27,12 +27,10 @@ use std::path::{Path, PathBuf};
 
 pub use restoring::restore;
 
-/// The file with the state and the indexes.
-const STATE_FILE: &str = "state.redb";
 /// The file that processes lock while they write to a backup or read it.
 const LOCK_FILE: &str = "LOCK";
-/// The number of blocks and certificates that `copy_blocks` adds to the backup at a time.
-const ENTRIES_PER_WRITE: usize = 1_024;
+/// How many bytes of blocks and certificates `copy_blocks` adds to the backup at a time.
+const BYTES_PER_WRITE: u64 = 8 << 20;
 
 /// Why a backup cannot be made or restored.
 #[derive(Debug, thiserror::Error)]
@@ -106,7 +104,7 @@ pub struct Backup {
     ledger: LedgerId,
     blocks: BlockStore<RealDisk>,
     handovers: Handovers<RealDisk>,
-    state: RedbStateStore,
+    state: StateFile,
     /// The lock on the backup. This field is the last one, so it is dropped after all others.
     _lock: File,
 }
@@ -191,7 +189,7 @@ impl Backup {
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(&lock);
         let lock = locked(path, at(&lock, file)?, File::try_lock)?;
         check_ledger(path, ledger)?;
-        let state = RedbStateStore::open(&path.join(STATE_FILE))?;
+        let state = StateFile::open(&path.join(STATE_FILE))?;
         let disk = |name: &str| {
             let directory = path.join(name);
             at(&directory, create_folder(&directory).and_then(|()| RealDisk::open(&directory)))
@@ -269,7 +267,7 @@ impl Backup {
             }
         }
         let mut wanted = self.tip().next();
-        let mut pending = Vec::new();
+        let (mut pending, mut added_at) = (Vec::new(), 0);
         let mut failed = Ok(());
         read_entries(source, self.ledger, |entry, read| {
             match &entry {
@@ -280,7 +278,8 @@ impl Backup {
                 Entry::Certificate(certificate) if certificate.height < wanted => pending.push(entry),
                 _ => {}
             }
-            if pending.len() >= ENTRIES_PER_WRITE {
+            if !pending.is_empty() && read - added_at >= BYTES_PER_WRITE {
+                added_at = read;
                 failed = self.add(std::mem::take(&mut pending));
             }
             see(read);
@@ -295,17 +294,11 @@ impl Backup {
     /// Adds blocks and certificates. The index entries of the blocks are stored before the blocks.
     /// So after a crash, the indexes may name a missing block, but every stored block is indexed.
     fn add(&mut self, entries: Vec<Entry>) -> Result<(), BackupError> {
-        for entry in &entries {
-            if let Entry::Block(stored) = entry {
-                let batch = stored.block.batch.iter().flat_map(|batch| &batch.transactions);
-                let outcomes = batch.zip(&stored.results);
-                let outcomes =
-                    outcomes.map(|(signed, result)| (transaction_id(&signed.transaction), signed, result));
-                let height = stored.block.header.height;
-                self.state.index_block(height, index_entries(height, outcomes));
-            }
-        }
-        self.state.commit_index()?;
+        let indexed = entries.iter().flat_map(|entry| match entry {
+            Entry::Block(stored) => stored_entries(stored),
+            Entry::Certificate(_) => Vec::new(),
+        });
+        self.state.add_to_index(indexed.collect())?;
         let write = |blocks: &mut BlockStore<RealDisk>| {
             entries.into_iter().try_for_each(|entry| match entry {
                 Entry::Block(stored) => blocks.append(stored),
@@ -368,7 +361,7 @@ impl Backup {
     ) -> Result<Header, BackupError> {
         let header = self.header_of_state(header_hash, &certificate)?;
         let proof = StateProof { header: header.clone(), certificate: certificate.clone() };
-        state.finish((header.height, header_hash), &proof)?;
+        state.finish((header.height, header_hash), Some(&proof))?;
         // Add the certificate, because the backup may have copied the block before the source had a
         // certificate for it.
         let certified = self.blocks.append_certificate(certificate).and_then(|()| self.blocks.sync());
@@ -401,12 +394,16 @@ impl Backup {
     ///
     /// # Errors
     /// If the backup does not begin with block 1, or the disk fails.
-    pub fn finish_without_checkpoint(&mut self, genesis: &mut Machine) -> Result<(), BackupError> {
+    pub fn finish_without_checkpoint(&mut self, genesis: &Machine) -> Result<(), BackupError> {
         if self.first() > Seq::new(1) {
             return Err(BackupError::NoBeginning(self.first()));
         }
         if self.state.position()?.is_none() {
-            genesis.commit_to(&mut self.state, Seq::ZERO, None)?;
+            let (state, mut draft) = (genesis.state(), self.begin_state()?);
+            for leaf in state.snapshot().tree.leaves(&[], &[]) {
+                draft.add([at(&self.path, leaf)?])?;
+            }
+            draft.finish((Seq::ZERO, state.header_hash()), None)?;
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ mod places;
 mod proofs;
 mod reader;
 mod sealing;
-mod small_file;
+pub(crate) mod small_file;
 
 use crate::disk::Disk;
 use crate::frame::{FrameBinding, OVERHEAD, Position};
@@ -23,6 +23,7 @@ use std::io;
 
 pub use base::{Base, read_base};
 pub use dispute::Disputed;
+pub(crate) use dispute::{abstain_up_to, read_disputed};
 pub use places::remove_places;
 
 /// When a block file has reached this size, the store begins a new one.
@@ -93,6 +94,8 @@ fn read_part<D: Disk>(disk: &D, name: &str, offset: usize, length: usize) -> io:
     })
 }
 
+/// An empty file, which says that a read has found damage.
+const DAMAGE_MARK: &str = "damage";
 /// The file name suffix that marks damaged files that were set aside.
 const SET_ASIDE_SUFFIX: &str = ".damaged";
 
@@ -149,13 +152,17 @@ impl<D: Disk> BlockStore<D> {
         if !mutant(Mutant::TrustUnsyncedNames) {
             disk.sync_directory()?;
         }
+        if disk.list()?.iter().any(|name| name == DAMAGE_MARK) {
+            remove_places(&mut disk)?;
+            disk.remove(DAMAGE_MARK)?;
+        }
         let base = read_base(&disk, ledger)?;
         let mut store = Self {
             ledger,
             file_bytes: file_bytes.min(FrameLocation::OFFSET_LIMIT),
             file: base.as_ref().map_or(1, |base| base.first_file),
             base,
-            disputed: dispute::read_disputed(&disk, ledger)?,
+            disputed: read_disputed(&disk, ledger)?,
             offset: 0,
             synced: Position::default(),
             sealed: Vec::new(),
@@ -374,6 +381,18 @@ impl<D: Disk> BlockStore<D> {
         }
         self.synced = self.end();
         Ok(())
+    }
+
+    /// Makes the next start read all block files, including the sealed ones. Returns `false` if an
+    /// earlier call has done so.
+    ///
+    /// # Errors
+    /// If the disk fails; the process must then stop (D3).
+    pub fn mark_damaged(&mut self) -> io::Result<bool> {
+        match self.disk.create(DAMAGE_MARK, 0) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
+            created => created.and_then(|()| self.disk.sync_directory()).map(|()| true),
+        }
     }
 
     fn read(&self, place: FrameLocation) -> io::Result<Entry> {

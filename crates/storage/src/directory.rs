@@ -15,6 +15,8 @@ use std::path::{Path, PathBuf};
 pub use marks::{RulesMark, newest_known};
 
 const META: &str = "META.toml";
+/// The name of the folder of the state store.
+pub(crate) const STATE_FOLDER: &str = "state";
 
 /// The ledger and member to which a data directory belongs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +49,15 @@ struct Meta {
 }
 
 impl Meta {
+    /// Sets the lowest format that describes the directory.
+    fn set_format(&mut self, has_state_store: bool) {
+        self.format = match (has_state_store, self.rules.is_empty()) {
+            (true, _) => limits::PAGED_STORE_FORMAT,
+            (false, false) => limits::MARKED_STORE_FORMAT,
+            (false, true) => limits::STORE_FORMAT,
+        };
+    }
+
     /// Replaces META.toml atomically. A directory without this file is not a data directory.
     fn write(&self, path: &Path) -> Result<(), DirectoryError> {
         let io = |error| DirectoryError::Io(path.to_owned(), error);
@@ -124,7 +135,7 @@ pub enum DirectoryError {
         expected: String,
     },
     /// A newer version of Quorate wrote the directory.
-    #[error("{path} has format {found}; this program reads formats up to {}", limits::MARKED_STORE_FORMAT)]
+    #[error("{path} has format {found}; this program reads formats up to {}", limits::PAGED_STORE_FORMAT)]
     TooNew {
         /// The directory.
         path: PathBuf,
@@ -184,6 +195,17 @@ pub fn store_at(path: &Path) -> Result<StoreAt, DirectoryError> {
         .parse()
         .map_err(|_| damaged("the value of `store` in META.toml is not a store id".to_owned()))?;
     Ok(StoreAt { id, node: meta.node, must_be_named: meta.recovered })
+}
+
+/// Whether `path` is a data directory that has completed its migration to the state store.
+pub(crate) fn has_state_store(path: &Path) -> bool {
+    let meta = std::fs::read_to_string(path.join(META)).ok().and_then(|text| toml::from_str(&text).ok());
+    meta.is_some_and(|meta: Meta| meta.format == limits::PAGED_STORE_FORMAT)
+}
+
+/// Whether a node runs in the data directory at `path`: see [`DataDirectory::show_running`].
+pub fn has_running_node(path: &Path) -> bool {
+    File::open(path.join("wal")).is_ok_and(|log| matches!(log.try_lock(), Err(TryLockError::WouldBlock)))
 }
 
 /// An opened, locked data directory.
@@ -336,7 +358,7 @@ impl DataDirectory {
         let table: toml::Table = text.parse().map_err(|error: toml::de::Error| damaged(error.to_string()))?;
         let format = table.get("format").and_then(toml::Value::as_integer).unwrap_or(0);
         let format = u32::try_from(format).unwrap_or(0);
-        if format > limits::MARKED_STORE_FORMAT {
+        if format > limits::PAGED_STORE_FORMAT {
             return Err(DirectoryError::TooNew { path: path.to_owned(), found: format });
         }
         let meta: Meta = toml::from_str(text).map_err(|error| damaged(error.to_string()))?;
@@ -399,9 +421,40 @@ impl DataDirectory {
         self.path.join("blocks")
     }
 
-    /// The state file.
-    pub fn state(&self) -> PathBuf {
-        self.path.join("state.redb")
+    /// Shows other processes that a node runs here, until the returned file is dropped. They cannot
+    /// test the lock of the directory, since a test could keep the node from taking that lock.
+    /// `None` if the file system cannot lock a folder.
+    pub fn show_running(&self) -> Option<File> {
+        File::open(self.log()).ok().filter(|log| log.lock_shared().is_ok())
+    }
+
+    /// The directory itself.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The folder of the state store. This function creates the folder if it is missing.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn state(&self) -> io::Result<PathBuf> {
+        let path = self.path.join(STATE_FOLDER);
+        create_folder(&path)?;
+        Ok(path)
+    }
+
+    /// Whether the state store has the state. If not, the state is in the state file, if any.
+    pub fn has_state_store(&self) -> bool {
+        self.meta.format == limits::PAGED_STORE_FORMAT
+    }
+
+    /// Durably records whether the state store has the state.
+    pub(crate) fn set_has_state_store(&mut self, has: bool) -> Result<(), DirectoryError> {
+        if self.has_state_store() == has {
+            return Ok(());
+        }
+        self.meta.set_format(has);
+        self.meta.write(&self.path)
     }
 
     /// The folder of the handovers. This function creates the folder if it is missing.

@@ -1,11 +1,19 @@
 //! The file access trait used by the log and the block store, and its implementation for the real
 //! file system.
 
+mod handles;
+
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+
+pub use handles::{Access, OpenFile, SharedDisk};
+
+/// With more open files than this, a [`RealDisk`] closes each file that it syncs.
+const MAX_OPEN_FILES: usize = 16;
 
 /// Files in one flat directory.
 pub trait Disk {
@@ -78,7 +86,7 @@ pub trait Disk {
 ///
 /// # Errors
 /// If the disk fails.
-pub(crate) fn replace_file<D: Disk>(disk: &mut D, name: &str, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn replace_file<D: Disk + ?Sized>(disk: &mut D, name: &str, bytes: &[u8]) -> io::Result<()> {
     let draft = format!("{name}.new");
     if disk.list()?.contains(&draft) {
         disk.remove(&draft)?;
@@ -108,6 +116,9 @@ pub(crate) fn write_again<D: Disk>(disk: &mut D, name: &str, len: u64) -> io::Re
 pub struct RealDisk {
     directory: PathBuf,
     open: BTreeMap<String, File>,
+    /// The file of the last read, if it is not in `open`. A reader can finish this file even if
+    /// another process removes it.
+    last_read: Mutex<Option<(String, File)>>,
 }
 
 impl RealDisk {
@@ -122,7 +133,11 @@ impl RealDisk {
                 format!("no directory {}", directory.display()),
             ));
         }
-        Ok(Self { directory: directory.to_owned(), open: BTreeMap::new() })
+        Ok(Self::at(directory))
+    }
+
+    fn at(directory: &Path) -> Self {
+        Self { directory: directory.to_owned(), open: BTreeMap::new(), last_read: Mutex::default() }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -155,12 +170,14 @@ impl Disk for RealDisk {
     }
 
     fn read_at(&self, name: &str, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; len];
-        match self.open.get(name) {
-            Some(file) => file.read_exact_at(&mut bytes, offset)?,
-            None => File::open(self.path(name))?.read_exact_at(&mut bytes, offset)?,
+        if let Some(file) = self.open.get(name) {
+            return file.read(offset, len);
         }
-        Ok(bytes)
+        let mut last = self.last_read.lock().unwrap_or_else(PoisonError::into_inner);
+        match &*last {
+            Some((read, file)) if read == name => file.read(offset, len),
+            _ => last.insert((name.to_owned(), File::open(self.path(name))?)).1.read(offset, len),
+        }
     }
 
     fn create(&mut self, name: &str, len: u64) -> io::Result<()> {
@@ -183,7 +200,8 @@ impl Disk for RealDisk {
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
         match self.open.get(name) {
-            Some(file) => file.sync_data(),
+            Some(file) if self.open.len() <= MAX_OPEN_FILES => file.sync_data(),
+            Some(file) => file.sync_data().map(|()| drop(self.open.remove(name))),
             // Close the file again after the sync. A store syncs all its files when it starts, and
             // thousands of open files could exceed the process's file descriptor limit.
             None => File::open(self.path(name))?.sync_data(),
@@ -196,6 +214,7 @@ impl Disk for RealDisk {
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
         std::fs::rename(self.path(from), self.path(to))?;
+        self.last_read = Mutex::default();
         self.open.remove(to);
         if let Some(file) = self.open.remove(from) {
             self.open.insert(to.to_owned(), file);
@@ -204,6 +223,7 @@ impl Disk for RealDisk {
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
+        self.last_read = Mutex::default();
         self.open.remove(name);
         std::fs::remove_file(self.path(name))
     }

@@ -1,126 +1,227 @@
-//! Indexes that find a transaction by its id, by its number in a session, or by a topic entry that
-//! it appended. New index entries stay in memory until the replica stores the state of the next
-//! checkpoint.
+//! The index that finds a transaction by its id, by its number in a session, or by a topic entry
+//! that it appended.
+//!
+//! New records stay in memory until a checkpoint writes them as a sorted run. Runs of similar size
+//! merge, up to a limit. A run goes away with the last of its blocks.
 
-use quorate_types::{
-    Number, Operation, OperationOutput, PublicKey, Seq, SessionId, SignedTransaction, TransactionId,
-    TransactionResult,
-};
-use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+mod entries;
+mod run;
 
-/// The index entry of an executed transaction, whether it committed or failed. A transaction that a
-/// block includes but does not execute (a void inclusion) has no index entry (C1).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct IndexEntry {
-    /// The height of the transaction's block.
-    pub height: Seq,
-    /// The transaction's index in the block.
-    pub index: u32,
-    /// The transaction's id.
-    pub id: TransactionId,
-    /// The [`number_key`] of the transaction.
-    pub number: Vec<u8>,
-    /// The topic entries that the transaction appended. Each tuple holds the topic, the entry's
-    /// index in the topic, and the operation's index in the transaction.
-    pub appended: Vec<(Vec<u8>, u64, u32)>,
+use crate::state::folder::Folder;
+use quorate_crypto::sha256_of;
+use quorate_ledger::ExecutedBlock;
+use quorate_types::{Seq, TransactionId};
+use run::Run;
+use std::collections::HashMap;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+pub use entries::{IndexEntry, index_entries, number_key, stored_entries};
+pub(crate) use run::RunInfo;
+
+pub(crate) const SUFFIX: &str = ".index";
+/// The most records in a merged run. The limit keeps each merge short.
+const MAX_MERGED: usize = 4 << 20;
+/// How many runs of equal size merge into one.
+const FAN_IN: usize = 4;
+
+/// The start of a hash. It is long enough to rule out collisions that a sender could search for.
+pub(crate) type Key = [u8; 24];
+/// The height of a block, a transaction's index in it, and an operation's index in the transaction.
+pub type Place = (Seq, u32, u32);
+pub(crate) type Record = (Key, Place);
+
+fn key_of(fields: &[&[u8]]) -> Key {
+    *sha256_of(fields).0.first_chunk().expect("a hash is longer than a key")
 }
 
-/// The index key for a transaction number: sender ‖ session ‖ number.
-pub fn number_key(sender: &PublicKey, session: SessionId, number: Number) -> Vec<u8> {
-    [&sender.0[..], &session.get().to_be_bytes(), &number.get().to_be_bytes()].concat()
+pub(crate) fn key_of_id(id: &[u8]) -> Key {
+    key_of(&[&[1], id])
 }
 
-/// The index entries of a block.
-pub fn index_entries<'a>(
-    height: Seq,
-    transactions: impl Iterator<Item = (TransactionId, &'a SignedTransaction, &'a TransactionResult)>,
-) -> Vec<IndexEntry> {
-    (0u32..)
-        .zip(transactions)
-        .filter(|(_, (_, _, result))| result.is_outcome())
-        .map(|(index, (id, signed, result))| {
-            let transaction = &signed.transaction;
-            IndexEntry {
-                height,
-                index,
-                id,
-                number: number_key(&transaction.sender, transaction.session, transaction.number),
-                appended: appended(signed, result),
-            }
-        })
-        .collect()
+pub(crate) fn key_of_number(number: &[u8]) -> Key {
+    key_of(&[&[2], number])
 }
 
-/// The value of [`IndexEntry::appended`] for a transaction.
-fn appended(signed: &SignedTransaction, result: &TransactionResult) -> Vec<(Vec<u8>, u64, u32)> {
-    let TransactionResult::Committed { output } = result else { return Vec::new() };
-    let Ok(outputs) = OperationOutput::list_from_bytes(output) else { return Vec::new() };
-    // Most transactions append nothing, so their operations need not be decoded.
-    if !outputs.iter().any(|output| matches!(output, OperationOutput::Appended { .. })) {
-        return Vec::new();
-    }
-    let Some(operations) = signed.transaction.operations() else { return Vec::new() };
-    (0u32..)
-        .zip(operations.0.into_iter().zip(outputs))
-        .filter_map(|(number, pair)| match pair {
-            (Operation::Append { topic, .. }, OperationOutput::Appended { index }) => {
-                Some((topic, index, number))
-            }
-            _ => None,
-        })
-        .collect()
+pub(crate) fn key_of_entry(topic: &[u8], entry: u64) -> Key {
+    key_of(&[&[3], &entry.to_be_bytes(), topic])
 }
 
-/// The index entries of the blocks above the last stored state.
-#[derive(Debug, Default)]
+#[derive(Default)]
+struct Contents {
+    /// The records that are in no run yet.
+    recent: HashMap<Key, Place>,
+    /// The runs, oldest first.
+    runs: Arc<Vec<Arc<Run>>>,
+    /// The runs whose files the stored manifest may still name.
+    replaced: Vec<RunInfo>,
+    /// The number of the newest file.
+    last_number: u64,
+    /// The position of the run that had the last topic entry. Clients read entries in order.
+    topic_run: usize,
+}
+
+/// The index. No lookup holds a lock while it reads from disk.
+///
+/// # Errors
+/// A method that returns a `Result` fails if the disk fails or a run is damaged.
 pub struct Index {
-    blocks: BTreeMap<Seq, Arc<Vec<IndexEntry>>>,
-    transactions: HashMap<TransactionId, (Seq, u32)>,
-    numbers: HashMap<Vec<u8>, (Seq, u32)>,
-    topics: HashMap<(Vec<u8>, u64), (Seq, u32, u32)>,
+    folder: Arc<Folder>,
+    contents: Mutex<Contents>,
 }
 
 impl Index {
-    /// Adds the entries of a block.
-    pub fn add(&mut self, height: Seq, entries: Vec<IndexEntry>) {
-        for entry in &entries {
-            self.transactions.insert(entry.id, (height, entry.index));
-            self.numbers.insert(entry.number.clone(), (height, entry.index));
+    pub(crate) fn open(folder: &Arc<Folder>, runs: &[RunInfo]) -> io::Result<Self> {
+        let last_number = runs.last().map_or(0, |run| run.number);
+        let runs =
+            runs.iter().map(|info| Run::open(folder, *info).map(Arc::new)).collect::<Result<_, _>>()?;
+        let contents = Contents { runs: Arc::new(runs), last_number, ..Contents::default() };
+        Ok(Self { folder: folder.clone(), contents: Mutex::new(contents) })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Contents> {
+        self.contents.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds the transactions of `block`. They become durable with the next state at or above it.
+    pub fn add_block(&self, block: &ExecutedBlock) {
+        self.add_entries(&index_entries(block.header.height, block.transactions()));
+    }
+
+    pub(crate) fn add_entries(&self, entries: &[IndexEntry]) {
+        let mut records = Vec::with_capacity(2 * entries.len());
+        for entry in entries {
+            let place = |operation| (entry.height, entry.index, operation);
+            records.extend([key_of_id(&entry.id.0), key_of_number(&entry.number)].map(|key| (key, place(0))));
             for (topic, number, operation) in &entry.appended {
-                self.topics.insert((topic.clone(), *number), (height, entry.index, *operation));
+                records.push((key_of_entry(topic, *number), place(*operation)));
             }
         }
-        self.blocks.insert(height, Arc::new(entries));
+        self.add(records);
     }
 
-    pub(crate) fn transaction(&self, id: &TransactionId) -> Option<(Seq, u32)> {
-        self.transactions.get(id).copied()
+    pub(crate) fn add(&self, records: Vec<Record>) {
+        self.lock().recent.extend(records);
     }
 
-    pub(crate) fn number(&self, number: &[u8]) -> Option<(Seq, u32)> {
-        self.numbers.get(number).copied()
+    /// The height and index of the transaction `id`, if it was committed or has failed. The index
+    /// may or may not know the transactions of removed blocks.
+    pub fn transaction(&self, id: &TransactionId) -> io::Result<Option<(Seq, u32)>> {
+        Ok(self.find(&key_of_id(&id.0), false)?.map(|(height, index, _)| (height, index)))
     }
 
-    pub(crate) fn topic_entry(&self, topic: &[u8], entry: u64) -> Option<(Seq, u32, u32)> {
-        self.topics.get(&(topic.to_vec(), entry)).copied()
+    /// The height and index of the last transaction that used `number`, which is a [`number_key`].
+    pub fn number(&self, number: &[u8]) -> io::Result<Option<(Seq, u32)>> {
+        Ok(self.find(&key_of_number(number), false)?.map(|(height, index, _)| (height, index)))
     }
 
-    /// The entries of each block up to `height`, in order.
-    pub(crate) fn up_to(&self, height: Seq) -> Vec<Arc<Vec<IndexEntry>>> {
-        self.blocks.range(..=height).map(|(_, entries)| entries.clone()).collect()
+    /// The operation that appended entry number `entry` to `topic`.
+    pub fn topic_entry(&self, topic: &[u8], entry: u64) -> io::Result<Option<Place>> {
+        self.find(&key_of_entry(topic, entry), true)
     }
 
-    pub(crate) fn forget(&mut self, height: Seq) {
-        let above = self.blocks.split_off(&height.next());
-        for entries in std::mem::replace(&mut self.blocks, above).into_values() {
-            for entry in entries.iter() {
-                self.transactions.remove(&entry.id);
-                self.numbers.remove(&entry.number);
-                for (topic, number, _) in &entry.appended {
-                    self.topics.remove(&(topic.clone(), *number));
+    fn find(&self, key: &Key, is_topic: bool) -> io::Result<Option<Place>> {
+        let (runs, likely) = {
+            let contents = self.lock();
+            if let Some(place) = contents.recent.get(key) {
+                return Ok(Some(*place));
+            }
+            (
+                contents.runs.clone(),
+                Some(contents.topic_run).filter(|at| is_topic && *at < contents.runs.len()),
+            )
+        };
+        for at in likely.into_iter().chain((0..runs.len()).rev()) {
+            if let Some(place) = runs[at].find(key)? {
+                if is_topic {
+                    self.lock().topic_run = at;
                 }
+                return Ok(Some(place));
             }
         }
+        Ok(None)
+    }
+
+    /// Writes the records up to `height` as a run, and drops records below `first_block`. Returns
+    /// the runs for the next manifest. Their contents are durable, but not their names.
+    pub(crate) fn write(&self, height: Seq, first_block: Seq) -> io::Result<Vec<RunInfo>> {
+        let (mut new, runs, number) = {
+            let contents = &mut *self.lock();
+            contents.last_number += 1;
+            let new = contents.recent.iter().filter(|(_, place)| place.0 <= height);
+            let new: Vec<Record> = new.map(|(key, place)| (*key, *place)).collect();
+            (new, contents.runs.clone(), contents.last_number)
+        };
+        let (mut kept, mut replaced): (Vec<_>, Vec<_>) =
+            runs.iter().cloned().partition(|run| run.info.last >= first_block);
+        if !new.is_empty() {
+            new.sort_unstable();
+            let merging = kept.split_off(kept.len() - runs_to_merge(&kept, new.len()));
+            let mut records: Records<'_> = Box::new(new.into_iter().map(Ok));
+            for run in merging.iter().rev() {
+                records = merged(records, run.records());
+            }
+            let records = records.filter(|record| !matches!(record, Ok((_, place)) if place.0 < first_block));
+            kept.push(Arc::new(Run::write(&self.folder, (number, height), records)?));
+            replaced.extend(merging);
+        }
+        let infos = kept.iter().map(|run| run.info).collect();
+        let contents = &mut *self.lock();
+        contents.recent.retain(|_, place| place.0 > height);
+        contents.runs = Arc::new(kept);
+        contents.replaced.extend(replaced.iter().map(|run| run.info));
+        Ok(infos)
+    }
+
+    /// Removes the files of merged and dropped runs. The manifest without them must be durable.
+    pub(crate) fn remove_replaced(&self) -> io::Result<()> {
+        let replaced = std::mem::take(&mut self.lock().replaced);
+        replaced.iter().try_for_each(|run| self.folder.disk.by_name().remove(&run.name()))
+    }
+
+    /// The number of records in runs.
+    pub(crate) fn stored_records(&self) -> usize {
+        self.lock().runs.iter().map(|run| run.info.records).sum()
+    }
+
+    /// Reads all runs, to check their checksums.
+    pub(crate) fn check(&self) -> io::Result<()> {
+        let runs = self.lock().runs.clone();
+        runs.iter().flat_map(|run| run.records()).try_for_each(|record| record.map(drop))
     }
 }
+
+/// How many of the newest `runs` merge with `new` records. A run merges once the result is
+/// [`FAN_IN`] times its size, so a record is written again only a few times.
+fn runs_to_merge(runs: &[Arc<Run>], new: usize) -> usize {
+    let (mut total, mut count) = (new, 0);
+    for (taken, run) in (1..).zip(runs.iter().rev()) {
+        total += run.info.records;
+        if total > MAX_MERGED {
+            break;
+        }
+        if total >= FAN_IN * run.info.records {
+            count = taken;
+        }
+    }
+    count
+}
+
+type Records<'a> = Box<dyn Iterator<Item = io::Result<Record>> + 'a>;
+
+/// Merges two sorted sequences. If both have a key, the record in `newer` wins.
+fn merged<'a>(newer: Records<'a>, older: impl Iterator<Item = io::Result<Record>> + 'a) -> Records<'a> {
+    let (mut newer, mut older) = (newer.peekable(), older.peekable());
+    Box::new(std::iter::from_fn(move || match (newer.peek(), older.peek()) {
+        (Some(Ok(new)), Some(Ok(old))) => match new.0.cmp(&old.0) {
+            std::cmp::Ordering::Less => newer.next(),
+            std::cmp::Ordering::Equal => older.next().and(newer.next()),
+            std::cmp::Ordering::Greater => older.next(),
+        },
+        (None, _) | (_, Some(Err(_))) => older.next(),
+        _ => newer.next(),
+    }))
+}
+
+#[cfg(test)]
+mod tests;

@@ -19,12 +19,12 @@
 //! - `transfer/transfer`: the parts of a state that the replica has fetched so far. Instead of
 //!   frames, this file holds messages from peers, each prefixed with its length as a `u32`. After a
 //!   restart, the replica verifies these messages again.
-//! - `state.redb`: a redb database. The table `state_leaves` has the state of a recent local
-//!   checkpoint. The table `meta` has the height and header hash of this checkpoint (`position`),
-//!   and its header with the certificate (`proof`). The other tables are indexes of transaction
-//!   ids, transaction numbers and topic entries.
-//! - `*.damaged`, `*.damaged.N`: block files that a node set aside because blocks were damaged or
-//!   missing. No program reads them.
+//! - `blocks/*.places`: where the blocks of an old block file are. A node can do without them.
+//! - `state`: the state of a recent local checkpoint in `*.pages`, and the index of transactions
+//!   and topic entries in `*.index`. The file `checkpoint` names the state and its files.
+//! - `state.redb`, in backups and before a [`migration`]: the same content as a redb database.
+//! - `*.damaged`, `*.damaged.N`: files that a node set aside because blocks or the state were
+//!   damaged. No program reads them.
 
 pub mod backup;
 pub mod blocks;
@@ -34,10 +34,12 @@ mod frame;
 pub mod handovers;
 pub mod index;
 pub mod log;
+pub mod migration;
 pub mod recovery;
 pub mod simulated;
 mod simulated_disks;
 pub mod state;
+pub mod state_file;
 pub mod steps;
 pub mod supply;
 pub mod transfer;
@@ -50,6 +52,6 @@ pub use index::Index;
 pub use log::{LogError, RecoveredLog, SegmentedLog};
 pub use simulated::SimulatedDisk;
 pub use simulated_disks::SimulatedDisks;
-pub use state::RedbStateStore;
+pub use state::StateStore;
 pub use supply::{CertifiedHeaders, StateSupply, SupplyError};
 pub use transfer::TransferFile;

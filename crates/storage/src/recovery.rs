@@ -2,21 +2,23 @@
 //! and the input of the protocol core. The node and the simulator call the same functions.
 
 mod epoch;
+mod ledger;
 mod takeover;
 
 use crate::blocks::{BlockStore, Disputed, set_aside};
 use crate::disk::Disk;
 use crate::log::LogError;
+use crate::state::{StateStore, is_damage};
+use crate::steps::proof_of_state;
 use quorate_crypto::{Cache, CheckedRecord, HashedBatch, Verified, Verifier, header_hash, verify_all};
-use quorate_ledger::{
-    ExecutedBlock, LedgerError, Machine, Program, StateStore, applications, genesis_header,
-};
+use quorate_ledger::{LedgerError, Machine, Program, genesis_header};
 use quorate_pbft::Recovered;
 use quorate_types::probes::hit;
-use quorate_types::{Genesis, LedgerId, Members, PendingWork, Record, Seq, limits};
+use quorate_types::{BlockCertificate, Genesis, LedgerId, Members, PendingWork, Record, Seq, limits};
 use std::sync::Arc;
 
 pub use epoch::{OpenedEpoch, open_epoch};
+pub use ledger::{LedgerSource, OpenedLedger, Repair};
 pub use takeover::take_over;
 
 /// How many log records are passed to the verifier in one call.
@@ -31,25 +33,39 @@ pub enum RecoveryError {
     /// The log cannot be used.
     #[error("{0}")]
     Log(#[from] LogError),
-    /// The state store cannot be used.
+    /// The state is damaged.
     #[error("{0}")]
     State(String),
-    /// The program cannot use the genesis or the stored state, or does not know the ledger's rules.
+    /// The program cannot use the genesis, or does not know the ledger's rules.
     #[error("{0}")]
-    Ledger(#[from] LedgerError),
+    Ledger(LedgerError),
     /// The stores contradict each other in a way that no crash can cause.
     #[error("the store is damaged: {0}")]
     Corrupt(String),
 }
 
+impl From<LedgerError> for RecoveryError {
+    fn from(error: LedgerError) -> Self {
+        match error {
+            LedgerError::Pages(kind, why) => Self::of_state(std::io::Error::new(kind, why)),
+            LedgerError::StateMismatch { .. } => Self::State(error.to_string()),
+            other => Self::Ledger(other),
+        }
+    }
+}
+
 impl RecoveryError {
+    /// Tells damage to the state store from a failed disk.
+    fn of_state(error: std::io::Error) -> Self {
+        if is_damage(&error) { Self::State(error.to_string()) } else { Self::Disk(error) }
+    }
+
     /// Whether the error means that files are missing, too short or damaged on a working disk.
     /// Returns `false` after a failed write or sync: the process must then stop and must not try
     /// again (D3).
     pub fn is_damage(&self) -> bool {
-        use std::io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
         match self {
-            Self::Disk(error) => matches!(error.kind(), InvalidData | NotFound | UnexpectedEof),
+            Self::Disk(error) => is_damage(error),
             Self::Corrupt(_) => true,
             Self::Log(_) | Self::State(_) | Self::Ledger(_) => false,
         }
@@ -80,15 +96,14 @@ pub enum Opened {
 /// # Errors
 /// If a store cannot be read or written, or blocks are damaged and no stored state can replace
 /// them.
-pub fn open_blocks<D: Disk, S: StateStore>(
+pub fn open_blocks<D: Disk>(
     disk: impl Fn() -> std::io::Result<D>,
     (ledger, file_bytes): (LedgerId, usize),
-    store: &S,
+    store: &StateStore,
     (records, opening): (&[Record], Seq),
 ) -> Result<(BlockStore<D>, Opened), RecoveryError> {
-    let state = |error: S::Error| RecoveryError::State(error.to_string());
     let local = local_checkpoint_in(records);
-    let position = store.position().map_err(state)?.unwrap_or(Seq::ZERO);
+    let position = store.position().unwrap_or(Seq::ZERO);
     // If a crash interrupts the installation of a fetched state, the block store is intact but ends
     // below the height of that state (T3). In that case, only the blocks up to the local checkpoint
     // are required.
@@ -96,7 +111,7 @@ pub fn open_blocks<D: Disk, S: StateStore>(
     let open = |durable| disk().and_then(|disk| BlockStore::open_with(disk, ledger, file_bytes, durable));
     let (mut blocks, aside) = match open(durable) {
         Err(damage) if damage.kind() == std::io::ErrorKind::InvalidData => {
-            let proof = store.proof().map_err(state)?.filter(|proof| proof.header.height == position);
+            let proof = store.proof().filter(|proof| proof.header.height == position);
             if proof.is_none() || position < local {
                 return Err(RecoveryError::Corrupt(format!(
                     "{damage}, and there is no stored state from which the replica could continue"
@@ -131,12 +146,8 @@ fn was_fetched(records: &[Record], opening: Seq, position: Seq) -> bool {
 ///
 /// # Errors
 /// If a store cannot be read or written.
-fn finish_install<D: Disk, S: StateStore>(
-    blocks: &mut BlockStore<D>,
-    store: &S,
-) -> Result<bool, RecoveryError> {
-    let state = |error: S::Error| RecoveryError::State(error.to_string());
-    let (height, proof) = (store.position().map_err(state)?, store.proof().map_err(state)?);
+fn finish_install<D: Disk>(blocks: &mut BlockStore<D>, store: &StateStore) -> Result<bool, RecoveryError> {
+    let (height, proof) = (store.position(), store.proof());
     match proof.filter(|proof| height == Some(proof.header.height) && proof.header.height > blocks.tip()) {
         None => Ok(false),
         Some(proof) => {
@@ -155,8 +166,8 @@ pub struct Replayed {
     pub disputed: Option<Disputed>,
 }
 
-/// Rebuilds the machine by loading the stored state and re-executing all later blocks (K1). Calls
-/// `on_block` for each re-executed block, so that the caller can update the indexes.
+/// Rebuilds the machine by loading the stored state and re-executing all later blocks (K1). Adds
+/// these blocks to the index. `local` is the local checkpoint, and `certificate` proves it.
 ///
 /// If a block's recomputed header differs from its stored header, one of the two executions was
 /// wrong. Unless a certificate proves the stored header, this function then sets aside that block
@@ -164,34 +175,18 @@ pub struct Replayed {
 ///
 /// # Errors
 /// If a store cannot be read, or if a recomputed header differs from the certified one.
-pub fn replay<D: Disk, S: StateStore>(
-    genesis: &Genesis,
+pub fn replay<D: Disk>(
+    ledger: (&Program, &Genesis),
     blocks: &mut BlockStore<D>,
-    store: &mut S,
-    local: Seq,
-    on_block: impl FnMut(&mut S, &ExecutedBlock),
+    store: &StateStore,
+    (local, certificate): (Seq, Option<&BlockCertificate>),
 ) -> Result<Replayed, RecoveryError> {
-    replay_with(&applications().into(), genesis, blocks, (store, local), on_block)
-}
-
-/// Does the same as [`replay`], but with the applications, rules and signature verifier in
-/// `program`. Simulations have a verifier of their own.
-///
-/// # Errors
-/// As [`replay`].
-pub fn replay_with<D: Disk, S: StateStore>(
-    program: &Program,
-    genesis: &Genesis,
-    blocks: &mut BlockStore<D>,
-    (store, local): (&mut S, Seq),
-    mut on_block: impl FnMut(&mut S, &ExecutedBlock),
-) -> Result<Replayed, RecoveryError> {
-    match execute_again((program, genesis), blocks, (store, local), &mut on_block)? {
+    match execute_again(ledger, blocks, store, (local, certificate))? {
         Again::Same(machine) => Ok(Replayed { machine, disputed: None }),
         Again::Differs(height) if height > local.max(blocks.proven()) => {
             hit("a block executes to something else the second time");
             let disputed = blocks.dispute(height)?;
-            match execute_again((program, genesis), blocks, (store, local), &mut on_block)? {
+            match execute_again(ledger, blocks, store, (local, certificate))? {
                 Again::Same(machine) => Ok(Replayed { machine, disputed: Some(disputed) }),
                 Again::Differs(height) => Err(differs(height)),
             }
@@ -204,9 +199,6 @@ fn differs(height: Seq) -> RecoveryError {
     RecoveryError::Corrupt(format!("block {height} got another header when this replica executed it again"))
 }
 
-/// How many blocks a starting replica replays between two commits of the state.
-const BLOCKS_PER_COMMIT: u64 = 1_024;
-
 /// The result of executing the stored blocks again.
 enum Again {
     /// Every recomputed header matches the stored header.
@@ -215,11 +207,11 @@ enum Again {
     Differs(Seq),
 }
 
-fn execute_again<D: Disk, S: StateStore>(
+fn execute_again<D: Disk>(
     ledger: (&Program, &Genesis),
     blocks: &BlockStore<D>,
-    (store, local): (&mut S, Seq),
-    on_block: &mut impl FnMut(&mut S, &ExecutedBlock),
+    store: &StateStore,
+    (local, certificate): (Seq, Option<&BlockCertificate>),
 ) -> Result<Again, RecoveryError> {
     let mut machine = stored_machine(ledger, blocks, store)?;
     while machine.height() < blocks.tip() {
@@ -228,30 +220,36 @@ fn execute_again<D: Disk, S: StateStore>(
         let stored = blocks.block(height)?.ok_or_else(missing)?;
         machine.check_rules().map_err(LedgerError::from)?;
         let batch = stored.block.batch.clone().map(|batch| Arc::new(HashedBatch::new(batch)));
-        let executed = machine.execute(height, batch);
+        let executed = machine.try_execute(height, batch).map_err(RecoveryError::of_state)?;
         if executed.header != stored.block.header {
+            // Faulty memory may have changed a page before its checksum was computed.
+            store
+                .stored()
+                .map_or(Ok(()), |(state, _)| state.tree.verify())
+                .map_err(RecoveryError::of_state)?;
             return Ok(Again::Differs(height));
         }
-        on_block(store, &executed);
-        // Store the state periodically, since the changes from a long replay might not fit in
-        // memory. If the replay is interrupted, the next one resumes from the stored state.
-        // The local checkpoint itself may open an epoch, which then stores it with its proof.
-        if height < local && height.get().is_multiple_of(BLOCKS_PER_COMMIT) {
-            machine
-                .commit_to(store, height, None)
-                .map_err(|error| RecoveryError::State(error.to_string()))?;
+        store.index().add_block(&executed);
+        // Store each checkpoint up to the local one, which frees old pages. If the replay is
+        // interrupted, the next one resumes from there.
+        if height <= local
+            && height.is_checkpoint(ledger.1.parameters.checkpoint_every)
+            && let Some(state) = machine.take_checkpoint(height).map_err(RecoveryError::of_state)?
+        {
+            let proof = proof_of_state(blocks, height, certificate.cloned())?;
+            store.commit(state, proof, blocks.first()).map_err(RecoveryError::of_state)?;
         }
     }
     Ok(Again::Same(machine))
 }
 
 /// Loads a machine from the stored state, or from the genesis if no state is stored.
-fn stored_machine<D: Disk, S: StateStore>(
+fn stored_machine<D: Disk>(
     (program, genesis): (&Program, &Genesis),
     blocks: &BlockStore<D>,
-    store: &S,
+    store: &StateStore,
 ) -> Result<Machine, RecoveryError> {
-    let stored = store.load().map_err(|error| RecoveryError::State(error.to_string()))?;
+    let stored = store.stored().map(|(state, _)| state);
     let header = match &stored {
         None => None,
         Some(stored) if stored.height == Seq::ZERO => Some(genesis_header(genesis)?),
@@ -266,10 +264,10 @@ fn stored_machine<D: Disk, S: StateStore>(
         let first = blocks.first();
         let why =
             format!("the state is missing, and the blocks below {first} that could restore it were removed");
-        return Err(RecoveryError::Corrupt(why));
+        return Err(RecoveryError::State(why));
     }
     Ok(match stored.zip(header) {
-        None => Machine::genesis(genesis, program.clone())?,
+        None => Machine::genesis_in(genesis, program.clone(), store.empty_tree())?,
         Some((stored, header)) => Machine::restore(genesis, program.clone(), stored, &header)?,
     })
 }

@@ -7,6 +7,8 @@
 //! durable. The affected bytes become durable only if they are written again. Linux behaves the
 //! same way: it reports each failure once, and then treats the unwritten pages as clean.
 
+mod handles;
+
 use crate::disk::Disk;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -103,6 +105,8 @@ struct Files {
     durable_names: BTreeMap<String, u64>,
     /// A snapshot of the directory after each unsynced directory operation.
     unsynced_names: Vec<BTreeMap<String, u64>>,
+    /// The id of the content of each open file. Such a content outlives its name.
+    open: Vec<u64>,
     next: u64,
     operations: u64,
     fail_at: Option<u64>,
@@ -292,9 +296,55 @@ impl Files {
         self.unsynced_names.push(self.names.clone());
     }
 
+    fn id_of(&self, name: &str) -> io::Result<u64> {
+        Ok(self.names.get(name).copied().ok_or(io::ErrorKind::NotFound)?)
+    }
+
     fn content(&mut self, name: &str) -> io::Result<&mut Content> {
-        let id = self.names.get(name).copied().ok_or(io::ErrorKind::NotFound)?;
-        Ok(self.contents.get_mut(&id).expect("every file name must have a content"))
+        Ok(self.content_of(self.id_of(name)?))
+    }
+
+    fn content_of(&mut self, id: u64) -> &mut Content {
+        self.contents.get_mut(&id).expect("every named or open file must have a content")
+    }
+
+    fn read(&mut self, id: u64, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        let start = position(offset);
+        let bytes = self.content_of(id).current.get(start..start + len).map(<[u8]>::to_vec);
+        bytes.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+    }
+
+    fn write(&mut self, id: u64, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.operate()?;
+        self.written += bytes.len() as u64;
+        let (used, capacity) = (self.used(), self.capacity);
+        let content = self.content_of(id);
+        let start = position(offset);
+        let growth = (start + bytes.len()).saturating_sub(content.current.len());
+        if capacity.is_some_and(|capacity| growth > 0 && used + growth > capacity) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        overwrite(&mut content.current, start, bytes);
+        content.pending.push(Change::write(start, bytes));
+        Ok(())
+    }
+
+    fn sync(&mut self, id: u64) -> io::Result<()> {
+        if self.omit_syncs {
+            return Err(io::Error::other("killed before the sync"));
+        }
+        let failed = self.operate().is_err() || self.fail_syncs;
+        let lies = self.lie;
+        self.syncs += u64::from(!failed);
+        let content = self.content_of(id);
+        if failed {
+            content.fail_sync();
+            return Err(io::Error::other("simulated sync failure"));
+        }
+        if !lies {
+            content.sync();
+        }
+        Ok(())
     }
 
     fn used(&self) -> usize {
@@ -317,9 +367,8 @@ impl Disk for SimulatedDisk {
 
     fn read_at(&self, name: &str, offset: u64, len: usize) -> io::Result<Vec<u8>> {
         let mut files = self.files();
-        let start = position(offset);
-        let bytes = files.content(name)?.current.get(start..start + len).map(<[u8]>::to_vec);
-        bytes.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+        let id = files.id_of(name)?;
+        files.read(id, offset, len)
     }
 
     fn create(&mut self, name: &str, len: u64) -> io::Result<()> {
@@ -346,37 +395,14 @@ impl Disk for SimulatedDisk {
 
     fn write_at(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let mut files = self.files();
-        files.operate()?;
-        files.written += bytes.len() as u64;
-        let (used, capacity) = (files.used(), files.capacity);
-        let content = files.content(name)?;
-        let start = position(offset);
-        let growth = (start + bytes.len()).saturating_sub(content.current.len());
-        if capacity.is_some_and(|capacity| growth > 0 && used + growth > capacity) {
-            return Err(io::ErrorKind::StorageFull.into());
-        }
-        overwrite(&mut content.current, start, bytes);
-        content.pending.push(Change::write(start, bytes));
-        Ok(())
+        let id = files.id_of(name)?;
+        files.write(id, offset, bytes)
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
         let mut files = self.files();
-        if files.omit_syncs {
-            return Err(io::Error::other("killed before the sync"));
-        }
-        let failed = files.operate().is_err() || files.fail_syncs;
-        let lies = files.lie;
-        files.syncs += u64::from(!failed);
-        let content = files.content(name)?;
-        if failed {
-            content.fail_sync();
-            return Err(io::Error::other("simulated sync failure"));
-        }
-        if !lies {
-            content.sync();
-        }
-        Ok(())
+        let id = files.id_of(name)?;
+        files.sync(id)
     }
 
     fn sync_directory(&mut self) -> io::Result<()> {
@@ -387,7 +413,7 @@ impl Disk for SimulatedDisk {
         }
         files.durable_names = files.names.clone();
         files.unsynced_names.clear();
-        let named: BTreeSet<u64> = files.names.values().copied().collect();
+        let named: BTreeSet<u64> = files.names.values().chain(&files.open).copied().collect();
         files.contents.retain(|id, _| named.contains(id));
         Ok(())
     }

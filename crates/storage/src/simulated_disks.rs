@@ -1,14 +1,13 @@
 //! The simulated disks of one replica, for simulations and tests.
 
 use crate::simulated::SimulatedDisk;
-use quorate_ledger::MemoryStateStore;
 
 /// The data of a replica that outlives its process.
 #[derive(Clone, Debug, Default)]
 pub struct SimulatedDisks {
     pub log: SimulatedDisk,
     pub blocks: SimulatedDisk,
-    pub state: MemoryStateStore,
+    pub state: SimulatedDisk,
     pub transfer: SimulatedDisk,
     pub handovers: SimulatedDisk,
 }
@@ -19,16 +18,15 @@ impl SimulatedDisks {
         Self {
             log: self.log.fork(),
             blocks: self.blocks.fork(),
-            state: self.state.clone(),
+            state: self.state.fork(),
             transfer: self.transfer.fork(),
             handovers: self.handovers.fork(),
         }
     }
 
-    /// The disks that a power cut can damage. The state store is left out, since its commits are
-    /// atomic and durable at once.
-    pub fn files(&self) -> [&SimulatedDisk; 4] {
-        [&self.log, &self.blocks, &self.transfer, &self.handovers]
+    /// All disks.
+    pub fn files(&self) -> [&SimulatedDisk; 5] {
+        [&self.log, &self.blocks, &self.transfer, &self.handovers, &self.state]
     }
 
     /// Cuts the power: every write that was not synced is lost.

@@ -3,8 +3,11 @@
 
 use crate::blocks::{BlockStore, StoredBlock};
 use crate::disk::Disk;
+use crate::state::StateStore;
+use crate::state::folder::damaged;
 use crate::transfer::TransferFile;
 use quorate_crypto::header_hash;
+use quorate_ledger::tree::TreeBuilder;
 use quorate_ledger::{
     AdmissionControl, ExecutedBlock, Fetched, Machine, StateProof, StoredState, TransferRecord,
 };
@@ -22,8 +25,8 @@ pub fn append_executed<D: Disk>(blocks: &mut BlockStore<D>, block: &ExecutedBloc
     blocks.append(StoredBlock { block: block.block(), results: block.results.clone() })
 }
 
-/// Builds the proof of the state at `height` from that block's header and `certificate`. Returns
-/// `None` if either is missing.
+/// Builds the proof of the state at `height` from that block's header and `certificate`. If
+/// `certificate` is not that of this block, uses the stored one. `None` if there is none.
 ///
 /// # Errors
 /// If the block cannot be read.
@@ -32,24 +35,47 @@ pub fn proof_of_state<D: Disk>(
     height: Seq,
     certificate: Option<BlockCertificate>,
 ) -> io::Result<Option<StateProof>> {
+    let given = certificate.filter(|certificate| certificate.height == height);
+    let certificate = if given.is_some() { given } else { blocks.certificate(height)? };
     let Some(certificate) = certificate else { return Ok(None) };
     Ok(blocks.header(height)?.map(|header| StateProof { header, certificate }))
 }
 
-/// Removes old blocks, and returns whether any were removed. The blocks that a restart needs are
-/// kept: those above `durable_state`, and those that the replica must still certify or vote on.
-/// Another `retain` blocks are kept below the oldest needed block.
+/// Takes from `machine` the state to store for the local checkpoint `seq`. During a catch-up, `seq`
+/// can be any block. The result may then be the state of the checkpoint before it. `None` if the
+/// store has that state, with a proof.
+///
+/// # Errors
+/// If the state cannot be written; the process must then stop (D3).
+pub fn state_to_store(
+    machine: &mut Machine,
+    store: &StateStore,
+    seq: Seq,
+) -> io::Result<Option<StoredState>> {
+    if store.proof().is_some_and(|proof| proof.header.height >= seq) {
+        Ok(None)
+    } else {
+        machine.take_checkpoint(seq)
+    }
+}
+
+/// Removes or seals old block files, and returns whether any were removed. Leaves alone the blocks
+/// that a restart needs: those above `durable_state`, and those that the replica must still certify
+/// or vote on. Keeps another `retain` blocks below them, and all blocks above `held`. Without
+/// `retain`, keeps all blocks.
 ///
 /// # Errors
 /// If the disk fails; the process must then stop (D3).
-pub fn prune<D: Disk>(
+pub fn retire_blocks<D: Disk>(
     blocks: &mut BlockStore<D>,
     status: &ReplicaStatus,
     durable_state: Seq,
-    retain: u64,
+    (retain, held): (Option<u64>, Seq),
 ) -> io::Result<bool> {
     let needed = durable_state.min(status.local_checkpoint).min(status.certified);
-    blocks.prune(needed.minus(retain))
+    let removed = retain.map_or(Ok(false), |retain| blocks.prune(needed.minus(retain).min(held)))?;
+    blocks.seal(needed)?;
+    Ok(removed)
 }
 
 /// The answer to a peer that asks for blocks.
@@ -109,18 +135,14 @@ impl BlockStoreRestart {
 /// `replace_state` and `begin_blocks` must each make their change durable before they return.
 ///
 /// # Errors
-/// The first error that `replace_state` or `begin_blocks` returns; the process must then stop (D3).
-///
-/// # Panics
-/// If the fetched state does not hash to the state root in its header, which the state transfer has
-/// already ruled out. Also panics if the program does not know the state's rules, so the caller
-/// must call [`Machine::check_rules_of`] first.
-pub fn install<E>(
+/// If `replace_state` or `begin_blocks` fails, or the machine refuses the state. The process must
+/// then stop (D3). The caller should call [`Machine::check_rules_of`] first.
+pub fn install(
     fetched: Fetched,
     machine: &mut Machine,
-    replace_state: impl FnOnce(StoredState, StateProof) -> Result<(), E>,
-    begin_blocks: impl FnOnce(BlockStoreRestart) -> Result<(), E>,
-) -> Result<(Installed, AdmissionControl), E> {
+    replace_state: impl FnOnce(StoredState, StateProof) -> io::Result<()>,
+    begin_blocks: impl FnOnce(BlockStoreRestart) -> io::Result<()>,
+) -> io::Result<(Installed, AdmissionControl)> {
     let Fetched { header, certificate, state } = fetched;
     let proof = StateProof { header: header.clone(), certificate: certificate.clone() };
     let begin = BlockStoreRestart { header: header.clone(), certificate: certificate.clone() };
@@ -131,24 +153,29 @@ pub fn install<E>(
         replace_state(state.clone(), proof)?;
         begin_blocks(begin)?;
     }
-    machine
-        .install(state, &header)
-        .expect("the state must match its header, against which the transfer has checked every part");
+    machine.install(state, &header).map_err(io::Error::other)?;
     let installed = Installed::of(&header, certificate, machine.pending_work());
     Ok((installed, machine.state().admission_control()))
 }
 
-/// Reads the completely fetched state that `proof` certifies out of `transfer`.
+/// Copies the completely fetched state that `proof` certifies from `transfer` into the pages of
+/// `store`. Nothing refers to these pages before the installation.
 ///
 /// # Errors
 /// If the disk fails or the file is damaged; the process must then stop (D3).
-pub fn read_fetched<D: Disk>(proof: StateProof, transfer: &TransferFile<D>) -> io::Result<Fetched> {
+pub fn read_fetched<D: Disk>(
+    proof: StateProof,
+    transfer: &TransferFile<D>,
+    store: &StateStore,
+) -> io::Result<Fetched> {
     let StateProof { header, certificate } = proof;
-    let mut leaves = Vec::new();
-    for more in transfer.leaves() {
-        leaves.extend(more?);
+    let mut builder = TreeBuilder::beside(store.empty_tree());
+    transfer.leaves().try_for_each(|leaves| builder.add(leaves?))?;
+    let tree = builder.finish()?;
+    if tree.root() != header.state_root {
+        return Err(damaged("the fetched parts do not match the state root"));
     }
-    let state = StoredState { height: header.height, header_hash: header_hash(&header), leaves };
+    let state = StoredState { height: header.height, header_hash: header_hash(&header), tree };
     Ok(Fetched { header, certificate, state })
 }
 

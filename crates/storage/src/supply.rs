@@ -3,118 +3,35 @@
 
 use crate::blocks::BlockStore;
 use crate::disk::Disk;
-use crate::state::{RedbStateStore, StateError, StateInParts};
+use crate::state::StateStore;
 use quorate_codec::Caps;
 use quorate_crypto::header_hash;
 use quorate_crypto::sparse::parts::part_of_key;
-use quorate_ledger::transfer::slices::{slice_of, start_of};
-use quorate_ledger::{Interrupted, MemoryStateStore, PartLeaves, PartedState, StateStore};
+use quorate_ledger::PartedState;
+use quorate_ledger::transfer::slices::start_of;
 use quorate_types::{
-    BlockCertificate, Digest, Fetch, Header, Message, Seq, StateLeaves, StatePart, StateParts, StateSlice,
+    BlockCertificate, Digest, Fetch, Header, Message, Seq, StateLeaves, StateParts, StateSlice,
 };
 use std::collections::VecDeque;
 use std::io;
+use std::time::Duration;
 
-/// The maximum number of states kept for peers. When a new state is stored, the previous one is
-/// kept, so that peers can fetch the parts that they still lack.
+/// The maximum number of snapshots kept for peers. Each one keeps old files of pages on disk.
 const MAX_STATES: usize = 2;
 
-/// A copy of a stored state, cut into parts.
-pub trait Parts: std::fmt::Debug + Send {
-    /// The height of the last block applied to the state.
-    fn height(&self) -> Seq;
-
-    /// All parts.
-    fn parts(&self) -> &[StatePart];
-
-    /// Reads the largest subtree at or below `depth` that begins at the key hash `from` and has at
-    /// most `max_bytes` or at most one leaf. `depth` is the depth of the parts. A leaf counts as
-    /// its key, its value and 16 bytes.
-    ///
-    /// Returns the siblings from `depth` downwards, and the leaves. A whole part has no siblings.
-    /// Returns `None` if no subtree begins at `from`.
-    ///
-    /// # Errors
-    /// If the disk fails.
-    fn slice(
-        &self,
-        depth: usize,
-        from: &Digest,
-        max_bytes: usize,
-    ) -> io::Result<Option<(Vec<Digest>, PartLeaves)>>;
+/// How long a slow peer needs to fetch a state of `bytes`. For this time, a replica keeps the
+/// snapshot and the blocks above it. No peer can prolong the time, or cut it short for another one.
+pub fn transfer_time(bytes: u64) -> Duration {
+    const MIN_BYTES_PER_SECOND: u64 = 2_000_000;
+    Duration::from_secs(bytes / MIN_BYTES_PER_SECOND)
 }
 
-/// A store that can cut its state into parts.
-pub trait SupplyStore: StateStore {
-    /// Returns a copy of the stored state, split into parts, or `None` if no state is stored.
-    ///
-    /// # Errors
-    /// If the store cannot be read, or the copy cannot be written.
-    fn in_parts(&self) -> Result<Option<Box<dyn Parts>>, Self::Error>;
-}
-
-impl Parts for PartedState {
-    fn height(&self) -> Seq {
-        Self::height(self)
-    }
-
-    fn parts(&self) -> &[StatePart] {
-        Self::parts(self)
-    }
-
-    fn slice(
-        &self,
-        depth: usize,
-        from: &Digest,
-        max_bytes: usize,
-    ) -> io::Result<Option<(Vec<Digest>, PartLeaves)>> {
-        let part = self.leaves_of(part_of_key(from, depth)).cloned();
-        Ok(part.and_then(|leaves| slice_of(leaves, depth, from, max_bytes)))
-    }
-}
-
-impl Parts for StateInParts {
-    fn height(&self) -> Seq {
-        self.position().0
-    }
-
-    fn parts(&self) -> &[StatePart] {
-        Self::parts(self)
-    }
-
-    fn slice(
-        &self,
-        depth: usize,
-        from: &Digest,
-        max_bytes: usize,
-    ) -> io::Result<Option<(Vec<Digest>, PartLeaves)>> {
-        let part = self.leaves_of(part_of_key(from, depth))?;
-        Ok(part.and_then(|leaves| slice_of(leaves, depth, from, max_bytes)))
-    }
-}
-
-/// Used by the simulator, which keeps its states in memory.
-impl SupplyStore for MemoryStateStore {
-    fn in_parts(&self) -> Result<Option<Box<dyn Parts>>, Interrupted> {
-        Ok(self.load()?.map(|stored| Box::new(PartedState::new(stored)) as Box<dyn Parts>))
-    }
-}
-
-impl SupplyStore for RedbStateStore {
-    fn in_parts(&self) -> Result<Option<Box<dyn Parts>>, StateError> {
-        Ok(self.cut()?.map(|parts| Box::new(parts) as Box<dyn Parts>))
-    }
-}
-
-fn position<S: StateStore>(store: &S) -> Result<Option<Seq>, SupplyError> {
-    store.position().map_err(|error| SupplyError::State(error.to_string()))
-}
-
-/// The states that peers can fetch. The stored state is copied the first time a peer requests it.
+/// The states that peers can fetch. The first request for the stored state takes a snapshot of it.
 #[derive(Debug)]
 pub struct StateSupply {
-    /// The copies, the newest one last.
+    /// The snapshots, the newest one last.
     kept: VecDeque<ServedState>,
+    now: Duration,
     /// The most bytes of leaves in a whole part.
     part_bytes: usize,
     /// The most bytes of leaves in a slice.
@@ -123,7 +40,9 @@ pub struct StateSupply {
 
 #[derive(Debug)]
 struct ServedState {
-    state: Box<dyn Parts>,
+    state: PartedState,
+    /// Until this time, no later state replaces this one.
+    kept_until: Duration,
     header: Header,
     certificate: BlockCertificate,
 }
@@ -133,10 +52,10 @@ struct ServedState {
 pub enum SupplyError {
     /// The blocks cannot be read.
     #[error("{0}")]
-    Blocks(#[from] io::Error),
+    Blocks(io::Error),
     /// The state cannot be read.
     #[error("{0}")]
-    State(String),
+    State(#[from] io::Error),
 }
 
 /// A source of block headers and block certificates.
@@ -159,39 +78,51 @@ impl<D: Disk> CertifiedHeaders for BlockStore<D> {
 impl StateSupply {
     /// A supply whose answers fit into the frames that `caps` allows.
     pub fn new(caps: &Caps) -> Self {
-        Self { kept: VecDeque::new(), part_bytes: caps.part_bytes(), slice_bytes: caps.slice_bytes() }
+        Self {
+            kept: VecDeque::new(),
+            now: Duration::ZERO,
+            part_bytes: caps.part_bytes(),
+            slice_bytes: caps.slice_bytes(),
+        }
     }
 
     /// A supply that slices every part above `max_bytes`. Tests use it to slice small states.
     pub fn with_limit(max_bytes: usize) -> Self {
-        Self { kept: VecDeque::new(), part_bytes: max_bytes, slice_bytes: max_bytes }
+        Self { kept: VecDeque::new(), now: Duration::ZERO, part_bytes: max_bytes, slice_bytes: max_bytes }
+    }
+
+    /// Sets the current time, which may count from any fixed moment.
+    pub fn set_time(&mut self, now: Duration) {
+        self.now = now;
     }
 
     /// Answers `fetch`, or returns `None` if this replica cannot. For [`Fetch::StateParts`], the
     /// answer lists the stored state's parts, provided that the state is certified and is above the
     /// height in `fetch`. For [`Fetch::StateLeaves`], the answer contains the leaves of one part,
-    /// provided that the requested state is in `store` or is still kept as a copy.
+    /// provided that the requested state is in `store` or is still kept as a snapshot.
     /// If the part fits no frame, the answer is [`StateLeaves::too_large`]. The peer then asks with
     /// [`Fetch::StateSlice`].
     ///
     /// # Errors
     /// If a store cannot be read.
-    pub fn answer<S: SupplyStore>(
+    pub fn answer(
         &mut self,
         fetch: &Fetch,
         blocks: &impl CertifiedHeaders,
-        store: &S,
+        store: &StateStore,
     ) -> Result<Option<Message>, SupplyError> {
         match fetch {
             Fetch::StateParts { above } => {
-                self.load(blocks, store)?;
+                if store.position() > Some(*above) {
+                    self.load(blocks, store)?;
+                }
                 let newest = self.kept.back().filter(|kept| kept.state.height() > *above);
                 Ok(newest.map(ServedState::parts))
             }
             Fetch::StateLeaves { height, index } | Fetch::StateSlice { height, index, .. } => {
                 // The peer may have the list of parts from another replica. All members store the
                 // same states, so this replica can still send the leaves.
-                if !self.heights().any(|kept| kept == *height) && position(store)? == Some(*height) {
+                if !self.heights().any(|kept| kept == *height) && store.position() == Some(*height) {
                     self.load(blocks, store)?;
                 }
                 let kept = self.kept.iter().find(|kept| kept.state.height() == *height);
@@ -205,32 +136,37 @@ impl StateSupply {
         }
     }
 
-    /// Copies the stored state into `kept`, split into parts, unless `kept` already holds that
-    /// state.
-    fn load<S: SupplyStore>(&mut self, blocks: &impl CertifiedHeaders, store: &S) -> Result<(), SupplyError> {
+    /// Takes a snapshot of the stored state, unless `kept` has that state or has no room.
+    fn load(&mut self, blocks: &impl CertifiedHeaders, store: &StateStore) -> Result<(), SupplyError> {
         let newest = self.kept.back().map(|kept| kept.state.height());
-        let Some(height) = position(store)?.filter(|height| newest < Some(*height)) else { return Ok(()) };
-        let Some((header, own)) = blocks.certified_header(height)? else { return Ok(()) };
+        let stored = store.stored().filter(|(state, _)| newest < Some(state.height));
+        let Some((state, proof)) = stored else { return Ok(()) };
+        let found = blocks.certified_header(state.height).map_err(SupplyError::Blocks)?;
+        let Some((header, own)) = found else { return Ok(()) };
         // Prefer a certificate of CHECKPOINTs to one of ATTESTs. Only CHECKPOINTs prove that a
-        // quorum has durably stored the blocks up to `height`.
-        let proof = store.proof().map_err(|error| SupplyError::State(error.to_string()))?;
+        // quorum has durably stored the blocks up to the state.
         let known =
             proof.filter(|proof| proof.header == header && proof.certificate.header == header_hash(&header));
         let Some(certificate) = known.map(|proof| proof.certificate).or(own) else { return Ok(()) };
-        let parts = store.in_parts().map_err(|error| SupplyError::State(error.to_string()))?;
-        // Another thread may have stored a later state since `height` was read. In that case,
-        // `header` and `certificate` do not match `parts`.
-        let Some(state) = parts.filter(|parts| parts.height() == height) else { return Ok(()) };
-        self.kept.push_back(ServedState { state, header, certificate });
-        if self.kept.len() > MAX_STATES {
-            self.kept.pop_front();
+        if self.kept.len() == MAX_STATES {
+            let Some(at) = self.kept.iter().position(|kept| kept.kept_until <= self.now) else {
+                return Ok(());
+            };
+            self.kept.remove(at);
         }
+        let kept_until = self.now + transfer_time(state.tree.bytes());
+        self.kept.push_back(ServedState { state: PartedState::new(state)?, kept_until, header, certificate });
         Ok(())
     }
 
-    /// Drops all copies. Call this method when no peer has requested parts for a while.
+    /// Drops all snapshots. Call this method when no peer has requested parts for a while.
     pub fn forget(&mut self) {
         self.kept.clear();
+    }
+
+    /// The newest snapshot.
+    pub fn newest(&self) -> Option<&PartedState> {
+        self.kept.back().map(|kept| &kept.state)
     }
 
     /// The heights of the kept states.
@@ -248,16 +184,12 @@ impl ServedState {
         }))
     }
 
-    fn depth(&self) -> usize {
-        self.state.parts().len().trailing_zeros() as usize
-    }
-
     fn leaves(&self, index: u32, max_bytes: usize) -> io::Result<Option<Message>> {
         if index as usize >= self.state.parts().len() {
             return Ok(None);
         }
-        let (height, depth) = (self.state.height(), self.depth());
-        let first = self.state.slice(depth, &start_of(depth, index as usize), max_bytes)?;
+        let (height, depth) = (self.state.height(), self.state.depth());
+        let first = self.state.slice(&start_of(depth, index as usize), max_bytes)?;
         Ok(first.map(|(siblings, leaves)| {
             let answer = if siblings.is_empty() {
                 StateLeaves { height, index, leaves }
@@ -271,9 +203,9 @@ impl ServedState {
     /// The slice of part `index` that begins at `from`. If there is none, the peer has a false list
     /// of parts. The answer is then an empty slice, which contradicts that list.
     fn slice(&self, index: u32, from: Digest, max_bytes: usize) -> io::Result<Message> {
-        let (height, depth) = (self.state.height(), self.depth());
+        let (height, depth) = (self.state.height(), self.state.depth());
         let in_part = part_of_key(&from, depth) == index as usize;
-        let found = if in_part { self.state.slice(depth, &from, max_bytes)? } else { None };
+        let found = if in_part { self.state.slice(&from, max_bytes)? } else { None };
         let (siblings, leaves) = found.unwrap_or_default();
         Ok(Message::StateSlice(Box::new(StateSlice { height, index, from, siblings, leaves })))
     }

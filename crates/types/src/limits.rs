@@ -23,6 +23,8 @@ pub const MAX_MEMBERS: u16 = 100;
 pub const MAX_WINDOW: u64 = 256;
 /// The maximum number of parts into which a state is split for transfer (T2).
 pub const MAX_STATE_PARTS: usize = 4_096;
+/// How many parts a replica requests at the same time, from all peers together (T2).
+pub const MAX_PARALLEL_PARTS: usize = 8;
 /// How many bytes of keys and values a state part holds on average. Parts are larger if the state
 /// would need more than [`MAX_STATE_PARTS`] parts of this size (T2).
 pub const STATE_PART_BYTES: usize = 64 * 1024;
@@ -109,6 +111,9 @@ pub const STORE_FORMAT: u32 = 1;
 /// The format version of a data directory that contains marks. Each mark names a rules version, and
 /// a program may open the directory only if it knows that version.
 pub const MARKED_STORE_FORMAT: u32 = 2;
+/// The format version of a data directory whose state is in files of pages. It may contain marks.
+/// A node migrates its directory to this format when it starts.
+pub const PAGED_STORE_FORMAT: u32 = 3;
 
 /// The maximum length of a key, in bytes.
 #[deprecated(note = "use `rules::newest().max_key_bytes`")]

@@ -110,6 +110,11 @@ mutants! {
     KeepOtherKeys "m75" "a removed client can still use its other keys"
     KeepRemovedRequests "m76" "replicas keep the requests of removed senders"
     EndKeysWithoutBlock "m77" "an idle ledger makes no block when a replaced key expires"
+    TrustPages "m78" "a replica does not check the pages of the state that it reads"
+    ForgetOldPages "m79" "a replica removes pages that its state still needs"
+    CommitUnsyncedPages "m80" "a replica stores a checkpoint without syncing its pages"
+    RemovePagesEarly "m81" "a replica removes old pages before the next checkpoint is stored"
+    TrustUnsyncedCheckpoint "m82" "a restarted replica assumes that its stored checkpoint is durable"
 }
 
 #[cfg(feature = "mutants")]

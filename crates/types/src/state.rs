@@ -120,6 +120,8 @@ pub fn namespace(application: &str) -> Vec<u8> {
 }
 
 impl StateKey<'_> {
+    /// The prefix of all the ledger's own keys.
+    pub const OWN: [u8; 1] = [0];
     /// The prefix of all `Client` keys.
     pub const CLIENTS: [u8; 2] = [0, 1];
     /// The prefix of all `Operator` keys.
@@ -156,7 +158,7 @@ impl StateKey<'_> {
 
     /// Whether `key` is in the ledger's own namespace. Such keys sort before all others.
     pub fn is_own(key: &[u8]) -> bool {
-        key.first() == Some(&0)
+        key.starts_with(&Self::OWN)
     }
 
     /// Encodes the key. The hash of the encoding is the key's position in the state tree.

@@ -10,8 +10,7 @@
 mod hot;
 
 use gungraun::{library_benchmark, library_benchmark_group, main};
-use hot::{Encoding, Executing, Verifying, index_entries, indexed};
-use quorate_storage::index::{Index, IndexEntry};
+use hot::{Encoding, Executing, Verifying, indexed};
 use quorate_types::Message;
 use std::hint::black_box;
 
@@ -37,8 +36,8 @@ fn encoding(message: Encoding) -> (Encoding, Message) {
 }
 
 #[library_benchmark]
-#[bench::entries(index_entries())]
-fn indexing(entries: Vec<IndexEntry>) -> Index {
+#[bench::entries(hot::indexing())]
+fn indexing(entries: hot::Indexing) -> hot::Indexing {
     black_box(indexed(entries))
 }
 

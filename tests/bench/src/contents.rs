@@ -10,8 +10,7 @@ use tokio::task::JoinSet;
 pub(crate) const PREFIX: &str = "size/";
 /// How long one transaction may take while a ledger fills.
 const COMMIT_LIMIT: Duration = Duration::from_secs(1_200);
-/// The minimum number of transactions used to fill a ledger, so that checkpoints occur while it
-/// fills.
+/// A large ledger fills with at least this many transactions, so that checkpoints occur meanwhile.
 const TRANSACTIONS: u64 = 1_000;
 const IN_FLIGHT: usize = 4;
 
@@ -56,18 +55,22 @@ impl Contents {
         commit(client, puts((0..count.min(keys_in_one(self.size))).map(|_| self.random_entry()))).await
     }
 
-    /// Writes all entries, in scattered order.
+    /// Writes all entries, in the order of their keys, as an import would. Their places in the
+    /// Merkle tree are random all the same.
     pub(crate) async fn fill(self, client: &Client) -> Result<(), String> {
-        let most = keys_in_one(self.size) as u64;
-        let in_one = (self.keys / TRANSACTIONS).clamp(1, most);
-        let (mut tasks, mut next) = (JoinSet::new(), 0);
-        while next < self.keys || !tasks.is_empty() {
-            if next < self.keys && tasks.len() < IN_FLIGHT {
-                let end = self.keys.min(next + in_one);
-                let operations = puts((next..end).map(|number| self.entry(number)));
+        let in_one = usize::try_from(self.keys / TRANSACTIONS)
+            .unwrap_or(usize::MAX)
+            .max(32)
+            .min(keys_in_one(self.size));
+        let (mut tasks, numbers) = (JoinSet::new(), self.in_order());
+        let mut batches = numbers.chunks(in_one);
+        while batches.len() > 0 || !tasks.is_empty() {
+            if tasks.len() < IN_FLIGHT
+                && let Some(batch) = batches.next()
+            {
+                let operations = puts(batch.iter().map(|number| self.entry(*number)));
                 let client = client.with_timeout(COMMIT_LIMIT);
                 tasks.spawn(async move { commit(&client, operations).await });
-                next = end;
             } else if let Some(done) = tasks.join_next().await {
                 done.map_err(|why| why.to_string())??;
             }

@@ -1,6 +1,6 @@
 //! Measures how long the hot functions take per transaction, without a testnet.
 
-use crate::hot::{BLOCK, Encoding, Executing, Verifying, index_entries, indexed};
+use crate::hot::{BLOCK, Encoding, Executing, Verifying, indexed, indexing};
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
@@ -37,5 +37,5 @@ pub(crate) fn print() {
     }
     let encoding = Encoding::new();
     line("encoding and decoding", least(BLOCK, || (), |()| encoding.run()));
-    line("index in memory", least(BLOCK, index_entries, indexed));
+    line("index in memory", least(BLOCK, indexing, indexed));
 }

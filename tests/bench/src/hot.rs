@@ -5,8 +5,9 @@ use quorate_codec::{Caps, decode_message, encode_message};
 use quorate_crypto::{
     Cache, Ed25519Signer, Ed25519Verifier, HashedBatch, Signer, Verified, genesis_ledger_id, verify_all,
 };
-use quorate_ledger::{Machine, built_in_applications};
-use quorate_storage::index::{Index, IndexEntry, number_key};
+use quorate_ledger::tree::TreeSizes;
+use quorate_ledger::{ExecutedBlock, Machine, built_in_applications};
+use quorate_storage::{SimulatedDisk, StateStore};
 use quorate_types::{
     Batch, Genesis, GenesisMember, LedgerId, LedgerTime, Members, Message, Number, Operation, Operations,
     PublicKey, RegistryMode, Seq, SessionId, Signature, SignedTransaction, Transaction, operation,
@@ -89,7 +90,6 @@ impl Executing {
             });
             let seq = machine.height().next();
             machine.execute(seq, Some(batch));
-            machine.committed(seq);
         }
         let mut place = 0;
         let blocks = (0..blocks)
@@ -103,15 +103,11 @@ impl Executing {
         Self { machine, blocks }
     }
 
-    /// Executes all blocks. After every 128 blocks it tells the ledger that the state is stored, as
-    /// a replica does. The ledger then forgets the changes of these blocks.
+    /// Executes all blocks. The state is in memory.
     pub(crate) fn run(mut self) -> Self {
         for batch in std::mem::take(&mut self.blocks) {
             let seq = self.machine.height().next();
             self.machine.execute(seq, Some(batch));
-            if seq.get().is_multiple_of(128) {
-                self.machine.committed(seq);
-            }
         }
         self
     }
@@ -173,21 +169,16 @@ impl Encoding {
     }
 }
 
-/// The entries that one block adds to the indexes in memory.
-pub(crate) fn index_entries() -> Vec<IndexEntry> {
-    let batch = Load::new().batch(|| 1);
-    (0..)
-        .zip(batch.transactions())
-        .map(|(index, (id, signed))| {
-            let transaction = &signed.transaction;
-            let number = number_key(&transaction.sender, transaction.session, transaction.number);
-            IndexEntry { height: Seq::new(1), index, id, number, appended: Vec::new() }
-        })
-        .collect()
+/// An empty state store, and a block for its index.
+pub(crate) type Indexing = (StateStore, Arc<ExecutedBlock>);
+
+pub(crate) fn indexing() -> Indexing {
+    let Executing { mut machine, mut blocks } = Executing::with(1, 1);
+    let store = StateStore::open(Arc::new(SimulatedDisk::new()), LedgerId([0; 32]), TreeSizes::default());
+    (store.expect("the disk must work"), machine.execute(Seq::new(2), blocks.pop()))
 }
 
-pub(crate) fn indexed(entries: Vec<IndexEntry>) -> Index {
-    let mut index = Index::default();
-    index.add(Seq::new(1), entries);
-    index
+pub(crate) fn indexed((store, block): Indexing) -> Indexing {
+    store.index().add_block(&block);
+    (store, block)
 }

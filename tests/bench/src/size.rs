@@ -111,7 +111,8 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
     ledger.note_peaks();
     net.run(&["testnet", "down", "."])?;
     checks.record("verify", (0..MEMBERS).try_for_each(|member| net.verify(member, &[]).map(drop)));
-    checks.run(Check::Migration, |ledger| migration::check(ledger, fresh_mib));
+    // A migrated store has about as much garbage as live pages.
+    checks.run(Check::Migration, |ledger| migration::check(ledger, 2.0 * fresh_mib));
     Ok(figures)
 }
 

@@ -33,6 +33,9 @@ pub(crate) struct Plan {
     /// memory grows by 5 MiB in the second half
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     keys: Option<u64>,
+    /// With --keys, send this many transactions at the same moment
+    #[arg(long, default_value_t = 1, value_parser = crate::at_least_one)]
+    burst: usize,
     /// The replicas' `storage.cache-mib`
     #[arg(long)]
     cache_mib: Option<u32>,
@@ -113,7 +116,7 @@ async fn write_random_keys(net: &Net<'_>, contents: Contents, plan: &Plan) -> Re
         let (key, value) = contents.random_entry();
         put(clients[number % clients.len()].clone(), key, value)
     };
-    let committed = at_rate(plan.rate, Duration::from_secs(plan.seconds), write).await?;
+    let committed = at_rate((plan.rate, plan.burst), Duration::from_secs(plan.seconds), write).await?;
     let seconds = start.elapsed().as_secs_f64();
     Ok(json!({ "committed": committed, "seconds": seconds, "throughput": committed as f64 / seconds }))
 }

@@ -85,10 +85,11 @@ where
     })
 }
 
-/// Starts `rate` writes per second for `duration`, or fewer if the ledger cannot keep up. Passes
-/// each write's sequence number to `write`. Returns how many writes committed.
+/// Starts `rate` writes per second, `burst` at a time, for `duration`, or fewer if the ledger
+/// cannot keep up. Passes each write's sequence number to `write`. Returns how many writes
+/// committed.
 pub(crate) async fn at_rate<F>(
-    rate: u32,
+    (rate, burst): (u32, usize),
     duration: Duration,
     write: impl Fn(usize) -> F,
 ) -> Result<usize, String>
@@ -101,7 +102,10 @@ where
         if start.elapsed() < duration && writes.len() < IN_FLIGHT {
             writes.spawn(write(count));
             count += 1;
-            tokio::time::sleep_until(start + Duration::from_secs_f64(count as f64 / f64::from(rate))).await;
+            if count % burst == 0 {
+                tokio::time::sleep_until(start + Duration::from_secs_f64(count as f64 / f64::from(rate)))
+                    .await;
+            }
         } else if let Some(done) = writes.join_next().await {
             done.map_err(|why| why.to_string())??;
         }

@@ -22,6 +22,8 @@
  * folders count as durable at once.
  *
  * QUORATE_SHIM_SLOW_MS: the duration of each sync of a file in milliseconds.
+ *
+ * QUORATE_SHIM_KILL_AT: the process is killed before its n-th write, creation, renaming or removal.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -29,6 +31,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -105,9 +108,17 @@ static uint64_t length_of(int fd) {
     return fstat(fd, &found) == 0 ? (uint64_t)found.st_size : 0;
 }
 
+/* Counts a change to the files. The caller holds the lock. */
+static void count_change(void) {
+    static long count;
+    const char *last = getenv("QUORATE_SHIM_KILL_AT");
+    if (last && ++count == atol(last)) raise(SIGKILL);
+}
+
 /* Records a write or a change of the length in the journal, before it happens. */
 static void record_write(int fd, const char *path, uint64_t at, const void *bytes, uint64_t count, uint64_t after) {
     char journal[PATH_MAX];
+    count_change();
     if (!journal_of(path, journal)) return;
     uint64_t before = length_of(fd);
     /* Truncation removes all bytes after the new end. */
@@ -297,6 +308,7 @@ static void record_name(char operation, const char *path, const char *to, const 
     if (!name || name == path) return;
     snprintf(folder, sizeof folder, "%.*s", (int)(name - path), path);
     if (!realpath(folder, whole) || !names_of(whole, names)) return;
+    count_change();
     if (lost && access(lost, F_OK) == 0) {
         snprintf(id, sizeof id, "%d-%u", (int)getpid(), count++);
         snprintf(kept, sizeof kept, "%s.%s", names, id);

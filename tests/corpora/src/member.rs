@@ -4,11 +4,14 @@
 use quorate_codec::Caps;
 use quorate_crypto::{Cache, HashedBatch, Signer, genesis_ledger_id, verify_one};
 use quorate_engine::{Action, Event, Host, HostConfig};
-use quorate_ledger::{Machine, StateProof, StateStore as _};
+use quorate_ledger::tree::TreeSizes;
+use quorate_ledger::{Machine, StateProof, applications};
 use quorate_pbft::{Config, Effect, Tuning, release};
 use quorate_storage::recovery::{Replayed, local_checkpoint_in, recover, replay};
 use quorate_storage::steps::{self, BlockStoreRestart, PeerBlocks};
-use quorate_storage::{BlockStore, SegmentedLog, SimulatedDisk, SimulatedDisks, StateSupply, TransferFile};
+use quorate_storage::{
+    BlockStore, SegmentedLog, SimulatedDisk, SimulatedDisks, StateStore, StateSupply, TransferFile,
+};
 use quorate_test_signer::{TestSigner, TestVerifier};
 use quorate_types::{
     BlockCertificate, Genesis, GenesisMember, LedgerTime, Members, Message, Monotonic, NamedKey, Now, Number,
@@ -95,6 +98,7 @@ pub(crate) struct Member {
     pub(crate) host: Host<TestSigner>,
     pub(crate) blocks: BlockStore<SimulatedDisk>,
     pub(crate) machine: Machine,
+    state: StateStore,
     supply: StateSupply,
     transfer: TransferFile<SimulatedDisk>,
     log: SegmentedLog<SimulatedDisk>,
@@ -119,20 +123,18 @@ pub(crate) fn records(disks: &SimulatedDisks) -> Result<Vec<Record>, String> {
 
 impl Member {
     /// Starts a member from its disks, as a real node does.
-    pub(crate) fn start(
-        me: ReplicaId,
-        mut disks: SimulatedDisks,
-        now: Now,
-        nonce: u8,
-    ) -> Result<Self, String> {
+    pub(crate) fn start(me: ReplicaId, disks: SimulatedDisks, now: Now, nonce: u8) -> Result<Self, String> {
         let Ledger { genesis, members, .. } = ledger();
         let id = *members.ledger();
         let (log, found) = SegmentedLog::open_with(disks.log.clone(), id, SEGMENT_BYTES)
             .map_err(|error| error.to_string())?;
         let mut blocks = BlockStore::open(disks.blocks.clone(), id).map_err(|error| error.to_string())?;
         let stable = local_checkpoint_in(&found.records);
-        let Replayed { machine, .. } = replay(genesis, &mut blocks, &mut disks.state, stable, |_, _| {})
+        let state = StateStore::open(Arc::new(disks.state.clone()), id, TreeSizes::TINY)
             .map_err(|error| error.to_string())?;
+        let Replayed { machine, .. } =
+            replay((&applications().into(), genesis), &mut blocks, &state, (stable, None))
+                .map_err(|error| error.to_string())?;
         let recovered =
             recover(members, genesis.parameters.window, &TestVerifier, found.records, &blocks, &machine)
                 .map_err(|error| error.to_string())?;
@@ -159,6 +161,7 @@ impl Member {
             host,
             blocks,
             machine,
+            state,
             supply,
             transfer,
             log,
@@ -241,7 +244,7 @@ impl Member {
                 }
             }
             Effect::SupplyState { to, fetch } => {
-                let answer = self.supply.answer(&fetch, &self.blocks, &self.disks.state);
+                let answer = self.supply.answer(&fetch, &self.blocks, &self.state);
                 if let Some(message) = answer.expect("the disk must work") {
                     self.event(Event::StateRead { to, message });
                 }
@@ -254,9 +257,9 @@ impl Member {
     }
 
     fn install(&mut self, proof: StateProof) {
-        let fetched = steps::read_fetched(proof, &self.transfer).expect("the disk must work");
-        let (store, blocks) = (&mut self.disks.state, &mut self.blocks);
-        let replace_state = |state, proof| store.replace(state, &proof).map_err(std::io::Error::other);
+        let fetched = steps::read_fetched(proof, &self.transfer, &self.state).expect("the disk must work");
+        let (store, blocks) = (&self.state, &mut self.blocks);
+        let replace_state = |state, proof| store.commit(state, Some(proof), Seq::ZERO).map(drop);
         let begin_blocks = |begin: BlockStoreRestart| begin.apply(blocks);
         let installed = steps::install(fetched, &mut self.machine, replace_state, begin_blocks);
         let (installed, admission) = installed.expect("the disk must work");
@@ -276,10 +279,12 @@ impl Member {
                 self.event(Event::CheckpointDurable { seq });
             }
             Some(Work::StoreState { seq, certificate }) => {
-                let proof =
-                    steps::proof_of_state(&self.blocks, seq, certificate).expect("the disk must work");
-                let state = &mut self.disks.state;
-                self.machine.commit_to(state, seq, proof.as_ref()).expect("the disk must work");
+                let state = steps::state_to_store(&mut self.machine, &self.state, seq);
+                let Some(state) = state.expect("the disk must work") else { return };
+                let proof = steps::proof_of_state(&self.blocks, state.height, certificate);
+                proof
+                    .and_then(|proof| self.state.commit(state, proof, self.blocks.first()))
+                    .expect("the disk must work");
             }
             None => {}
         }

@@ -5,7 +5,6 @@ use crate::cursor::Cursor;
 use crate::disks::{disk_of, edit, files_of};
 use crate::member::{Member, START, ledger, records, transaction};
 use quorate_engine::Event;
-use quorate_ledger::MemoryStateStore;
 use quorate_storage::{BlockStore, SimulatedDisk, SimulatedDisks, StoredBlock};
 use quorate_types::{BlockCertificate, HelloReply, Message, Monotonic, Notice, Record, ReplicaId, Seq};
 use std::collections::{BTreeMap, VecDeque};
@@ -182,7 +181,7 @@ pub(crate) fn samples() -> (&'static [Message], &'static [Record], &'static [Sto
 pub fn store(bytes: &[u8]) {
     let mut cursor = Cursor::new(bytes);
     let image = &history().0[cursor.below(history().0.len())];
-    let state = if cursor.flag() { MemoryStateStore::new() } else { image.disks.state.clone() };
+    let state = if cursor.flag() { SimulatedDisk::new() } else { image.disks.state.fork() };
     let (mut log, mut blocks) = (files_of(&image.disks.log), files_of(&image.disks.blocks));
     while !cursor.is_empty() {
         if cursor.flag() {

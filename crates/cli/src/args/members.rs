@@ -113,6 +113,11 @@ pub(crate) enum Node {
         #[arg(long, hide = true)]
         with_parent: Option<u32>,
     },
+    /// Convert the data directory of a stopped node back to store format 1, for an older program
+    Downgrade {
+        #[command(flatten)]
+        file: NodeFile,
+    },
     /// Replace the lost disk of a member
     #[command(after_help = "Run this command twice on the machine that lost its disk:\n  1. While the \
                             node is stopped. The command creates an empty data directory, with which the \

@@ -14,7 +14,8 @@ use quorate_ledger::genesis_header;
 use quorate_proof::TrustRoot;
 use quorate_storage::RealDisk;
 use quorate_storage::backup::{Backup, BackupError, lock_for_reading, newest_certificate, newest_height};
-use quorate_storage::state::OpenedState;
+use quorate_storage::directory::has_running_node;
+use quorate_storage::state::{OpenedState, open_state};
 use quorate_types::{Header, LedgerId, Seq};
 use serde_json::json;
 use state::{ProvenState, Unproven};
@@ -161,7 +162,8 @@ impl<'a> Source<'a> {
             let certificate = certificate.map_err(|error| Failure::io(&self.files.blocks, &error))?;
             let certified = certificate.map_or(Seq::ZERO, |certificate| certificate.height);
             backup.copy_blocks(&self.disk, certified.max(proven), |read| progress.at(read))?;
-            let is_running = matches!(self.files.open_state()?, OpenedState::InUse);
+            let is_running = has_running_node(&self.files.data)
+                || matches!(open_state(&self.files.data, self.ledger), Ok(OpenedState::InUse));
             if backup.tip() >= wanted || begun.elapsed() > limit || !is_running {
                 break;
             }
@@ -209,7 +211,7 @@ fn check_state(backup: &Path, trust: TrustRoot) -> Result<(LedgerFiles, TrustRoo
     };
     let files = LedgerFiles::find(backup)?;
     let trust = files.follow(trust)?;
-    let state = match files.open_state()? {
+    let state = match files.open_state(&trust)? {
         OpenedState::Open(state) => state,
         OpenedState::NotClosed => {
             let why = "the file is damaged, or the backup was interrupted";
@@ -218,7 +220,7 @@ fn check_state(backup: &Path, trust: TrustRoot) -> Result<(LedgerFiles, TrustRoo
         OpenedState::InUse => return Err(BackupError::InUse(backup.to_owned()).into()),
         OpenedState::Empty => return Err(BackupError::NoCheckpoint.into()),
     };
-    match state.proof().map_err(BackupError::from)? {
+    match state.proof() {
         Some(proof) => {
             let signed = trust.check_certificate(&proof.certificate);
             signed

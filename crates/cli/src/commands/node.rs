@@ -6,7 +6,7 @@ use crate::context::{Context, load_config};
 use crate::failure::{Failure, Result};
 use crate::guarded::reap_orphans;
 use crate::parent::die_with;
-use quorate_node::FileConfig;
+use quorate_node::{Downgrade, FileConfig};
 use quorate_types::ErrorCode;
 use serde_json::json;
 use std::io::IsTerminal;
@@ -28,6 +28,23 @@ pub(crate) fn init(context: &Context, file: &NodeFile, join: bool) -> Result {
     let dir = config.node.dir.display().to_string();
     let document = json!({ "schema": "quorate.node.init.v1", "dir": dir, "store": store.to_string() });
     context.output.data(&document, || format!("created {dir}"));
+    Ok(())
+}
+
+pub(crate) fn downgrade(context: &Context, file: &NodeFile) -> Result {
+    let config = config_of(context, file)?;
+    let dir = config.node.dir.display().to_string();
+    if let Downgrade::NewerRules(mark) = quorate_node::downgrade(&config)? {
+        let why = format!(
+            "this member has declared version {} of the rules, which no program of that format knows",
+            mark.version
+        );
+        return Err(Failure::input(format!("{dir} cannot go back to store format 1"), why)
+            .fix("keep this program, or a later one"));
+    }
+    let document = json!({ "schema": "quorate.node.downgrade.v1", "dir": dir, "format": 1 });
+    context.output.data(&document, || format!("{dir} has store format 1"));
+    context.output.note("next: start the older program; this one would migrate the directory again");
     Ok(())
 }
 

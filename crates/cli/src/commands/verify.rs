@@ -3,7 +3,9 @@
 
 mod compare;
 pub(crate) mod files;
+mod hashes;
 mod removed;
+mod replay;
 mod state;
 
 use crate::args::{Verify as Command, VerifyWhat};
@@ -11,8 +13,9 @@ use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::progress::Progress;
 use files::LedgerFiles;
+use hashes::OldHashes;
 use quorate_client::ErrorCode;
-use quorate_ledger::{LedgerError, Machine, UnknownRules, applications, genesis_header};
+use quorate_ledger::{LedgerError, UnknownRules, genesis_header};
 use quorate_proof::TrustRoot;
 use quorate_proof::chain::{
     Chain, ChainError, CheckedCertificate, CheckedContents, check_certificate, check_certificates,
@@ -22,6 +25,7 @@ use quorate_storage::RealDisk;
 use quorate_storage::blocks::audit::{AuditError, Tail, read_entries};
 use quorate_storage::blocks::{Base, Entry};
 use quorate_types::{Header, Seq};
+use replay::Replay;
 use serde_json::{Value, json};
 use state::FoundState;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -56,7 +60,7 @@ pub(super) fn audit<'t>(
     files: &LedgerFiles,
     (replay, jobs): (bool, Option<u8>),
 ) -> Result<(Verification<'t>, FoundState, Tail)> {
-    let state = FoundState::read(files)?;
+    let state = FoundState::read(files, trust)?;
     let progress = Progress::bytes(context.output, files.bytes());
     let base = files.base(trust)?;
     let mut verification = Verification::new(trust, files, base, &state, replay)?;
@@ -76,6 +80,8 @@ fn workers(jobs: Option<u8>) -> usize {
 enum Invalid {
     Chain(ChainError),
     File(AuditError),
+    /// A temporary file has failed.
+    Temporary(std::io::Error),
     /// This program does not know the rules by which the ledger executed a block.
     Rules(UnknownRules),
     /// The block files are valid up to the given height, but the stored state does not match them,
@@ -87,6 +93,7 @@ impl Invalid {
     fn failure(self, files: &LedgerFiles, chain: &Chain) -> Failure {
         let (good, why) = match self {
             Self::File(AuditError::Io(error)) => return Failure::io(&files.blocks, &error),
+            Self::Temporary(error) => return replay::failure(&error),
             Self::File(error) => (chain.height(), format!("{error}, after block {}", chain.height())),
             Self::Chain(error) => (error.height.previous(), error.to_string()),
             Self::Beside(height, why) => (height, why),
@@ -119,7 +126,7 @@ impl From<ChainError> for Invalid {
 /// A block-file entry with valid content and signatures. Its place in the chain is checked later.
 enum Checked {
     Block(Box<CheckedContents>),
-    Certificate(CheckedCertificate),
+    Certificate(Seq, CheckedCertificate),
 }
 
 /// Checks a batch of entries. Returns one result for each, in order.
@@ -137,9 +144,10 @@ fn check(trust: &TrustRoot, entries: &[AtByte<Entry>]) -> Vec<Result<Checked, Ch
         Entry::Block(_) => {
             contents.next().expect("each block must have a result").map(Box::new).map(Checked::Block)
         }
-        Entry::Certificate(_) => {
-            certificates.next().expect("each certificate must have a result").map(Checked::Certificate)
-        }
+        Entry::Certificate(certificate) => certificates
+            .next()
+            .expect("each certificate must have a result")
+            .map(|checked| Checked::Certificate(certificate.height, checked)),
     };
     entries.iter().map(result).collect()
 }
@@ -161,8 +169,9 @@ pub(super) fn unusable(error: LedgerError) -> Failure {
 pub(super) struct Verification<'t> {
     trust: &'t TrustRoot,
     chain: Chain,
+    old_hashes: OldHashes,
     /// With `--replay`, executes every block again.
-    machine: Option<Machine>,
+    replay: Option<Replay>,
     /// The header of the block to which the stored state belongs. `None` until that block has been
     /// read.
     state_header: Option<Header>,
@@ -194,12 +203,11 @@ impl<'t> Verification<'t> {
                 Failure::input(what, why).fix("leave --replay out, or use a replica that keeps all blocks")
             );
         }
-        let machine = || Machine::genesis(trust.genesis(), applications());
-        let machine = replay.then(machine).transpose().map_err(unusable)?;
+        let replay = replay.then(|| Replay::new(trust)).transpose()?;
         let state_height = state.summary.as_ref().map(|state| state.height);
         let start = base.map_or(genesis, |base| base.header);
         let state_header = Some(start).filter(|header| state_height == Some(header.height));
-        Ok(Self { trust, chain, machine, state_header, state_height })
+        Ok(Self { trust, chain, old_hashes: OldHashes::default(), replay, state_header, state_height })
     }
 
     /// Checks all block files. One thread reads the files, the workers check the entries, and the
@@ -236,7 +244,11 @@ impl<'t> Verification<'t> {
 
     fn take(&mut self, checked: Checked) -> Result<(), Invalid> {
         let contents = match checked {
-            Checked::Certificate(certificate) => return Ok(self.chain.certify(certificate)?),
+            Checked::Certificate(height, certificate) => {
+                let taken = self.old_hashes.get(self.chain.start(), height).map_err(Invalid::Temporary)?;
+                self.chain.certify_with(certificate, taken)?;
+                return self.old_hashes.take_from(&mut self.chain).map_err(Invalid::Temporary);
+            }
             Checked::Block(contents) => contents,
         };
         self.chain.link(&contents)?;
@@ -244,11 +256,9 @@ impl<'t> Verification<'t> {
         if self.state_height == Some(header.height) {
             self.state_header = Some(header.clone());
         }
-        if let Some(machine) = &mut self.machine {
-            machine.check_rules()?;
-            let executed = machine.execute(header.height, contents.batch().cloned());
-            machine.committed(header.height);
-            if executed.header != *header {
+        if let Some(replay) = &mut self.replay {
+            replay.machine.check_rules()?;
+            if !replay.gives(header, contents.batch().cloned()).map_err(Invalid::Temporary)? {
                 let why = format!("executing block {} again gives a different header", header.height);
                 return Err(Invalid::Beside(header.height.previous(), why));
             }
@@ -274,7 +284,7 @@ impl<'t> Verification<'t> {
         let (chain, totals) = (&self.chain, self.chain.totals());
         let (height, certified) = (chain.height(), chain.certified());
         let head = chain.hash_at(certified).expect("a certified block is in the chain").to_string();
-        let replayed = self.machine.as_ref().map(removed::in_machine);
+        let replayed = self.replay.as_ref().map(|replay| removed::in_machine(&replay.machine));
         let removed = replayed.or_else(|| Some(state.summary.as_ref()?.removed.clone()));
         let found = json!({
             "schema": "quorate.verify.v1",
@@ -291,7 +301,7 @@ impl<'t> Verification<'t> {
             "signers": self.signers(),
             "state": state.text,
             "removed_clients": removed.as_ref().map(|all| all.iter().map(removed::Removed::document).collect::<Vec<_>>()),
-            "replayed": self.machine.is_some(),
+            "replayed": self.replay.is_some(),
             "torn_bytes": tail.torn,
             "seconds": took.as_secs_f64(),
             "cpu_seconds": quorate_node::metrics::process_usage().0,
@@ -359,7 +369,7 @@ impl<'t> Verification<'t> {
         pass("roots", format!("{} transactions and their results", totals.transactions));
         pass("client signatures", format!("{} transactions", totals.transactions));
         pass("no transaction twice", format!("{} transactions", totals.transactions));
-        if self.machine.is_some() {
+        if self.replay.is_some() {
             pass("replay", "every block gives its header again".to_owned());
         }
         let state = found["state"].as_str().unwrap_or_default().to_owned();

@@ -1,6 +1,6 @@
 use super::*;
 use quorate_crypto::header_hash;
-use quorate_ledger::transfer::slices::slice_of;
+use quorate_ledger::transfer::slices::start_of;
 use quorate_ledger::{PartedState, StoredState, tree::Tree};
 use quorate_types::{CertificateKind, Epoch, LedgerId, StatePart};
 
@@ -25,15 +25,14 @@ impl Source {
     fn of(height: u64, changed: u32) -> Self {
         let value = |key: u32| vec![u8::from(key < changed); 200];
         let leaves: Vec<_> = (0..2_000u32).map(|key| (key.to_be_bytes().to_vec(), value(key))).collect();
-        let header = Header {
-            state_root: Tree::from_leaves(leaves.clone()).root(),
-            ..Header::for_tests(LedgerId([1; 32]), Seq::new(height))
-        };
+        let tree = Tree::from_leaves(leaves);
+        let header =
+            Header { state_root: tree.root(), ..Header::for_tests(LedgerId([1; 32]), Seq::new(height)) };
         let hash = header_hash(&header);
         let (epoch, kind) = (Epoch::ZERO, CertificateKind::Checkpoint);
         let certificate =
             BlockCertificate { epoch, height: header.height, header: hash, kind, signatures: Vec::new() };
-        let state = PartedState::new(StoredState { height: header.height, header_hash: hash, leaves });
+        let state = PartedState::new(StoredState { height: header.height, header_hash: hash, tree }).unwrap();
         Self { parts: StateParts { header, certificate, parts: state.parts().to_vec() }, state }
     }
 
@@ -46,7 +45,8 @@ impl Source {
             Message::Notice(Notice::Fetch(Fetch::StateLeaves { height, index }))
                 if *height == self.state.height() =>
             {
-                let leaves = self.state.leaves_of(*index as usize)?.clone();
+                let from = start_of(self.state.depth(), *index as usize);
+                let (_, leaves) = self.state.slice(&from, usize::MAX).unwrap()?;
                 Some(Message::StateLeaves(Box::new(StateLeaves { height: *height, index: *index, leaves })))
             }
             _ => None,
@@ -309,9 +309,7 @@ fn sliced(source: &Source, message: &Message) -> Option<Message> {
             Some(Message::StateLeaves(Box::new(StateLeaves::too_large(height, index))))
         }
         Message::Notice(Notice::Fetch(Fetch::StateSlice { height, index, from })) => {
-            let depth = source.parts.parts.len().trailing_zeros() as usize;
-            let part = source.state.leaves_of(index as usize)?.clone();
-            let (siblings, leaves) = slice_of(part, depth, &from, 10_000)?;
+            let (siblings, leaves) = source.state.slice(&from, 10_000).unwrap()?;
             Some(Message::StateSlice(Box::new(StateSlice { height, index, from, siblings, leaves })))
         }
         _ => source.answer(message),

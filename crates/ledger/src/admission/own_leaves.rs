@@ -1,6 +1,6 @@
 //! A copy of the ledger's own leaves for admission control.
 
-use crate::tree::{Leaves, Lookup, change};
+use crate::leaves::{Leaves, Lookup, change};
 use quorate_types::StateKey;
 use std::sync::Arc;
 

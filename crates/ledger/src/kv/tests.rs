@@ -36,7 +36,7 @@ fn put_get_and_delete_return_the_value_before() {
         [DONE_OLD, OperationOutput::Value(None)]
     );
     assert_eq!(outputs(&ledger.run((1, 0, 4), vec![delete("k")])), [DONE_NEW]);
-    assert_eq!(ledger.machine.state().kv_get(b"k"), None);
+    assert_eq!(ledger.snapshot().kv_get(b"k").unwrap(), None);
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn cas_compares_with_a_value_or_with_absence() {
     assert_eq!(present, failed(FailReason::CasMismatch, 0, &[value("b", 2, 0)]));
     let absent = ledger.run((1, 0, 4), vec![cas("none", Some(""), "c")]);
     assert_eq!(absent, failed(FailReason::CasMismatch, 0, &[OperationOutput::Value(None)]));
-    assert_eq!(ledger.machine.state().kv_get(b"k").unwrap().value, b"b");
+    assert_eq!(ledger.snapshot().kv_get(b"k").unwrap().unwrap().value, b"b");
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn appends_count_up_and_run_a_hash_over_the_entries() {
         let bytes = [b"quorate/topic/v1\0", &expected.0[..], &index, &sha256(entry).0].concat();
         expected = sha256(&bytes);
     }
-    let topic = ledger.machine.state().topic(b"t").unwrap();
+    let topic = ledger.snapshot().topic(b"t").unwrap().unwrap();
     assert_eq!((topic.length, topic.running_hash), (3, expected));
 }
 
@@ -97,15 +97,15 @@ fn all_operations_take_effect_or_none() {
     let mut ledger = Ledger::new();
     ledger.run((1, 0, 0), vec![put("k", "old"), append("t", "a")]);
     let held = |ledger: &Ledger| {
-        let state = ledger.machine.state();
-        (state.kv_get(b"k"), state.topic(b"t"))
+        let state = ledger.snapshot();
+        (state.kv_get(b"k").unwrap(), state.topic(b"t").unwrap())
     };
     let before = held(&ledger);
     let all = vec![put("k", "new"), put("l", "new"), delete("k"), append("t", "b"), cas("l", Some("x"), "y")];
     let result = ledger.run((1, 0, 1), all);
     assert_eq!(result, failed(FailReason::CasMismatch, 4, &[value("new", 2, 0)]));
     assert_eq!(held(&ledger), before);
-    assert_eq!(ledger.machine.state().kv_get(b"l"), None);
+    assert_eq!(ledger.snapshot().kv_get(b"l").unwrap(), None);
 }
 
 #[test]
@@ -296,16 +296,19 @@ fn a_key_is_absent_from_its_expiry_on() {
         outputs(&gone),
         [OperationOutput::Value(None), DONE_NEW, DONE_NEW, OperationOutput::Value(None)]
     );
-    assert_eq!((owes(&ledger), ledger.machine.state().kv_get(b"d")), (None, None));
-    let listed = ledger.machine.state().kv_list(b"", None, 2);
+    assert_eq!((owes(&ledger), ledger.snapshot().kv_get(b"d").unwrap()), (None, None));
+    let listed = ledger.snapshot().kv_page(b"", None, 2, true).unwrap().entries;
     assert_eq!(listed.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), [b"b", b"c"]);
     // Each write and each `expire` examines one expiry that is due. The expired key `d` leaves the
     // state, and the keys that were set again stay.
-    let leaf = |ledger: &Ledger| ledger.machine.state().get(&StateKey::Kv(b"d")).is_some();
+    let leaf = |ledger: &Ledger| ledger.snapshot().get(&StateKey::Kv(b"d")).unwrap().is_some();
     assert!(leaf(&ledger));
     assert_eq!(outputs(&at(&mut ledger, 20, 3, vec![expire("none", 1); 3])), [DONE_NEW; 3]);
     assert!(!leaf(&ledger));
-    assert!(ledger.machine.state().kv_get(b"b").is_some() && ledger.machine.state().kv_get(b"c").is_some());
+    assert!(
+        ledger.snapshot().kv_get(b"b").unwrap().is_some()
+            && ledger.snapshot().kv_get(b"c").unwrap().is_some()
+    );
     let never = at(&mut ledger, 21, 4, vec![expire("b", 0)]);
     assert_eq!(never, failed(FailReason::LimitExceeded, 0, &[]));
 }
@@ -320,18 +323,16 @@ fn postponed_expiries_leave_few_leaves() {
         let operations = vec![put("k", "x"), Operation::Expire { key: b"k".to_vec(), lasts_ms: 1_000 }];
         let transaction = ledger.transaction((1, 0, number), operations);
         ledger.block(start + 20 * number, vec![transaction]);
-        let state = ledger.machine.state();
+        let state = ledger.snapshot();
         let expiries =
-            state.tree().leaves().keys().filter(|key| key.starts_with(&[2, b'k', b'v', KV_EXPIRY]));
-        assert!(expiries.count() <= 12);
-        assert!(state.kv_get(b"k").is_some());
+            state.tree.keys(&[2, b'k', b'v', KV_EXPIRY], &[]).collect::<Result<Vec<_>, _>>().unwrap();
+        assert!((1..=12).contains(&expiries.len()));
+        assert!(state.kv_get(b"k").unwrap().is_some());
     }
 }
 
-/// Listing one page examines at most a few thousand leaves, so that a listing cannot block
-/// execution for long.
 #[test]
-fn expired_keys_are_examined_in_pages() {
+fn a_page_skips_thousands_of_expired_keys() {
     let mut ledger = Ledger::new();
     let start = ledger.time();
     let transactions = (0..10).map(|number| {
@@ -343,11 +344,10 @@ fn expired_keys_are_examined_in_pages() {
     ledger.run((1, 0, 10), vec![put("z", "x")]);
     let last = ledger.transaction((1, 0, 11), vec![get("z")]);
     ledger.block(start + 1_000, vec![last]);
-    let state = ledger.machine.state();
-    let page = state.kv_page(b"", None, 1);
-    assert!(page.entries.is_empty() && page.rest.is_some());
-    let listed = state.kv_list(b"", None, 1);
-    assert_eq!(listed.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), [b"z"]);
+    let state = ledger.snapshot();
+    let page = state.kv_page(b"", None, 1, true).unwrap();
+    assert!(!page.more);
+    assert_eq!(page.entries.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), [b"z"]);
 }
 
 fn expire_at_once(number: u64, key: u64) -> Operation {
@@ -356,7 +356,7 @@ fn expire_at_once(number: u64, key: u64) -> Operation {
 
 fn leases(ledger: &Ledger) -> usize {
     let prefix = StateKey::Lease(b"").to_bytes();
-    crate::tree::prefixed(ledger.machine.state().leaves(), &prefix, &[]).count()
+    ledger.snapshot().tree.keys(&prefix, &[]).collect::<Result<Vec<_>, _>>().unwrap().len()
 }
 
 /// If clients name each lease after a job, they never use a name again. So the state must not keep
@@ -404,8 +404,7 @@ fn a_block_examines_each_lease_once() {
         (2..6).map(|number| ledger.valid_until((1, 0, number), ledger.time() + 1_000, vec![put("k", "v")]));
     let all = all.collect();
     let block = ledger.block(ledger.time() + 1_000, all);
-    let place =
-        ledger.machine.state().get(&StateKey::Of(operation::APP, &[KV_LEASE_REVIEW])).map(<[u8]>::to_vec);
+    let place = ledger.snapshot().get(&StateKey::Of(operation::APP, &[KV_LEASE_REVIEW])).unwrap();
     assert_eq!(place.map(|place| Review::from_bytes(&place)), Some(Review::Ended(block.header.height.get())));
     assert_eq!(leases(&ledger), 0);
 }

@@ -1,12 +1,15 @@
+mod failures;
+
 use super::*;
 use crate::application::{Execution, TransactionContext};
-use crate::store::{Interruption, MemoryStateStore};
 use crate::testing::{CREATED, Ledger, VALIDITY, append, batch, genesis, get, key, outputs, program_of, put};
+use crate::tree::TreeSizes;
+use crate::tree::tests::{MemoryLog, all_leaves};
 use crate::{Admission, built_in_applications, genesis_header};
 use quorate_crypto::{genesis_ledger_id, members_hash};
 use quorate_types::{
-    Epoch, FailReason, Number, Operation, RegistryMode, SessionId, SignedTransaction, TransactionNonce,
-    TransactionResult, VoidReason, Wall,
+    Digest, Epoch, FailReason, Number, Operation, RegistryMode, SessionId, SignedTransaction,
+    TransactionNonce, TransactionResult, VoidReason, Wall,
 };
 
 fn void(reason: VoidReason) -> TransactionResult {
@@ -114,7 +117,7 @@ fn c1_times_are_inclusive_on_both_ends() {
 fn c1_only_registered_senders_use_numbers_unless_the_registry_is_open() {
     let mut ledger = Ledger::new();
     assert_eq!(ledger.run((99, 0, 0), vec![put("k", "v")]), void(VoidReason::Unregistered));
-    assert_eq!(ledger.machine.state().kv_get(b"k"), None);
+    assert_eq!(ledger.snapshot().kv_get(b"k").unwrap(), None);
     let open = quorate_types::Genesis { registry: RegistryMode::Open, ..genesis() };
     let mut ledger = Ledger::of(open, built_in_applications());
     assert!(ledger.run((99, 0, 0), vec![put("k", "v")]).is_outcome());
@@ -134,7 +137,7 @@ fn f4_a_second_inclusion_is_void_and_no_second_outcome() {
         [TransactionNonce { sender: key(1), session: SessionId::new(0), number: Number::new(5) }]
     );
     assert!(second.consumed.is_empty());
-    assert_eq!(ledger.machine.state().topic(b"t").unwrap().length, 1);
+    assert_eq!(ledger.snapshot().topic(b"t").unwrap().unwrap().length, 1);
 }
 
 /// F4: a void inclusion neither commits nor fails a transaction, so a later block may still commit
@@ -160,7 +163,7 @@ fn f15_the_other_transaction_with_a_used_number_never_takes_effect() {
     let admission = ledger.machine.state().admission_control().check(&mine.transaction, Wall(0));
     assert_eq!(admission, Admission::BelowLow);
     assert_eq!(ledger.block(ledger.time(), vec![mine]).results[0], void(VoidReason::NumberBelowWindow));
-    assert_eq!(ledger.machine.state().kv_get(b"k").unwrap().value, b"T'");
+    assert_eq!(ledger.snapshot().kv_get(b"k").unwrap().unwrap().value, b"T'");
 }
 
 #[test]
@@ -202,126 +205,122 @@ fn equal_batches_make_equal_ledgers_byte_for_byte() {
     let (mut one, mut two) = (Ledger::new(), Ledger::new());
     let batches = history(&one, 40);
     assert_eq!(play(&mut one.machine, &batches), play(&mut two.machine, &batches));
-    let leaves = |ledger: &Ledger| ledger.machine.state().leaves().clone();
+    let leaves = |ledger: &Ledger| all_leaves(&ledger.snapshot().tree);
     assert_eq!(leaves(&one), leaves(&two));
-    assert!(one.machine.state().topic(b"t").unwrap().length > 40);
+    assert!(one.snapshot().topic(b"t").unwrap().unwrap().length > 40);
+}
+
+/// Takes a checkpoint, and opens it with an empty cache as a restarted replica does.
+fn checkpoint(machine: &mut Machine, log: &MemoryLog, upto: u64) -> StoredState {
+    let stored = machine.take_checkpoint(Seq::new(upto)).unwrap().unwrap();
+    StoredState { tree: log.reopen(&stored.tree, TreeSizes::TINY), ..stored }
 }
 
 #[test]
-fn k1_a_commit_holds_the_state_of_exactly_its_height_while_later_blocks_execute() {
-    let mut ledger = Ledger::new();
-    let batches = history(&ledger, 20);
-    let hashes = play(&mut ledger.machine, &batches);
-    let mut store = MemoryStateStore::new();
-    assert_eq!(ledger.machine.commit_to(&mut store, Seq::new(21), None), Ok(false), "not executed yet");
-    for height in [8, 16] {
-        assert_eq!(ledger.machine.commit_to(&mut store, Seq::new(height), None), Ok(true));
-        assert_eq!(
-            ledger.machine.commit_to(&mut store, Seq::new(height), None),
-            Ok(false),
-            "already durable"
-        );
-        let mut fresh = Ledger::new();
-        play(&mut fresh.machine, &batches[..usize::try_from(height).unwrap()]);
-        let stored = store.load().unwrap().unwrap();
+fn k1_a_checkpoint_holds_the_state_of_exactly_its_height_while_later_blocks_execute() {
+    let log = MemoryLog::default();
+    let mut ledger = Ledger::in_log(&log);
+    let mut in_memory = Ledger::of(ledger.genesis.clone(), built_in_applications());
+    let batches = history(&ledger, 36);
+    play(&mut ledger.machine, &batches);
+    assert!(ledger.machine.take_checkpoint(Seq::new(7)).unwrap().is_none());
+    for (upto, height) in [(8, 8), (27, 24), (37, 32), (36, 36)] {
+        let stored = checkpoint(&mut ledger.machine, &log, upto);
+        play(&mut in_memory.machine, &batches[..usize::try_from(height).unwrap()]);
         assert_eq!(
             (stored.height, stored.header_hash),
-            (Seq::new(height), fresh.machine.state().header_hash())
+            (Seq::new(height), in_memory.machine.state().header_hash())
         );
-        assert_eq!(Tree::from_leaves(stored.leaves).root(), fresh.machine.state().root());
+        assert_eq!(Tree::from_leaves(all_leaves(&stored.tree)).root(), in_memory.machine.state().root());
+        let again = ledger.machine.take_checkpoint(Seq::new(upto)).unwrap();
+        assert_eq!(again.is_some(), upto == 36, "only the current state is available twice");
     }
-    assert_eq!(hashes.len(), 20);
+    assert!(in_memory.machine.take_checkpoint(Seq::new(36)).unwrap().is_none());
 }
 
 #[test]
 fn a_restored_machine_continues_like_the_original() {
-    let mut ledger = Ledger::new();
+    let log = MemoryLog::default();
+    let mut ledger = Ledger::in_log(&log);
     let batches = history(&ledger, 20);
-    let mut store = MemoryStateStore::new();
     play(&mut ledger.machine, &batches[..10]);
     let header = ledger.machine.execute(Seq::new(11), batches[10].clone()).header.clone();
-    ledger.machine.commit_to(&mut store, Seq::new(11), None).unwrap();
-    let stored = store.load().unwrap().unwrap();
+    let stored = checkpoint(&mut ledger.machine, &log, 11);
     let apps = built_in_applications;
     let mut restored = Machine::restore(&ledger.genesis, apps(), stored, &header).unwrap();
     assert_eq!(play(&mut restored, &batches), play(&mut ledger.machine, &batches));
-    assert!(restored.commit_to(&mut store, Seq::new(20), None).unwrap());
-    let rebuilt = Tree::from_leaves(store.load().unwrap().unwrap().leaves);
+    let last = checkpoint(&mut restored, &log, 20);
+    let rebuilt = Tree::from_leaves(all_leaves(&last.tree));
     assert_eq!(rebuilt.root(), ledger.machine.state().root());
 }
 
 /// Installing a state discards the changes of any blocks that were executed but not yet stored.
 #[test]
 fn t3_a_machine_continues_from_an_installed_state() {
-    let mut ledger = Ledger::new();
+    let log = MemoryLog::default();
+    let mut ledger = Ledger::in_log(&log);
     let batches = history(&ledger, 20);
-    let mut store = MemoryStateStore::new();
     play(&mut ledger.machine, &batches[..10]);
     let header = ledger.machine.execute(Seq::new(11), batches[10].clone()).header.clone();
-    ledger.machine.commit_to(&mut store, Seq::new(11), None).unwrap();
-    let stored = store.load().unwrap().unwrap();
-    let mut behind = Machine::genesis(&ledger.genesis, built_in_applications()).unwrap();
-    play(&mut behind, &batches[..3]);
+    let stored = checkpoint(&mut ledger.machine, &log, 11);
+    let mut behind = Ledger::in_log(&log).machine;
+    play(&mut behind, &batches[..9]);
     let shared = behind.shared_state();
     let wrong = Header { parent: Digest::ZERO, ..header.clone() };
     assert!(behind.install(stored.clone(), &wrong).is_err());
     assert_eq!(
         (behind.height(), shared.read().height()),
-        (Seq::new(3), Seq::new(3)),
+        (Seq::new(9), Seq::new(9)),
         "an error changes nothing"
     );
     behind.install(stored, &header).unwrap();
+    assert!(behind.take_checkpoint(Seq::new(8)).unwrap().is_none());
     assert_eq!((behind.height(), shared.read().height()), (Seq::new(11), Seq::new(11)));
     assert_eq!(behind.pending_work(), ledger.machine.pending_work());
     assert_eq!(play(&mut behind, &batches), play(&mut ledger.machine, &batches));
-    assert!(behind.commit_to(&mut store, Seq::new(20), None).unwrap());
-    assert_eq!(Tree::from_leaves(store.load().unwrap().unwrap().leaves).root(), behind.state().root());
+    let last = checkpoint(&mut behind, &log, 20);
+    assert_eq!(Tree::from_leaves(all_leaves(&last.tree)).root(), behind.state().root());
 }
 
 #[test]
 fn a_state_that_does_not_belong_to_its_header_is_refused() {
-    let mut ledger = Ledger::new();
-    let mut store = MemoryStateStore::new();
+    let log = MemoryLog::default();
+    let mut ledger = Ledger::in_log(&log);
     ledger.run((1, 0, 0), vec![put("k", "v")]);
     let signed = ledger.transaction((1, 0, 1), vec![put("k", "w")]);
     let header = ledger.block(ledger.time(), vec![signed]).header.clone();
-    ledger.machine.commit_to(&mut store, Seq::new(2), None).unwrap();
-    let good = store.load().unwrap().unwrap();
+    let good = checkpoint(&mut ledger.machine, &log, 2);
     let mismatch = Err(LedgerError::StateMismatch { height: good.height });
     let restore = |stored: StoredState, header: &Header| {
         Machine::restore(&ledger.genesis, built_in_applications(), stored, header)
             .map(|machine| machine.height())
     };
     assert_eq!(restore(good.clone(), &header), Ok(Seq::new(2)));
-    let mut changed = good.clone();
-    changed.leaves[0].1.push(0);
-    assert_eq!(restore(changed, &header), mismatch);
-    let mut missing = good.clone();
-    missing.leaves.pop();
-    assert_eq!(restore(missing, &header), mismatch);
+    let with = |leaves| StoredState { tree: Tree::from_leaves(leaves), ..good.clone() };
+    let mut changed = all_leaves(&good.tree);
+    changed[0].1.push(0);
+    assert_eq!(restore(with(changed), &header), mismatch);
+    let mut missing = all_leaves(&good.tree);
+    missing.pop();
+    assert_eq!(restore(with(missing), &header), mismatch);
     assert_eq!(restore(good.clone(), &Header { parent: Digest::ZERO, ..header.clone() }), mismatch);
     let other = quorate_types::Genesis { name: "other".to_owned(), ..ledger.genesis.clone() };
     assert!(Machine::restore(&other, built_in_applications(), good, &header).is_err());
 }
 
 #[test]
-fn an_interrupted_commit_leaves_the_old_state_or_the_new_one() {
-    for (interruption, height) in [(Interruption::Before, 1), (Interruption::After, 2)] {
-        let mut ledger = Ledger::new();
-        let mut store = MemoryStateStore::new();
-        ledger.run((1, 0, 0), vec![put("k", "1")]);
-        ledger.machine.commit_to(&mut store, Seq::new(1), None).unwrap();
-        ledger.run((1, 0, 1), vec![put("k", "2")]);
-        store.interrupt_next_commit(interruption);
-        assert!(ledger.machine.commit_to(&mut store, Seq::new(2), None).is_err());
-        assert_eq!(store.height(), Some(Seq::new(height)));
-        assert!(ledger.machine.changes_since_commit(Seq::new(2)).is_some(), "nothing is forgotten");
-        let expected = Tree::from_leaves(store.load().unwrap().unwrap().leaves);
-        let place = quorate_types::StateKey::Kv(b"k").to_bytes();
-        let stored =
-            quorate_types::operation::StoredValue::from_bytes(expected.get(&place).unwrap()).unwrap();
-        assert_eq!(stored.value, height.to_string().into_bytes());
-    }
+fn a_failed_checkpoint_leaves_the_old_state_and_fails_later_reads() {
+    let log = MemoryLog::default();
+    let mut ledger = Ledger::in_log(&log);
+    ledger.run((1, 0, 0), vec![put("k", "1")]);
+    let (old, old_leaves) = (checkpoint(&mut ledger.machine, &log, 1), all_leaves(&ledger.snapshot().tree));
+    ledger.run((1, 0, 1), vec![put("k", "2")]);
+    log.disk().full = true;
+    assert!(ledger.machine.take_checkpoint(Seq::new(2)).is_err());
+    assert_eq!(all_leaves(&old.tree), old_leaves);
+    log.disk().full = false;
+    // The process must stop. Until then, no reader may see a partly written tree.
+    assert!(ledger.snapshot().kv_get(b"k").is_err());
 }
 
 #[test]
@@ -408,7 +407,7 @@ fn another_application_runs_in_its_own_namespace_and_is_rolled_back() {
     assert_eq!(block.pending_work.obligation, Some(LedgerTime(110)));
     assert_eq!(ledger.machine.pending_work().obligation, Some(LedgerTime(110)));
     let place = [&[7][..], b"counter", &[3; 32]].concat();
-    assert_eq!(ledger.machine.state().tree().get(&place).map(AsRef::as_ref), Some(&[110][..]));
+    assert_eq!(ledger.snapshot().tree.get(&place).unwrap().as_deref(), Some(&[110][..]));
 }
 
 #[test]

@@ -1,6 +1,5 @@
 use super::*;
 use crate::program::first_rules;
-use crate::tree::change;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
@@ -29,11 +28,9 @@ proptest! {
         let neighbours: Changes = [vec![3, b'a', b'p'], vec![3, b'a', b'p', b'q'], vec![4]]
             .map(|key| (key, Some(Arc::from([1]))))
             .into();
-        let mut leaves = Leaves::new();
-        for (key, value) in neighbours.iter().chain(&in_namespace(&state)) {
-            change(&mut leaves, key, value.as_ref());
-        }
-        let mut block_state = BlockState::new(&leaves);
+        let leaves = Leaves::new();
+        let tree = Tree::default().changed(&neighbours).unwrap().changed(&in_namespace(&state)).unwrap();
+        let mut block_state = BlockState::new(&leaves, &tree);
         block_state.merge(in_namespace(&block));
         let mut namespace = Namespace::new(&block_state, "app", first_rules());
         let mut model = BTreeMap::new();
@@ -61,7 +58,8 @@ proptest! {
 #[test]
 fn writes_reach_the_block_only_when_they_are_merged() {
     let leaves = Leaves::new();
-    let mut block = BlockState::new(&leaves);
+    let tree = Tree::default();
+    let mut block = BlockState::new(&leaves, &tree);
     let mut namespace = Namespace::new(&block, "app", first_rules());
     namespace.put(b"k", vec![1]);
     let changes = namespace.into_changes();

@@ -65,8 +65,8 @@ fn what_a_transaction_wrote_before_the_panic_is_undone() {
         let signed = payload(&ledger, number, bytes);
         ledger.block(ledger.time(), vec![signed]);
     }
-    let state = ledger.machine.state();
-    assert_eq!(state.get(&StateKey::Of("careless", b"length")), Some(&[3][..]));
+    let state = ledger.snapshot();
+    assert_eq!(state.get(&StateKey::Of("careless", b"length")).unwrap().as_deref(), Some(&[3][..]));
 }
 
 #[test]

@@ -136,8 +136,8 @@ fn a_program_that_is_too_old_returns_an_error_and_changes_nothing() {
     let signed = ledger.transaction((1, 0, 0), vec![put("a", "1")]);
     let header = ledger.block(ledger.time(), vec![signed]).header.clone();
     let state = ledger.machine.state();
-    let leaves = state.leaves().iter().map(|(key, value)| (key.clone(), value.to_vec())).collect();
-    let stored = StoredState { height: state.height(), header_hash: state.header_hash(), leaves };
+    let tree = state.snapshot().tree;
+    let stored = StoredState { height: state.height(), header_hash: state.header_hash(), tree };
     let unknown = Machine::restore(&ledger.genesis, old(), stored.clone(), &header).unwrap_err();
     let why = "the ledger follows version 2 of its rules, and this program knows version 1 at most";
     assert_eq!(unknown.to_string(), why);

@@ -53,9 +53,8 @@ fn a_payload_gives_the_same_result_as_on_a_ledger() {
         assert_eq!(real.block(time, vec![signed]).results, [result], "{payload}");
     }
     for key in ["a", "b", "9999999", "5"] {
-        let state = real.machine.state();
-        let held = state.leaves().get(&StateKey::Of("echo", key.as_bytes()).to_bytes());
-        assert_eq!(test.get(key.as_bytes()).as_ref(), held, "{key}");
+        let held = real.snapshot().get(&StateKey::Of("echo", key.as_bytes())).unwrap();
+        assert_eq!(test.get(key.as_bytes()), held, "{key}");
         assert_eq!(held.is_some(), key == "a" || key == "5", "only committed payloads change the state");
     }
 }

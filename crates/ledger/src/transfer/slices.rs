@@ -7,9 +7,6 @@ use quorate_crypto::sparse::parts::subtree_hash;
 use quorate_crypto::sparse::{bit, key_hash, node_hash};
 use quorate_types::{Digest, StateSlice};
 
-/// The bytes that an encoded leaf takes besides its key and its value.
-pub const LEAF_OVERHEAD_BYTES: usize = 16;
-
 /// The lowest key hash that begins with `bits`.
 fn with_prefix(bits: impl Iterator<Item = bool>) -> Digest {
     let mut hash = Digest::ZERO;
@@ -52,31 +49,4 @@ pub(super) fn part_hash(depth: usize, slice: &StateSlice) -> Option<Digest> {
     };
     (distinct && inside)
         .then(|| (depth..bottom).zip(&slice.siblings).rfold(subtree_hash(bottom, &hashes), parent))
-}
-
-/// Cuts a slice out of the part at `depth` that covers `from` and consists of `leaves`. The slice
-/// is the largest subtree that begins at `from` and has at most `max_bytes` or at most one leaf.
-/// Returns its siblings and its leaves, or `None` if no subtree begins at `from`.
-pub fn slice_of(
-    mut leaves: PartLeaves,
-    depth: usize,
-    from: &Digest,
-    max_bytes: usize,
-) -> Option<(Vec<Digest>, PartLeaves)> {
-    let mut siblings = Vec::new();
-    loop {
-        let at = depth + siblings.len();
-        let bytes: usize =
-            leaves.iter().map(|(key, value)| key.len() + value.len() + LEAF_OVERHEAD_BYTES).sum();
-        // The tree has no nodes below a subtree with at most one leaf.
-        if leaves.len() <= 1 || (bytes <= max_bytes && begins_at(at, from)) {
-            return begins_at(at, from).then_some((siblings, leaves));
-        }
-        let (inside, beside) =
-            leaves.into_iter().partition(|(key, _)| bit(&key_hash(key), at) == bit(from, at));
-        let mut hashes = hashed(&beside);
-        hashes.sort_unstable();
-        siblings.push(subtree_hash(at + 1, &hashes));
-        leaves = inside;
-    }
 }

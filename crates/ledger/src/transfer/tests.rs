@@ -1,5 +1,6 @@
 use super::*;
 use crate::tree::Tree;
+use crate::tree::tests::all_leaves;
 use proptest::prelude::*;
 use quorate_crypto::header_hash;
 use quorate_types::LedgerId;
@@ -13,15 +14,20 @@ fn header(height: u64, root: Digest) -> Header {
 fn state(height: u64, keys: u32, changed: u32) -> (StoredState, Header) {
     let value = |key: u32| if key < changed { vec![1; 40] } else { key.to_be_bytes().to_vec() };
     let leaves: PartLeaves = (0..keys).map(|key| (key.to_be_bytes().to_vec(), value(key))).collect();
-    let header = header(height, Tree::from_leaves(leaves.clone()).root());
-    (StoredState { height: Seq::new(height), header_hash: header_hash(&header), leaves }, header)
+    let tree = Tree::from_leaves(leaves);
+    let header = header(height, tree.root());
+    (StoredState { height: Seq::new(height), header_hash: header_hash(&header), tree }, header)
+}
+
+fn leaves_of(source: &PartedState, index: usize) -> PartLeaves {
+    source.slice(&slices::start_of(source.depth(), index), usize::MAX).unwrap().unwrap().1
 }
 
 /// Adds all missing parts from `source`. Returns how many were missing.
 fn fetch(assembly: &mut Assembly, source: &PartedState) -> usize {
     let missing: Vec<usize> = assembly.missing().map(|(index, _)| index).collect();
     for index in &missing {
-        assembly.accept(*index, source.leaves_of(*index).unwrap()).unwrap();
+        assembly.accept(*index, &leaves_of(source, *index)).unwrap();
     }
     missing.len()
 }
@@ -30,7 +36,7 @@ proptest! {
     #[test]
     fn all_parts_complete_the_assembly(keys in 0u32..200, depth in 0usize..=7) {
         let (state, header) = state(9, keys, 0);
-        let source = PartedState::cut(state, depth);
+        let source = PartedState::cut(state, depth).unwrap();
         let mut assembly = Assembly::new(&header, source.parts().to_vec()).unwrap();
         fetch(&mut assembly, &source);
         let (held, all) = assembly.progress();
@@ -42,11 +48,11 @@ proptest! {
     #[test]
     fn changed_leaves_of_a_part_are_refused(keys in 2u32..100, depth in 0usize..=4, at in any::<prop::sample::Index>(), how in 0u8..5) {
         let (state, header) = state(9, keys, 0);
-        let source = PartedState::cut(state, depth);
+        let source = PartedState::cut(state, depth).unwrap();
         let mut assembly = Assembly::new(&header, source.parts().to_vec()).unwrap();
         let missing: Vec<usize> = assembly.missing().map(|(index, _)| index).collect();
         let index = *at.get(&missing);
-        let mut leaves = source.leaves_of(index).unwrap().clone();
+        let mut leaves = leaves_of(&source, index);
         match how {
             0 => leaves[0].1.push(0),
             1 => leaves[0].0.push(0),
@@ -63,9 +69,9 @@ proptest! {
 fn parts_of_another_state_are_refused() {
     let (one, header) = state(9, 50, 0);
     let (other, _) = state(9, 51, 0);
-    let parts = PartedState::cut(other, 3).parts().to_vec();
+    let parts = PartedState::cut(other, 3).unwrap().parts().to_vec();
     assert_eq!(Assembly::new(&header, parts).unwrap_err(), TransferError::OtherRoot);
-    let source = PartedState::cut(one, 3);
+    let source = PartedState::cut(one, 3).unwrap();
     let mut assembly = Assembly::new(&header, source.parts().to_vec()).unwrap();
     assert_eq!(assembly.accept(8, &Vec::new()), Err(TransferError::NoSuchPart(8)));
     assert!(!assembly.is_complete(), "all parts are missing");
@@ -77,16 +83,16 @@ fn parts_of_another_state_are_refused() {
 fn of_a_later_state_only_changed_parts_are_fetched() {
     let (first, first_header) = state(9, 4_000, 0);
     let (later, later_header) = state(18, 4_000, 3);
-    let source = PartedState::cut(first, 6);
+    let source = PartedState::cut(first, 6).unwrap();
     let mut assembly = Assembly::new(&first_header, source.parts().to_vec()).unwrap();
     assert_eq!(fetch(&mut assembly, &source), 64);
     let mut other_cut = assembly.clone();
-    let changed = PartedState::cut(later.clone(), 6);
+    let changed = PartedState::cut(later.clone(), 6).unwrap();
     assembly.retarget(&later_header, changed.parts().to_vec()).unwrap();
     assert!((1..=3).contains(&fetch(&mut assembly, &changed)));
     assert!(assembly.is_complete());
 
-    let finer = PartedState::cut(later, 8);
+    let finer = PartedState::cut(later, 8).unwrap();
     other_cut.retarget(&later_header, finer.parts().to_vec()).unwrap();
     assert_eq!(fetch(&mut other_cut, &finer), 256);
 }
@@ -94,7 +100,7 @@ fn of_a_later_state_only_changed_parts_are_fetched() {
 #[test]
 fn false_parts_of_a_later_state_change_nothing() {
     let (first, header) = state(9, 100, 0);
-    let source = PartedState::cut(first, 2);
+    let source = PartedState::cut(first, 2).unwrap();
     let mut assembly = Assembly::new(&header, source.parts().to_vec()).unwrap();
     fetch(&mut assembly, &source);
     let (_, later) = state(18, 100, 5);
@@ -113,8 +119,7 @@ fn a_large_state_is_cut_into_parts_of_about_equal_size() {
 }
 
 fn slice(source: &PartedState, (index, from): (usize, Digest), max_bytes: usize) -> Option<StateSlice> {
-    let depth = source.parts().len().trailing_zeros() as usize;
-    let (siblings, leaves) = slices::slice_of(source.leaves_of(index)?.clone(), depth, &from, max_bytes)?;
+    let (siblings, leaves) = source.slice(&from, max_bytes).unwrap()?;
     Some(StateSlice { height: source.height(), index: u32::try_from(index).unwrap(), from, siblings, leaves })
 }
 
@@ -123,7 +128,7 @@ fn slices_of_changing_sizes_yield_each_leaf_once() {
     let mut empty = 0;
     for (keys, depth) in [(1, 0), (2, 0), (5, 4), (300, 0), (300, 3)] {
         let (state, header) = state(9, keys, 0);
-        let source = PartedState::cut(state.clone(), depth);
+        let source = PartedState::cut(state.clone(), depth).unwrap();
         let mut assembly = Assembly::new(&header, source.parts().to_vec()).unwrap();
         let mut leaves = Vec::new();
         for max_bytes in [0, 0, 100, 0, 400].into_iter().cycle() {
@@ -136,7 +141,7 @@ fn slices_of_changing_sizes_yield_each_leaf_once() {
             leaves.extend(slice.leaves);
         }
         leaves.sort();
-        assert_eq!(leaves, state.leaves);
+        assert_eq!(leaves, all_leaves(&state.tree));
     }
     assert!(empty > 0, "no slice was an empty subtree");
 }
@@ -144,7 +149,7 @@ fn slices_of_changing_sizes_yield_each_leaf_once() {
 #[test]
 fn false_and_misplaced_slices_are_refused() {
     let (state, header) = state(9, 300, 0);
-    let source = PartedState::cut(state, 1);
+    let source = PartedState::cut(state, 1).unwrap();
     let mut assembly = Assembly::new(&header, source.parts().to_vec()).unwrap();
     let first = slice(&source, (0, Digest::ZERO), 500).unwrap();
     let lies: [fn(&mut StateSlice); 8] = [

@@ -1,7 +1,13 @@
+mod memory_log;
+mod paged;
+
+pub(crate) use memory_log::MemoryLog;
+
 use super::*;
 use proptest::prelude::*;
 use quorate_crypto::sha256;
 use quorate_crypto::sparse::Terminal;
+use std::collections::BTreeMap;
 
 /// The root as `docs/formats.md` defines it, computed from the sorted pairs of key hash and value
 /// hash.
@@ -42,9 +48,11 @@ fn changes_to(model: &BTreeMap<Vec<u8>, Vec<u8>>) -> Changes {
 }
 
 fn tree_of(block: &Changes) -> Tree {
-    let mut tree = Tree::default();
-    tree.apply(block);
-    tree
+    Tree::default().changed(block).unwrap()
+}
+
+pub(crate) fn all_leaves(tree: &Tree) -> Vec<Leaf> {
+    tree.leaves(&[], &[]).map(Result::unwrap).collect()
 }
 
 /// Generates one of a few short keys, so that several blocks often change the same key.
@@ -64,20 +72,19 @@ proptest! {
         let mut tree = Tree::default();
         for block in &blocks {
             let block = changes(block);
-            tree.apply(&block);
+            tree = tree.changed(&block).unwrap();
             for (key, value) in block {
                 match value {
                     Some(value) => model.insert(key, value.to_vec()),
                     None => model.remove(&key),
                 };
             }
-            let held: BTreeMap<_, _> = tree.leaves().iter().map(|(key, value)| (key.clone(), value.to_vec())).collect();
+            let held: BTreeMap<_, _> = all_leaves(&tree).into_iter().collect();
             prop_assert_eq!(&held, &model);
             prop_assert_eq!(tree.root(), naive_root_of(&model));
             // The tree does not keep nodes that were replaced or removed.
-            let (leaves, inner) = tree.hashed.kept();
-            prop_assert_eq!(leaves, model.len());
-            prop_assert_eq!(inner, tree_of(&changes_to(&model)).hashed.kept().1);
+            prop_assert_eq!(tree.key_count(), model.len() as u64);
+            prop_assert_eq!(tree.merkle.link.memory(), tree_of(&changes_to(&model)).merkle.link.memory());
         }
     }
 
@@ -86,8 +93,8 @@ proptest! {
         let block = changes(&block);
         let tree = tree_of(&block);
         let model: BTreeMap<_, _> = block.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
-        prop_assert_eq!(tree.get(&from), model.get(&from));
-        let found: Vec<_> = prefixed(tree.leaves(), &prefix, &from).map(|(key, _)| key.to_vec()).collect();
+        prop_assert_eq!(tree.get(&from).unwrap(), model.get(&from).cloned());
+        let found: Vec<_> = tree.keys(&prefix, &from).map(Result::unwrap).collect();
         let expected = model.keys().filter(|key| key.starts_with(&prefix) && **key >= from);
         prop_assert_eq!(found, expected.cloned().collect::<Vec<_>>());
     }
@@ -95,8 +102,9 @@ proptest! {
     #[test]
     fn x5_presence_and_absence_are_proven(block in any_block(), key in any_key()) {
         let tree = tree_of(&changes(&block));
-        let path = tree.prove(&key);
-        let value = tree.get(&key).map(AsRef::as_ref);
+        let path = tree.prove(&key).unwrap();
+        let value = tree.get(&key).unwrap();
+        let value = value.as_deref();
         prop_assert!(path.verify(&tree.root(), &key, value));
         let other: &[u8] = b"another value";
         prop_assert!(!path.verify(&tree.root(), &key, Some(other)));
@@ -107,10 +115,10 @@ proptest! {
 #[test]
 fn an_empty_state_has_the_empty_root_and_one_leaf_is_its_own_root() {
     assert_eq!(Tree::default().root(), Digest([0; 32]));
-    assert!(Tree::default().prove(b"k").verify(&Digest([0; 32]), b"k", None));
+    assert!(Tree::default().prove(b"k").unwrap().verify(&Digest([0; 32]), b"k", None));
     let mut one = Tree::from_leaves([(b"k".to_vec(), b"v".to_vec())]);
     assert_eq!(one.root(), naive_root_of(&[(b"k".to_vec(), b"v".to_vec())].into()));
-    one.apply(&changes(&[(b"k".to_vec(), None)]));
+    one = one.changed(&changes(&[(b"k".to_vec(), None)])).unwrap();
     assert_eq!(one.root(), Digest([0; 32]));
 }
 
@@ -120,7 +128,7 @@ fn x5_a_tampered_proof_does_not_verify() {
     let root = tree.root();
     let (present, absent) = (7u32.to_be_bytes(), 1_000u32.to_be_bytes());
     for (key, value) in [(&present, Some(&[7u8][..])), (&absent, None)] {
-        let path = tree.prove(key);
+        let path = tree.prove(key).unwrap();
         assert!(path.verify(&root, key, value));
         assert!(!path.verify(&root, &8u32.to_be_bytes(), value), "the proof is for another key");
         assert!(!path.verify(&Digest([1; 32]), key, value), "the proof is for another root");
@@ -145,7 +153,7 @@ fn x5_a_tampered_proof_does_not_verify() {
 fn x5_another_leaf_proves_absence_only_where_the_key_would_stand() {
     let tree = tree(200);
     let wanted = 1_000u32.to_be_bytes();
-    let stranger = (0..200u32).map(|key| tree.prove(&key.to_be_bytes())).find(|path| {
+    let stranger = (0..200u32).map(|key| tree.prove(&key.to_be_bytes()).unwrap()).find(|path| {
         let Terminal::Leaf { key_hash: other, .. } = &path.terminal else { return false };
         other.0[0] >> 7 != key_hash(&wanted).0[0] >> 7
     });
@@ -154,7 +162,7 @@ fn x5_another_leaf_proves_absence_only_where_the_key_would_stand() {
 
 #[test]
 fn a_proof_of_any_length_is_checked_without_panic() {
-    let mut path = tree(3).prove(b"k");
+    let mut path = tree(3).prove(b"k").unwrap();
     for len in [255, 256, 257, 100_000] {
         path.siblings = vec![Digest([9; 32]); len];
         assert!(!path.verify(&Digest([0; 32]), b"k", None));
@@ -163,23 +171,17 @@ fn a_proof_of_any_length_is_checked_without_panic() {
 
 #[test]
 fn hashes_that_differ_only_in_the_last_bit_are_at_depth_256() {
-    let change = |key_hash, value: Option<u8>| hashed::Change {
-        key_hash,
-        value_hash: value.map(|value| sha256(&[value])),
-    };
     let (low, mut high) = (Digest([0; 32]), Digest([0; 32]));
     high.0[31] = 1;
     let expected = naive_root(0, &[(low, sha256(&[0])), (high, sha256(&[1]))]);
-    let mut together = hashed::Tree::default();
-    together.apply(&[change(low, Some(0)), change(high, Some(1))]);
-    let mut in_turn = hashed::Tree::default();
-    in_turn.apply(&[change(high, Some(1))]);
-    in_turn.apply(&[change(low, Some(0))]);
-    for tree in [&together, &in_turn] {
-        assert_eq!(tree.root(), expected);
-        assert_eq!(tree.prove(&low).siblings.len(), 256);
+    // No known keys have these hashes, so the test builds the subtree directly.
+    for row_leaves in [1, 2] {
+        let sizes = TreeSizes { row_leaves, ..TreeSizes::TINY };
+        let subtree = Subtree::built(&sizes, 0, &[(low, (b"low", &[0])), (high, (b"high", &[1]))]);
+        assert_eq!(subtree.hash, expected);
+        if row_leaves == 1 {
+            let pages = Pages::default();
+            assert_eq!(subtree.prove(&pages, &low).unwrap().siblings.len(), 256);
+        }
     }
-    together.apply(&[change(high, None)]);
-    assert!(together.prove(&low).siblings.is_empty(), "a subtree with one leaf is that leaf");
-    assert_eq!(together.kept(), (1, 0));
 }

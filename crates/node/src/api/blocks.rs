@@ -2,7 +2,7 @@
 //! is certified.
 
 use crate::api::access_log;
-use crate::api::service::{Service, with_store};
+use crate::api::service::{Service, with_blocks};
 use crate::pipeline::shared::Shared;
 use quorate_api::{certificate_to, header_to, transaction_to, v1};
 use quorate_crypto::{header_hash, transaction_id};
@@ -21,7 +21,7 @@ impl Service {
     pub(crate) fn get_block(&self, asked: v1::GetBlockRequest) -> Result<v1::Block, Status> {
         access_log::reads(|| json!({ "block": asked.height }));
         let height = match asked.height {
-            0 => with_store(&self.shared.blocks, |blocks| Ok::<_, std::io::Error>(blocks.tip()))?,
+            0 => with_blocks(&self.shared, |blocks| Ok(blocks.tip()))?,
             height => Seq::new(height),
         };
         match stored(&self.shared, height, asked.without_outputs)? {
@@ -33,7 +33,7 @@ impl Service {
 
     /// The height of the first block that this node has.
     pub(crate) fn first_block(&self) -> Result<Seq, Status> {
-        with_store(&self.shared.blocks, |blocks| Ok::<_, std::io::Error>(blocks.first()))
+        with_blocks(&self.shared, |blocks| Ok(blocks.first()))
     }
 
     /// The error message for a missing block at `height`. The message also says which blocks this
@@ -76,7 +76,7 @@ impl Service {
 /// The error message for a missing block at `height`. The message also says which blocks this node
 /// has.
 fn lacks(shared: &Shared, height: Seq) -> String {
-    let first = with_store(&shared.blocks, |blocks| Ok::<_, std::io::Error>(blocks.first()));
+    let first = with_blocks(shared, |blocks| Ok(blocks.first()));
     let first = first.map_or_else(|_| String::new(), |first| format!("; it has the blocks from {first} on"));
     format!("this node has removed block {height}, or joined later: ask another node{first}")
 }
@@ -105,8 +105,8 @@ async fn send_all(
 
 /// The block at `height`, if this node has it. Includes the block's certificate, if there is one.
 fn stored(shared: &Shared, height: Seq, without_outputs: bool) -> Result<Option<v1::Block>, Status> {
-    let Some(stored) = with_store(&shared.blocks, |blocks| blocks.block(height))? else { return Ok(None) };
-    let certificate = with_store(&shared.blocks, |blocks| blocks.certificate(height))?;
+    let Some(stored) = with_blocks(shared, |blocks| blocks.block(height))? else { return Ok(None) };
+    let certificate = with_blocks(shared, |blocks| blocks.certificate(height))?;
     let header = &stored.block.header;
     let transactions = stored.block.batch.iter().flat_map(|batch| &batch.transactions);
     let txs = transactions.zip(stored.results).map(|(signed, result)| {

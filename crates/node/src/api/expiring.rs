@@ -1,13 +1,13 @@
 //! Finds the keys that will expire, for clients that report expiries.
 
 use quorate_api::v1::{KvEntry, read_local_request::KvExpiring};
-use quorate_ledger::State;
+use quorate_ledger::Snapshot;
 use quorate_types::operation::{self, StoredValue};
 use quorate_types::state::KV_EXPIRY;
 use quorate_types::{LedgerTime, StateKey};
+use std::io;
 
-/// How many expiry records the node examines for one answer. The limit is low, since the scan
-/// blocks execution.
+/// How many expiry records the node examines for one answer.
 const EXAMINED: usize = 4_096;
 /// The length of the timestamp in an expiry record. In the state, each record consists of the
 /// timestamp followed by the key that expires.
@@ -19,47 +19,59 @@ const TIME_BYTES: usize = 8;
 /// When a client changes the time at which a key expires, the old expiry record stays in the state.
 /// So one key may have several records, of which only one is in effect (see `counting_expiry`). The
 /// times in the records are rounded up.
-pub(crate) fn expiring(state: &State, asked: &KvExpiring, limit: usize) -> (Vec<KvEntry>, Vec<u8>) {
+pub(crate) fn expiring(
+    state: &Snapshot,
+    asked: &KvExpiring,
+    limit: usize,
+) -> io::Result<(Vec<KvEntry>, Vec<u8>)> {
     let kind = StateKey::Of(operation::APP, &[KV_EXPIRY]).to_bytes();
     // The zero byte makes the range begin just after `asked.after`. If `asked.after` is empty, the
     // range leaves out the leaf whose key is only `kind`, since that leaf is not an expiry record.
     let from = [&kind[..], &asked.after, &[0]].concat();
-    let leaves = state.tree().leaves().range(from..).map(|(leaf, _)| leaf.as_slice());
-    let expiries = leaves.map_while(|leaf| leaf.strip_prefix(&kind[..]));
     let mut entries = Vec::new();
-    for (examined, expiry) in (1..).zip(expiries) {
-        entries.extend(entry(state, expiry, &asked.prefix));
+    for (examined, key) in (1..).zip(state.tree.keys(&kind, &from)) {
+        let expiry = &key?[kind.len()..];
+        entries.extend(entry(state, expiry, &asked.prefix)?);
         if examined == EXAMINED || entries.len() == limit {
-            return (entries, expiry.to_vec());
+            return Ok((entries, expiry.to_vec()));
         }
     }
-    (entries, Vec::new())
+    Ok((entries, Vec::new()))
 }
 
 /// The entry for the key in the record `expiry`. `None` if the key does not begin with `prefix`, or
 /// if the record is not in effect.
-fn entry(state: &State, expiry: &[u8], prefix: &[u8]) -> Option<KvEntry> {
-    let (due, key) = expiry.split_at_checked(TIME_BYTES)?;
-    if !key.starts_with(prefix) {
-        return None;
-    }
-    let stored = StoredValue::from_bytes(state.get(&StateKey::Kv(key))?).ok()?;
-    let expires = stored.expires?;
-    let (value, index, expires_ms) = (Vec::new(), stored.index, Some(expires.0));
-    let counts = counting_expiry(state, key, expires).is_some_and(|counts| counts == due);
-    counts.then(|| KvEntry { key: key.to_vec(), value, height: stored.height, index, expires_ms })
+fn entry(state: &Snapshot, expiry: &[u8], prefix: &[u8]) -> io::Result<Option<KvEntry>> {
+    let record = expiry.split_at_checked(TIME_BYTES).filter(|(_, key)| key.starts_with(prefix));
+    let Some((due, key)) = record else { return Ok(None) };
+    let stored = state.get(&StateKey::Kv(key))?.and_then(|leaf| StoredValue::from_bytes(&leaf).ok());
+    let Some(StoredValue { height, index, expires: Some(expires), .. }) = stored else { return Ok(None) };
+    let counts = counting_expiry(state, key, expires)?.is_some_and(|counts| counts == due);
+    Ok(counts.then(|| KvEntry {
+        key: key.to_vec(),
+        value: Vec::new(),
+        height,
+        index,
+        expires_ms: Some(expires.0),
+    }))
 }
 
 /// Finds the expiry record that is in effect for `key`, and returns the time in that record. The
 /// returned time is `expires`, rounded up to a multiple of some power of two. If several records of
 /// `key` have such a time, the earliest one is in effect.
-fn counting_expiry(state: &State, key: &[u8], expires: LedgerTime) -> Option<[u8; TIME_BYTES]> {
+fn counting_expiry(
+    state: &Snapshot,
+    key: &[u8],
+    expires: LedgerTime,
+) -> io::Result<Option<[u8; TIME_BYTES]>> {
     let steps = (0..u64::BITS).map(|bit| 1_u64 << bit);
-    let mut times = steps.map(|step| expires.0.div_ceil(step).saturating_mul(step).to_be_bytes());
-    times.find(|time| {
-        let expiry = [&[KV_EXPIRY][..], time, key].concat();
-        state.get(&StateKey::Of(operation::APP, &expiry)).is_some()
-    })
+    for time in steps.map(|step| expires.0.div_ceil(step).saturating_mul(step).to_be_bytes()) {
+        let expiry = [&[KV_EXPIRY][..], &time, key].concat();
+        if state.get(&StateKey::Of(operation::APP, &expiry))?.is_some() {
+            return Ok(Some(time));
+        }
+    }
+    Ok(None)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Outcomes of transactions, with the receipts that prove them.
 
 use crate::api::access_log;
-use crate::api::service::{Service, with_store};
+use crate::api::service::{Service, with_blocks};
 use crate::api::submit::MAX_WAIT;
 use quorate_api::{receipt_to, v1};
 use quorate_crypto::{HashedTransaction, MerkleTree};
@@ -68,7 +68,7 @@ impl Service {
         let id = request.txid[..].try_into().map(TransactionId);
         let id = id.map_err(|_| Status::invalid_argument("txid must have 32 bytes"))?;
         access_log::reads(|| json!({ "transaction": id.to_string() }));
-        let place = with_store(&self.shared.state_store, |store| store.transaction(&id))?;
+        let place = self.look_up(|found| found.transaction(&id))?;
         if let Some((height, index)) = place {
             if let Some(receipt) = self.receipt_at(height, index)? {
                 let result = Some(v1::outcome::Result::Receipt(receipt_to(&receipt)));
@@ -80,22 +80,30 @@ impl Service {
         }
         let wait_ms = request.wait_ms.max(MIN_OUTCOME_WAIT_MS);
         let wait = Duration::from_millis(u64::from(wait_ms)).min(MAX_WAIT);
-        Ok(self.wait_for(id, wait).await)
+        let mut outcome = self.wait_for(id, wait).await;
+        // The index forgets removed blocks. A refusal would be wrong, since the transaction may
+        // just as well be pending.
+        if let Some(v1::outcome::Result::Unknown(unknown)) = &mut outcome.result
+            && place.is_none()
+            && self.is_pruned(Seq::new(1))
+        {
+            unknown.why += &format!(", or this replica has removed its block ({})", ErrorCode::Pruned.code());
+        }
+        Ok(outcome)
     }
 
     /// Whether the block at `height` is too old for this replica: the replica has pruned the block,
     /// or skipped it in a state transfer.
     pub(crate) fn is_pruned(&self, height: Seq) -> bool {
-        with_store(&self.shared.blocks, |blocks| Ok::<_, std::io::Error>(blocks.first()))
-            .is_ok_and(|first| height < first)
+        with_blocks(&self.shared, |blocks| Ok(blocks.first())).is_ok_and(|first| height < first)
     }
 
     /// The receipt of a transaction, if this replica has the block and a certificate that proves
     /// the block.
     pub(crate) fn receipt_at(&self, height: Seq, index: u32) -> Result<Option<Receipt>, Status> {
         let most_links = self.shared.trust.genesis().parameters.most_links();
-        let stored = with_store(&self.shared.blocks, |blocks| blocks.block(height))?;
-        let proof = with_store(&self.shared.blocks, |blocks| blocks.proof(height, most_links))?;
+        let stored = with_blocks(&self.shared, |blocks| blocks.block(height))?;
+        let proof = with_blocks(&self.shared, |blocks| blocks.proof(height, most_links))?;
         Ok(stored.zip(proof).and_then(|(stored, proof)| stored_receipt(&stored, index, proof)))
     }
 }

@@ -1,10 +1,9 @@
 //! Reads entries of the state for clients, with proofs that a quorum has signed that state (X5).
 
 use crate::api::access_log;
-use crate::api::service::{Service, with_store};
-use crate::api::status::QUARANTINED;
+use crate::api::service::{Service, with_blocks};
 use quorate_api::{proven_state_to, v1};
-use quorate_pbft::Phase;
+use quorate_ledger::Snapshot;
 use quorate_proof::{ProvenLeaf, ProvenState};
 use quorate_types::Seq;
 use std::time::Duration;
@@ -39,17 +38,12 @@ impl Service {
                 "this replica's last block, {height}, is older than the request allows"
             )));
         }
-        if self.shared.status().phase == Phase::Halted {
-            return Err(Status::unavailable(QUARANTINED));
-        }
-        let (height, leaves) = {
-            let state = self.shared.state.read();
-            let leaf = |key: &Vec<u8>| {
-                let value = state.tree().get(key).map(|value| value.to_vec());
-                ProvenLeaf { value, path: state.tree().prove(key) }
-            };
-            (state.height(), asked.keys.iter().map(leaf).collect())
+        self.check_readable()?;
+        let Snapshot { height, tree, .. } = self.shared.state.snapshot();
+        let leaf = move |key: &Vec<u8>| {
+            Ok(ProvenLeaf { value: tree.get(key)?.map(|value| value.to_vec()), path: tree.prove(key)? })
         };
+        let leaves = self.shared.or_stop(asked.keys.iter().map(leaf).collect());
         if height == Seq::ZERO {
             return Err(Status::failed_precondition(
                 "no block is committed yet, and the state of the genesis has no signatures",
@@ -75,9 +69,9 @@ impl Service {
     async fn proven(&self, height: Seq, leaves: Vec<ProvenLeaf>) -> Result<ProvenState, Status> {
         let most_links = self.shared.trust.genesis().parameters.most_links();
         loop {
-            let found = with_store(&self.shared.blocks, |blocks| {
+            let found = with_blocks(&self.shared, |blocks| {
                 let proof = blocks.proof(height, most_links)?;
-                Ok::<_, std::io::Error>(blocks.header(height)?.zip(proof))
+                Ok(blocks.header(height)?.zip(proof))
             })?;
             if let Some((header, (links, certificate))) = found {
                 return Ok(ProvenState { header, links, certificate, leaves });

@@ -6,12 +6,19 @@ use crate::api::service::Service;
 use crate::api::status::QUARANTINED;
 use quorate_api::v1;
 use quorate_api::v1::read_local_request::{KvKeys, KvList, Query, TopicList, TopicPage, TopicRead};
-use quorate_ledger::State;
+use quorate_ledger::Snapshot;
 use quorate_pbft::Phase;
 use quorate_types::operation::StoredValue;
-use quorate_types::{PublicKey, SessionId, limits};
+use quorate_types::{PublicKey, SessionId, SessionLeaf, StateKey, limits};
 use serde_json::{Value, json};
+use std::io;
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::Semaphore;
 use tonic::Status;
+
+/// A list reads many pages from disk. This many lists at a time get threads of their own, so that
+/// the tasks of the network do not wait for them.
+static LONG_READS: Semaphore = Semaphore::const_new(16);
 
 /// The maximum number of entries in an answer, given the request's `limit`. A `limit` of zero asks
 /// for as many as the node allows.
@@ -25,51 +32,62 @@ pub(crate) fn max_entries(limit: u32) -> usize {
 impl Service {
     pub(crate) fn read_local(&self, request: v1::ReadLocalRequest) -> Result<v1::ReadLocalResponse, Status> {
         access_log::reads(|| query_text(request.query.as_ref()));
-        if self.shared.status().phase == Phase::Halted {
-            return Err(Status::unavailable(QUARANTINED));
+        let is_short = matches!(request.query, Some(Query::KvGet(_) | Query::Topic(_) | Query::Session(_)));
+        let has_workers =
+            Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
+        match LONG_READS.try_acquire() {
+            Ok(_permit) if has_workers && !is_short => {
+                tokio::task::block_in_place(|| self.read_snapshot(request))
+            }
+            _ => self.read_snapshot(request),
         }
-        let state = self.shared.state.read();
+    }
+
+    fn read_snapshot(&self, request: v1::ReadLocalRequest) -> Result<v1::ReadLocalResponse, Status> {
+        self.check_readable()?;
+        let (shared, state) = (&self.shared, self.shared.state.snapshot());
         let mut response = v1::ReadLocalResponse {
-            height: state.height().get(),
-            block_time_ms: state.time().0,
+            height: state.height.get(),
+            block_time_ms: state.time.0,
             silent_ms: self.shared.silence_ms(),
             asked_ms: request.asked_ms,
             ..v1::ReadLocalResponse::default()
         };
         match request.query {
             Some(Query::KvGet(key)) => {
-                response.entries =
-                    state.kv_get(&key).map(|stored| kv_entry((key, stored))).into_iter().collect();
+                response.entries = shared
+                    .or_stop(state.kv_get(&key))
+                    .map(|stored| kv_entry((key, stored)))
+                    .into_iter()
+                    .collect();
             }
             Some(Query::KvList(KvList { prefix, after, limit })) => {
-                drop(state);
                 let asked = KvKeys { prefix, after, limit };
-                (response.entries, response.more) = self.kv_page(&asked, max_entries(limit), true);
+                (response.entries, response.more) = shared.or_stop(kv_page(&state, &asked, true));
             }
             Some(Query::KvKeys(asked)) => {
-                drop(state);
-                (response.entries, response.more) = self.kv_page(&asked, max_entries(asked.limit), false);
+                (response.entries, response.more) = shared.or_stop(kv_page(&state, &asked, false));
             }
             Some(Query::KvExpiring(asked)) => {
-                (response.entries, response.next) = expiring(&state, &asked, max_entries(asked.limit));
+                (response.entries, response.next) =
+                    shared.or_stop(expiring(&state, &asked, max_entries(asked.limit)));
                 response.more = Some(!response.next.is_empty());
             }
             Some(Query::Topic(topic)) => {
-                let found = state.topic(&topic);
+                let found = shared.or_stop(state.topic(&topic));
                 response.topics = found.map(|leaf| topic_info(topic, leaf)).into_iter().collect();
             }
             Some(Query::TopicList(TopicList { prefix, limit })) => {
                 let asked = TopicPage { prefix, after: Vec::new(), limit };
-                (response.topics, response.more) = topic_page(&state, &asked, max_entries(limit));
+                (response.topics, response.more) =
+                    shared.or_stop(topic_page(&state, &asked, max_entries(limit)));
             }
             Some(Query::TopicPage(asked)) => {
-                (response.topics, response.more) = topic_page(&state, &asked, max_entries(asked.limit));
+                (response.topics, response.more) =
+                    shared.or_stop(topic_page(&state, &asked, max_entries(asked.limit)));
             }
             Some(Query::TopicRead(read)) => {
-                let (leaf, height) = (state.topic(&read.topic), state.height());
-                // Execution waits while this function holds the lock on the state. Reading blocks
-                // from disk is slow, so release the lock first.
-                drop(state);
+                let (leaf, height) = (shared.or_stop(state.topic(&read.topic)), state.height);
                 response.more = Some(false);
                 if let Some(leaf) = leaf {
                     let length = leaf.length;
@@ -83,7 +101,9 @@ impl Service {
             Some(Query::Session(query)) => {
                 let sender = query.sender[..].try_into().map(PublicKey);
                 let sender = sender.map_err(|_| Status::invalid_argument("sender must have 32 bytes"))?;
-                let held = state.session(sender, SessionId::new(query.session));
+                let leaf =
+                    shared.or_stop(state.get(&StateKey::Session(sender, SessionId::new(query.session))));
+                let held = leaf.and_then(|leaf| SessionLeaf::from_bytes(&leaf).ok());
                 response.session =
                     Some(v1::Session { exists: held.is_some(), low: held.map_or(0, |leaf| leaf.low.get()) });
             }
@@ -92,49 +112,27 @@ impl Service {
         Ok(response)
     }
 
-    /// Returns as many keys as fit into an answer, up to `limit`, and whether more keys remain.
-    fn kv_page(&self, asked: &KvKeys, limit: usize, with_values: bool) -> (Vec<v1::KvEntry>, Option<bool>) {
-        let entries = self.kv_entries(asked, limit, with_values);
-        let more = entries.last().is_some_and(|last| self.has_key_after(&asked.prefix, &last.key));
-        (entries, Some(more))
-    }
-
-    /// Reads the state in several pages, so that execution can continue between pages. The entries
-    /// can therefore come from different blocks.
-    fn kv_entries(&self, asked: &KvKeys, limit: usize, with_values: bool) -> Vec<v1::KvEntry> {
-        let mut after = Some(asked.after.clone()).filter(|after| !after.is_empty());
-        let (mut found, mut bytes) = (Vec::new(), 0);
-        loop {
-            let page = self.shared.state.read().kv_page(&asked.prefix, after.as_deref(), limit - found.len());
-            for (key, mut stored) in page.entries {
-                if !with_values {
-                    stored.value = Vec::new();
-                }
-                bytes += key.len() + stored.value.len();
-                found.push(kv_entry((key, stored)));
-                if bytes >= limits::MAX_PAGE_BYTES {
-                    return found;
-                }
-            }
-            match page.rest {
-                Some(rest) => after = Some(rest),
-                None => return found,
-            }
+    /// Fails if this replica must not answer from its state.
+    pub(crate) fn check_readable(&self) -> Result<(), Status> {
+        if self.shared.status().phase == Phase::Halted {
+            return Err(Status::unavailable(QUARANTINED));
         }
-    }
-
-    /// Whether any key after `last` begins with `prefix`.
-    fn has_key_after(&self, prefix: &[u8], last: &[u8]) -> bool {
-        let mut after = last.to_vec();
-        loop {
-            let page = self.shared.state.read().kv_page(prefix, Some(&after), 1);
-            match page.rest {
-                _ if !page.entries.is_empty() => return true,
-                Some(rest) => after = rest,
-                None => return false,
-            }
+        if self.shared.state.read().height() < self.shared.given_up {
+            return Err(Status::unavailable("this replica is replacing a damaged state: ask another one"));
         }
+        Ok(())
     }
+}
+
+/// Returns as many keys as fit into an answer, and whether more keys remain.
+fn kv_page(
+    state: &Snapshot,
+    asked: &KvKeys,
+    with_values: bool,
+) -> io::Result<(Vec<v1::KvEntry>, Option<bool>)> {
+    let after = Some(&asked.after[..]).filter(|after| !after.is_empty());
+    let page = state.kv_page(&asked.prefix, after, max_entries(asked.limit), with_values)?;
+    Ok((page.entries.into_iter().map(kv_entry).collect(), Some(page.more)))
 }
 
 /// Describes `query` for the access log.
@@ -154,12 +152,16 @@ fn query_text(query: Option<&Query>) -> Value {
 }
 
 /// Returns up to `limit` topics, and whether more topics remain.
-fn topic_page(state: &State, asked: &TopicPage, limit: usize) -> (Vec<v1::TopicInfo>, Option<bool>) {
+fn topic_page(
+    state: &Snapshot,
+    asked: &TopicPage,
+    limit: usize,
+) -> io::Result<(Vec<v1::TopicInfo>, Option<bool>)> {
     let after = Some(&asked.after[..]).filter(|after| !after.is_empty());
-    let found = state.topics(&asked.prefix, after, limit);
-    let has_more = |last: &[u8]| !state.topics(&asked.prefix, Some(last), 1).is_empty();
-    let more = found.last().is_some_and(|(last, _)| has_more(last));
-    (found.into_iter().map(|(topic, leaf)| topic_info(topic, leaf)).collect(), Some(more))
+    let found = state.topics(&asked.prefix, after, limit)?;
+    let next = found.last().map(|(last, _)| state.topics(&asked.prefix, Some(last), 1)).transpose()?;
+    let more = next.is_some_and(|next| !next.is_empty());
+    Ok((found.into_iter().map(|(topic, leaf)| topic_info(topic, leaf)).collect(), Some(more)))
 }
 
 fn kv_entry((key, stored): (Vec<u8>, StoredValue)) -> v1::KvEntry {

@@ -8,10 +8,11 @@ use crate::api::members::Readiness;
 use crate::api::submit::OutcomeStream;
 use crate::pipeline::channel::{Sender, post};
 use crate::pipeline::inputs::{CoreInput, Explanation, StateInput};
-use crate::pipeline::shared::{Closable, Shared};
+use crate::pipeline::shared::{Closed, Shared};
 use crate::pipeline::verify::VerifyQueue;
 use quorate_api::v1;
 use quorate_api::v1::ledger_server::Ledger;
+use quorate_storage::{BlockStore, Index, RealDisk};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
@@ -33,19 +34,25 @@ pub(crate) struct Service {
     pub(crate) tls: Option<Arc<RenewedTls>>,
 }
 
-/// Runs `work` on a store. If the store is damaged or closed, returns a gRPC error.
-pub(crate) fn with_store<T, R, E: std::fmt::Display>(
-    store: &Closable<T>,
-    work: impl FnOnce(&mut T) -> Result<R, E>,
+fn stopping(_: Closed) -> Status {
+    Status::unavailable("this node stops")
+}
+
+/// Runs `work` on the block store. If the store is damaged or closed, returns a gRPC error.
+pub(crate) fn with_blocks<R>(
+    shared: &Shared,
+    work: impl FnOnce(&mut BlockStore<RealDisk>) -> std::io::Result<R>,
 ) -> Result<R, Status> {
-    match store.with(work) {
-        Ok(Ok(found)) => Ok(found),
-        Ok(Err(error)) => Err(Status::data_loss(error.to_string())),
-        Err(_) => Err(Status::unavailable("this node stops")),
-    }
+    shared.with_blocks(work).map_err(stopping)?.map_err(|error| Status::data_loss(error.to_string()))
 }
 
 impl Service {
+    /// Runs `lookup` on the index of transactions and topic entries.
+    pub(crate) fn look_up<R>(&self, lookup: impl FnOnce(&Index) -> std::io::Result<R>) -> Result<R, Status> {
+        let store = self.shared.state_store.with(|store| store.clone()).map_err(stopping)?;
+        Ok(self.shared.or_stop(lookup(store.index())))
+    }
+
     /// Awaits `future`. Gives up and returns `None` when `limit` passes, the epoch ends or the node
     /// stops.
     pub(crate) async fn within<T>(&self, limit: Duration, future: impl Future<Output = T>) -> Option<T> {

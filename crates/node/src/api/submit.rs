@@ -3,7 +3,7 @@
 use crate::api::access_log;
 use crate::api::outcomes::{answered, refused, unknown};
 use crate::api::pace::Pace;
-use crate::api::service::{Service, with_store};
+use crate::api::service::Service;
 use crate::pipeline::channel::post;
 use crate::pipeline::inputs::{CoreInput, Unverified};
 use futures_util::StreamExt;
@@ -11,7 +11,7 @@ use quorate_api::{receipt_to, transaction_from, v1};
 use quorate_crypto::{HashedTransaction, transaction_id};
 use quorate_engine::{Answer, Event};
 use quorate_storage::index::number_key;
-use quorate_types::{ErrorCode, PublicKey, Seq, TransactionId, limits};
+use quorate_types::{ErrorCode, LedgerTime, NumberState, TransactionId, TransactionNonce, limits};
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::time::Duration;
@@ -31,10 +31,8 @@ pub(crate) type OutcomeStream = Pin<Box<dyn Stream<Item = Result<v1::Outcome, St
 /// A transaction that waits for its outcome.
 struct Submitted {
     id: TransactionId,
-    sender: PublicKey,
-    /// The lookup key for the store's index, built from the transaction's sender, session and
-    /// number.
-    number: Vec<u8>,
+    nonce: TransactionNonce,
+    valid_until: LedgerTime,
 }
 
 impl Service {
@@ -61,26 +59,45 @@ impl Service {
         if !asked.within_limits(parameters.max_transaction_bytes) {
             return Err(refused(id, ErrorCode::TooLarge, 0));
         }
-        let sender = asked.sender;
-        let number = number_key(&sender, asked.session, asked.number);
+        let submitted = Submitted { id, nonce: asked.nonce(), valid_until: asked.valid_until };
         let token = self.shared.waiters.register(to.clone());
         if self.verify.push(Unverified::Transaction { client, token, transaction }).is_err() {
             self.shared.waiters.forget(token);
             self.shared.metrics.refused("busy");
             return Err(refused(id, ErrorCode::Busy, 50));
         }
-        Ok((Submitted { id, sender, number }, token))
+        Ok((submitted, token))
+    }
+
+    /// Whether a removed block may have executed a transaction that the core refuses with `code`.
+    /// If the client took that refusal as final, it might repeat the transaction's effect.
+    fn may_be_pruned(&self, Submitted { nonce, valid_until, .. }: &Submitted, code: ErrorCode) -> bool {
+        if !matches!(code, ErrorCode::NumberUsed | ErrorCode::Expired | ErrorCode::Unregistered) {
+            return false;
+        }
+        let last_removed = self.shared.blocks.with(|blocks| blocks.base().map(|base| base.header.time));
+        let Ok(Some(time)) = last_removed else { return false };
+        let parameters = &self.shared.trust.genesis().parameters;
+        let state = self.shared.state.read();
+        let session = state.session(nonce.sender, nonce.session);
+        match session.map(|session| session.state_of(nonce.number, parameters.session_window)) {
+            Some(number) => matches!(number, NumberState::Used | NumberState::BelowLow),
+            // The ledger forgets a session only after all its transactions have expired.
+            None => {
+                *valid_until < state.time() && *valid_until <= time.plus_millis(parameters.max_validity_ms)
+            }
+        }
     }
 
     /// Turns the core's `answer` into an outcome for the client. The core knows only recent blocks.
     /// So before a client gets a refusal, this function looks in the store for an older block that
     /// used the transaction's number.
     fn settle(&self, submitted: &Submitted, answer: &Answer) -> v1::Outcome {
-        let id = submitted.id;
+        let Submitted { id, nonce: TransactionNonce { sender, session, number }, .. } = *submitted;
         let Answer::Refused(refusal) = answer else { return answered(id, answer) };
         if refusal.code == ErrorCode::Unregistered {
-            let name = || access_log::name_of(&self.shared.state.read(), &submitted.sender);
-            access_log::refused_sender(&submitted.sender, name);
+            let name = || access_log::name_of(&self.shared.state.read(), &sender);
+            access_log::refused_sender(&sender, name);
         }
         // After `Busy` or `BadSignature`, the signature is unverified or invalid, so anybody could
         // have created the transaction. Only the owner of the sender's key may learn which
@@ -88,12 +105,10 @@ impl Service {
         if matches!(refusal.code, ErrorCode::Busy | ErrorCode::BadSignature) {
             return answered(id, answer);
         }
-        match with_store(&self.shared.state_store, |store| store.number(&submitted.number)) {
+        match self.look_up(|found| found.number(&number_key(&sender, session, number))) {
             // This replica may have pruned the block that used the number, or skipped that block in
             // a state transfer.
-            Ok(None) if refusal.code == ErrorCode::NumberUsed && self.is_pruned(Seq::new(1)) => {
-                refused(id, ErrorCode::Pruned, 0)
-            }
+            Ok(None) if self.may_be_pruned(submitted, refusal.code) => refused(id, ErrorCode::Pruned, 0),
             Ok(None) => answered(id, answer),
             Ok(Some((height, index))) => match self.receipt_at(height, index) {
                 Ok(Some(receipt)) => {

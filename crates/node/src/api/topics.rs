@@ -2,7 +2,7 @@
 //! there are, and a running hash over them. So this module reads the entries from the blocks that
 //! this replica still has.
 
-use crate::api::service::{Service, with_store};
+use crate::api::service::{Service, with_blocks};
 use quorate_api::v1::{TopicEntry, read_local_request::TopicRead};
 use quorate_crypto::transaction_id;
 use quorate_types::{Batch, Operation, Operations, PublicKey, Seq, TransactionId, limits};
@@ -42,11 +42,11 @@ impl Service {
     ) -> Result<Vec<TopicEntry>, Status> {
         let first = self.first_block()?;
         let place = |index| -> Result<Option<Place>, Status> {
-            let place = with_store(&self.shared.state_store, |store| store.topic_entry(&read.topic, index))?;
+            let place = self.look_up(|found| found.topic_entry(&read.topic, index))?;
             Ok(place.filter(|(height, ..)| *height >= first))
         };
         let batch = |height| {
-            let stored = with_store(&self.shared.blocks, |blocks| blocks.block(height))?;
+            let stored = with_blocks(&self.shared, |blocks| blocks.block(height))?;
             Ok::<_, Status>(stored.and_then(|stored| stored.block.batch))
         };
         let (mut entries, mut bytes, mut last) = (Vec::new(), 0, LastRead::default());

@@ -1,5 +1,5 @@
-//! Ends the process when the node must not continue: its disk failed (D3), or its program is too
-//! old.
+//! Ends the process when the node must not continue: its disk failed (D3), its state is damaged, or
+//! its program is too old.
 
 use quorate_ledger::UnknownRules;
 use quorate_types::ErrorCode;
@@ -20,6 +20,19 @@ pub(crate) fn disk_failed(what: &str, error: &dyn std::fmt::Display) -> ! {
         text.fix
     );
     tracing::error!(event = "disk_failed", what, %error, "the disk failed; stopping");
+    std::process::exit(i32::from(text.exit))
+}
+
+/// Ends the process because a read has found damage in the state store. The exit code is that of a
+/// failed disk, after which service managers start the node again.
+pub(crate) fn state_is_damaged(error: &std::io::Error) -> ! {
+    let text = ErrorCode::DiskFailed.text();
+    let _ = writeln!(
+        std::io::stderr(),
+        "error[{}]: the stored state is damaged\n  why: {error}\n  fix: check the disk, and start the node again: it rebuilds the state",
+        text.code
+    );
+    tracing::error!(event = "state_read_failed", %error, "the stored state is damaged; stopping");
     std::process::exit(i32::from(text.exit))
 }
 

@@ -82,6 +82,7 @@ pub struct Metrics {
     block_transactions: Histogram,
     block_bytes: Histogram,
     blocks: Counter,
+    state_written_bytes: Counter,
     transactions: Family<OutcomeLabel, Counter>,
     pool_requests: Gauge,
     pool_bytes: Gauge,
@@ -116,6 +117,12 @@ pub struct Metrics {
 
 fn exponential(start: f64, factor: f64, count: u16) -> Histogram {
     Histogram::new(prometheus_client::metrics::histogram::exponential_buckets(start, factor, count))
+}
+
+fn counter(registry: &mut Registry, name: &str, help: &str) -> Counter {
+    let counter = Counter::default();
+    registry.register(name, help, counter.clone());
+    counter
 }
 
 fn gauge(registry: &mut Registry, name: &str, help: &str) -> Gauge {
@@ -217,11 +224,12 @@ impl Metrics {
                 exponential(1.0, 2.0, 12),
             ),
             block_bytes: histogram(r, "block_bytes", "bytes of a block", exponential(128.0, 2.0, 15)),
-            blocks: {
-                let counter = Counter::default();
-                r.register("blocks", "blocks executed since the process started", counter.clone());
-                counter
-            },
+            state_written_bytes: counter(
+                r,
+                "state_written_bytes",
+                "bytes written to the state store and its index",
+            ),
+            blocks: counter(r, "blocks", "blocks executed since the process started"),
             transactions: family!(r, "tx", "transactions executed, by outcome"),
             pool_requests: gauge(r, "mempool_txs", "transactions that wait to be executed"),
             pool_bytes: gauge(r, "mempool_bytes", "bytes of transactions that wait to be executed"),
@@ -281,11 +289,7 @@ impl Metrics {
                 "time until the certificate of the client API expires; infinite without TLS",
             ),
             streams: gauge(r, "api_streams", "open SubmitStream calls"),
-            lost_log_lines: {
-                let counter = Counter::default();
-                r.register("log_lost_lines", "log lines that could not be written", counter.clone());
-                counter
-            },
+            lost_log_lines: counter(r, "log_lost_lines", "log lines that could not be written"),
             clock_seconds: seconds(r, "clock_seconds", "time since 1970 by this machine's clock"),
             cpu_seconds: seconds(r, "process_cpu_seconds", "user and system time of the process"),
             resident_bytes: gauge(r, "process_resident_memory_bytes", "resident memory"),
@@ -320,6 +324,10 @@ impl Metrics {
             self.storage_bytes.get_or_create(&KindLabel { kind }).set(signed(bytes));
         }
         self.storage_free.set(signed(free));
+    }
+
+    pub(crate) fn state_written(&self, bytes: u64) {
+        self.state_written_bytes.inc_by(bytes);
     }
 
     /// Sets whether `quorate status` and `quorate why` warn the operator about disk space.

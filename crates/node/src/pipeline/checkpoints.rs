@@ -1,23 +1,25 @@
 //! The checkpoint thread: makes blocks durable and stores the states of local checkpoints while
-//! execution continues (K1). Storing a state takes as long as executing many blocks.
+//! execution continues (K1).
 
 use crate::diagnostics::fatal::disk_failed;
 use crate::pipeline::channel::{Receiver, Sender, bounded, lock, post};
 use crate::pipeline::inputs::CoreInput;
 use crate::pipeline::shared::Shared;
 use quorate_engine::Event;
-use quorate_ledger::{Checkpointed, Machine, StateChanges, StateProof, StateStore, StoredState};
+use quorate_ledger::{StateProof, StoredState};
 use quorate_storage::{BlockStore, steps};
-use quorate_types::{BlockCertificate, Digest, Seq};
-use std::sync::{Arc, Mutex};
+use quorate_types::{BlockCertificate, Seq};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Instant;
 
 enum Work {
+    /// Sync the pages that execution has written so far.
+    SyncPages,
     /// Make the blocks up to `seq` durable, and tell the core.
     Sync { seq: Seq },
-    /// Store the state after block `seq`: apply `changes` to the state that is stored now.
-    Store { seq: Seq, header_hash: Digest, certificate: Option<BlockCertificate>, changes: StateChanges },
+    /// Store `state`. `certificate` proves the local checkpoint, which may be later than `state`.
+    Store { state: StoredState, certificate: Option<BlockCertificate> },
     /// Replace the stored state with a fetched one, and answer as soon as the fetched state is
     /// durable.
     Replace(Box<(StoredState, StateProof)>, Sender<()>),
@@ -28,9 +30,6 @@ enum Work {
 pub(crate) struct Checkpoints {
     work: Option<Sender<Work>>,
     thread: Option<JoinHandle<()>>,
-    /// The height of the last state that became durable. [`Checkpoints::became_durable`] reads and
-    /// clears this value.
-    durable: Arc<Mutex<Option<Seq>>>,
 }
 
 impl Checkpoints {
@@ -38,15 +37,13 @@ impl Checkpoints {
     /// If the operating system fails to spawn a thread.
     pub(crate) fn start(shared: Arc<Shared>, core: Sender<CoreInput>, retain_blocks: Option<u64>) -> Self {
         // The queue has room for only one piece of work. So if the disk is slow, the execution
-        // thread must wait too, and unstored changes do not pile up in memory.
+        // thread must wait too, and unsynced pages do not pile up.
         let (sender, work) = bounded(1);
-        let durable = Arc::new(Mutex::new(None));
-        let became_durable = durable.clone();
         let thread = std::thread::Builder::new()
             .name("checkpoint".to_owned())
-            .spawn(move || run(&shared, &core, &work, &became_durable, retain_blocks))
+            .spawn(move || run(&shared, &core, &work, retain_blocks))
             .expect("the operating system must allow another thread");
-        Self { work: Some(sender), thread: Some(thread), durable }
+        Self { work: Some(sender), thread: Some(thread) }
     }
 
     /// Makes the blocks up to `seq` durable in the background, and then tells the core.
@@ -54,10 +51,15 @@ impl Checkpoints {
         self.give(Work::Sync { seq });
     }
 
-    /// Stores the state after block `seq` in the background, unless it is stored already.
-    pub(crate) fn store_state(&self, machine: &Machine, seq: Seq, certificate: Option<BlockCertificate>) {
-        if let Some((header_hash, changes)) = machine.changes_since_commit(seq) {
-            self.give(Work::Store { seq, header_hash, certificate, changes });
+    /// Stores `state` in the background.
+    pub(crate) fn store_state(&self, state: StoredState, certificate: Option<BlockCertificate>) {
+        self.give(Work::Store { state, certificate });
+    }
+
+    /// Syncs pages in the background, unless other work is waiting.
+    pub(crate) fn sync_pages(&self) {
+        if let Some(sender) = &self.work {
+            let _ = sender.try_send(Work::SyncPages);
         }
     }
 
@@ -74,12 +76,6 @@ impl Checkpoints {
         self.give(Work::Replace(Box::new((state, proof)), done));
         let _ = durable.recv();
     }
-
-    /// Returns the height of the latest durable state, or `None` if no state has become durable
-    /// since the last call. The `Machine` can discard its changes up to the returned height.
-    pub(crate) fn became_durable(&self) -> Option<Seq> {
-        lock(&self.durable).take()
-    }
 }
 
 impl Drop for Checkpoints {
@@ -89,12 +85,12 @@ impl Drop for Checkpoints {
     }
 }
 
-/// Removes old blocks. Keeps the last `retain` blocks below the checkpoint `durable`, and all
-/// blocks that the node needs for a restart.
-fn prune(shared: &Shared, durable: Seq, retain: u64) {
-    let status = shared.status();
-    let pruned = shared.blocks.with(|blocks| {
-        steps::prune(blocks, &status, durable, retain).map(|removed| (removed, blocks.first()))
+/// Removes or seals old block files, once the state after block `durable` is stored.
+fn retire_blocks(shared: &Shared, durable: Seq, retain: Option<u64>) {
+    let (status, held) = (shared.status(), lock(&shared.block_holds).lowest(Instant::now()));
+    let pruned = shared.with_blocks(|blocks| {
+        steps::retire_blocks(blocks, &status, durable, (retain, held))
+            .map(|removed| (removed, blocks.first()))
     });
     match pruned {
         Ok(Ok((true, first))) => {
@@ -106,25 +102,19 @@ fn prune(shared: &Shared, durable: Seq, retain: u64) {
 }
 
 fn proof_of_state(shared: &Shared, seq: Seq, certificate: Option<BlockCertificate>) -> Option<StateProof> {
-    match shared.blocks.with(|blocks| steps::proof_of_state(blocks, seq, certificate)) {
+    match shared.with_blocks(|blocks| steps::proof_of_state(blocks, seq, certificate)) {
         Ok(Ok(proof)) => proof,
         Ok(Err(error)) => disk_failed("blocks", &error),
         Err(_) => None,
     }
 }
 
-fn run(
-    shared: &Shared,
-    core: &Sender<CoreInput>,
-    work: &Receiver<Work>,
-    durable: &Mutex<Option<Seq>>,
-    retain_blocks: Option<u64>,
-) {
-    let Ok(mut store) = shared.state_store.with(|store| store.clone()) else { return };
-    let mut last = None;
+fn run(shared: &Shared, core: &Sender<CoreInput>, work: &Receiver<Work>, retain_blocks: Option<u64>) {
+    let Ok(store) = shared.state_store.with(|store| store.clone()) else { return };
     while let Some(next) = work.recv() {
         let start = Instant::now();
         match next {
+            Work::SyncPages => shared.or_stop(store.sync_pages()),
             Work::Sync { seq } => {
                 if let Ok(Err(error)) = shared.blocks.with(BlockStore::sync) {
                     disk_failed("blocks", &error);
@@ -132,27 +122,19 @@ fn run(
                 shared.metrics.synced("blocks", start.elapsed());
                 post(core, CoreInput::Event(Event::CheckpointDurable { seq }));
             }
-            // An older state never replaces a newer one.
-            Work::Store { seq, header_hash, certificate, changes } if Some(seq) > last => {
+            Work::Store { state, certificate } => {
+                let seq = state.height;
                 let proof = proof_of_state(shared, seq, certificate);
-                let after = Checkpointed { height: seq, header_hash, proof: proof.as_ref() };
-                if let Err(error) = store.commit(after, &changes) {
-                    disk_failed("state", &error);
-                }
-                shared.metrics.synced("state", start.elapsed());
-                last = Some(seq);
-                *lock(durable) = last;
-                if let Some(retain) = retain_blocks {
-                    prune(shared, seq, retain);
+                let first = shared.blocks.with(|blocks| blocks.first()).unwrap_or(Seq::ZERO);
+                if shared.or_stop(store.commit(state, proof, first)) {
+                    shared.metrics.state_written(store.take_written_bytes());
+                    shared.metrics.synced("state", start.elapsed());
+                    retire_blocks(shared, seq, retain_blocks);
                 }
             }
-            Work::Store { .. } => {}
             Work::Replace(fetched, done) => {
                 let (state, proof) = *fetched;
-                last = Some(state.height);
-                if let Err(error) = store.replace(state, &proof) {
-                    disk_failed("state", &error);
-                }
+                shared.or_stop(store.commit(state, Some(proof), Seq::ZERO));
                 post(&done, ());
             }
         }

@@ -36,7 +36,7 @@ impl DiskSpace {
             let kind = match name.as_str() {
                 "wal" => 0,
                 "blocks" => 1,
-                name if name.starts_with("state.redb") => 2,
+                name if name.starts_with("state") => 2,
                 _ => 3,
             };
             used[kind].1 += bytes_below(&entry.path())?;

@@ -11,17 +11,16 @@ use crate::pipeline::shared::Shared;
 use quorate_api::v1;
 use quorate_crypto::HashedBatch;
 use quorate_engine::Event;
-use quorate_ledger::{ApplicationPanic, ExecutedBlock, Machine, StateProof, StateStore};
-use quorate_storage::index::index_entries;
+use quorate_ledger::{ApplicationPanic, ExecutedBlock, LedgerError, Machine, StateProof};
 use quorate_storage::steps::{self, BlockStoreRestart, PeerBlocks};
-use quorate_storage::{BlockStore, RealDisk, RedbStateStore};
+use quorate_storage::{BlockStore, RealDisk, StateStore};
 use quorate_types::{ReplicaId, Seq, TransactionResult};
 use std::sync::Arc;
 
 /// The stores of the ledger, and the machine that executes blocks on the current state.
 pub(crate) struct Stores {
     pub(crate) blocks: BlockStore<RealDisk>,
-    pub(crate) state: RedbStateStore,
+    pub(crate) state: StateStore,
     pub(crate) machine: Machine,
 }
 
@@ -35,22 +34,26 @@ pub(crate) fn run(
     retain_blocks: Option<u64>,
     mut corruption: Corruption,
 ) -> Option<Stores> {
+    let state_store = shared.state_store.with(|store| store.clone()).ok()?;
     let checkpoints = Checkpoints::start(shared.clone(), core.clone(), retain_blocks);
     while let Some(next) = input.recv() {
-        if let Some(durable) = checkpoints.became_durable() {
-            machine.committed(durable);
-        }
         match next {
             ExecutionInput::Execute { seq, batch } => {
                 let block = execute(&mut machine, shared, seq, batch);
                 corruption.strike(&mut machine);
                 store(shared, &block);
+                state_store.index().add_block(&block);
                 post(core, CoreInput::Event(Event::Executed(block)));
+                if state_store.has_pages_to_sync() {
+                    checkpoints.sync_pages();
+                }
             }
             ExecutionInput::MakeDurable { seq } => checkpoints.make_blocks_durable(seq),
             ExecutionInput::StoreState { seq, .. } if is_left_to_next_epoch(&machine, shared, seq) => {}
             ExecutionInput::StoreState { seq, certificate } => {
-                checkpoints.store_state(&machine, seq, certificate);
+                if let Some(state) = shared.or_stop(steps::state_to_store(&mut machine, &state_store, seq)) {
+                    checkpoints.store_state(state, certificate);
+                }
             }
             ExecutionInput::Certificate(certificate) => {
                 let height = certificate.height;
@@ -60,7 +63,7 @@ pub(crate) fn run(
                 shared.set_proven(height);
             }
             ExecutionInput::Install(fetched) => {
-                let installed = install(&mut machine, shared, &checkpoints, *fetched);
+                let installed = install(&mut machine, shared, (&state_store, &checkpoints), *fetched);
                 shared.set_proven(machine.height());
                 post(core, CoreInput::Event(installed));
             }
@@ -84,13 +87,11 @@ pub(crate) fn run(
 
 /// Whether the next epoch should store the state after block `seq`. Every epoch stores its first
 /// state in the background. If the ending epoch stored that state, commits would pause meanwhile.
-/// There are two exceptions. A removed member has no next epoch. And the next epoch takes over the
-/// machine only if some state is stored.
+/// A removed member has no next epoch.
 fn is_left_to_next_epoch(machine: &Machine, shared: &Shared, seq: Seq) -> bool {
     let next = machine.members(shared.trust.members().epoch().next());
     let me = shared.member_name(shared.me);
     next.is_some_and(|next| next.after() == seq && next.iter().any(|(_, member)| member.name == me))
-        && matches!(shared.state_store.with(|store| store.position()), Ok(Ok(Some(_))))
 }
 
 fn execute(
@@ -102,19 +103,25 @@ fn execute(
     if let Err(unknown) = machine.check_rules() {
         program_too_old(&unknown);
     }
-    let block = machine.execute(seq, batch);
+    let block = shared.or_stop(machine.try_execute(seq, batch));
     rules::mark_directory(shared, block.header.time, machine.versions());
     report_panics(shared, &block);
     block
 }
 
 /// Replaces the executed state with a fetched one (T3).
-fn install(machine: &mut Machine, shared: &Shared, checkpoints: &Checkpoints, proof: StateProof) -> Event {
-    let fetched = steps::read_fetched(proof, &lock(&shared.transfer))
+fn install(
+    machine: &mut Machine,
+    shared: &Shared,
+    (store, checkpoints): (&StateStore, &Checkpoints),
+    proof: StateProof,
+) -> Event {
+    let fetched = steps::read_fetched(proof, &lock(&shared.transfer), store)
         .unwrap_or_else(|error| disk_failed("transfer", &error));
     match machine.check_rules_of(&fetched.state) {
         Ok(versions) => rules::mark_directory(shared, fetched.header.time, versions),
-        Err(unknown) => program_too_old(&unknown),
+        Err(LedgerError::Rules(unknown)) => program_too_old(&unknown),
+        Err(error) => disk_failed("state", &error),
     }
     let replace_state = |state, proof| {
         checkpoints.replace(state, proof);
@@ -132,7 +139,7 @@ fn install(machine: &mut Machine, shared: &Shared, checkpoints: &Checkpoints, pr
 /// Reads certified blocks for a peer.
 fn read_blocks(shared: &Shared, to: ReplicaId, from: Seq) -> Option<Event> {
     let parameters = &shared.trust.genesis().parameters;
-    let read = shared.blocks.with(|blocks| steps::blocks_for_peer(blocks, from, parameters)).ok()?;
+    let read = shared.with_blocks(|blocks| steps::blocks_for_peer(blocks, from, parameters)).ok()?;
     match read {
         Ok(PeerBlocks::Gone { first }) => Some(Event::BlocksGone { to, first }),
         Ok(PeerBlocks::Blocks(blocks)) => Some(Event::BlocksRead { to, blocks }),
@@ -164,7 +171,7 @@ fn report_panics(shared: &Shared, block: &ExecutedBlock) {
     }
 }
 
-/// Writes a block and its index entries. They are not durable yet.
+/// Counts and writes a block. It is not durable yet.
 fn store(shared: &Shared, block: &ExecutedBlock) {
     let bytes = block.batch.as_ref().map_or(0, |batch| batch.batch().size());
     shared.metrics.executed_block(block.results.len(), bytes);
@@ -180,7 +187,4 @@ fn store(shared: &Shared, block: &ExecutedBlock) {
     if let Ok(Err(error)) = shared.blocks.with(|blocks| steps::append_executed(blocks, block)) {
         disk_failed("blocks", &error);
     }
-    let height = block.header.height;
-    let entries = index_entries(height, block.transactions());
-    let _ = shared.state_store.with(|store| store.index_block(height, entries));
 }

@@ -74,11 +74,14 @@ pub(crate) fn publish(shared: &Shared, report: &Report) {
                 "{name} provably misbehaved: {evidence:?}"
             );
         }
-        Report::Diverged { seq, own, certified } => tracing::error!(
-            event = "diverged",
-            %seq, %own, %certified,
-            "this replica's block {seq} differs from the block that the members certified, so this replica stops voting"
-        ),
+        Report::Diverged { seq, own, certified } => {
+            shared.check_stored_state();
+            tracing::error!(
+                event = "diverged",
+                %seq, %own, %certified,
+                "this replica's block {seq} differs from the block that the members certified, so this replica stops voting"
+            );
+        }
         Report::TwoResults(results) => {
             let sides = shared.sides(results);
             tracing::error!(

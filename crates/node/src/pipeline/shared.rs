@@ -2,6 +2,7 @@
 //! clients.
 
 use crate::diagnostics::metrics::Metrics;
+use crate::pipeline::block_holds::BlockHolds;
 use crate::pipeline::channel::lock;
 use crate::pipeline::peer_faults::PeerFaults;
 use quorate_api::v1;
@@ -9,7 +10,7 @@ use quorate_engine::Answer;
 use quorate_ledger::SharedState;
 use quorate_pbft::{ReplicaStatus, TwoResults};
 use quorate_proof::TrustRoot;
-use quorate_storage::{BlockStore, DataDirectory, Handovers, RealDisk, RedbStateStore, TransferFile};
+use quorate_storage::{BlockStore, DataDirectory, Handovers, RealDisk, StateStore, TransferFile};
 use quorate_types::{MemberSet, ReplicaId, Reservation, Seq};
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -49,7 +50,7 @@ pub(crate) struct SharedParts {
     pub(crate) may_vote: bool,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) blocks: BlockStore<RealDisk>,
-    pub(crate) state_store: RedbStateStore,
+    pub(crate) state_store: StateStore,
     pub(crate) state: SharedState,
     pub(crate) directory: DataDirectory,
     pub(crate) handovers: Handovers<RealDisk>,
@@ -67,7 +68,7 @@ pub(crate) struct Shared {
     pub(crate) may_vote: bool,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) blocks: Closable<BlockStore<RealDisk>>,
-    pub(crate) state_store: Closable<RedbStateStore>,
+    pub(crate) state_store: Closable<StateStore>,
     /// The node closes the directory after the stores, since the directory holds the lock that
     /// protects them.
     pub(crate) directory: Closable<DataDirectory>,
@@ -76,6 +77,9 @@ pub(crate) struct Shared {
     /// What this replica has fetched of a state. The core thread writes the file. The execution
     /// thread reads it during an installation, when the core thread has nothing to write.
     pub(crate) transfer: Mutex<TransferFile<RealDisk>>,
+    pub(super) block_holds: Mutex<BlockHolds>,
+    /// This replica has set aside its blocks up to this height, and may still lack their state.
+    pub(crate) given_up: Seq,
     /// The state after the last executed block. Execution waits while a reader holds the lock on
     /// it.
     pub(crate) state: SharedState,
@@ -102,6 +106,8 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub(crate) fn new(parts: SharedParts) -> Self {
+        let disputed = parts.blocks.disputed().map_or(Seq::ZERO, |disputed| disputed.to);
+        let given_up = disputed.min(parts.published.status.stable_checkpoint);
         let proven = watch::Sender::new(parts.blocks.proven());
         Self {
             trust: parts.trust,
@@ -114,6 +120,8 @@ impl Shared {
             directory: Closable::new(parts.directory),
             handovers: parts.handovers,
             transfer: Mutex::new(parts.transfer),
+            block_holds: Mutex::default(),
+            given_up,
             state: parts.state,
             waiters: Waiters::default(),
             peer_faults: PeerFaults::default(),

@@ -1,31 +1,38 @@
 //! The state server: a thread that reads parts of a checkpoint's state for peers and clients (T2).
 //! Execution does not wait for this thread.
 
-use crate::pipeline::channel::{Receiver, Sender, post};
+use crate::pipeline::channel::{Receiver, Sender, lock, post};
 use crate::pipeline::inputs::{CoreInput, StateInput};
 use crate::pipeline::shared::Shared;
 use quorate_codec::Caps;
 use quorate_engine::Event;
-use quorate_ledger::StateStore;
-use quorate_storage::{CertifiedHeaders, RedbStateStore, StateSupply};
+use quorate_storage::{CertifiedHeaders, StateStore, StateSupply, SupplyError};
 use quorate_types::{BlockCertificate, Fetch, Handover, Header, Message, Seq};
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::RecvTimeoutError;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-/// After this time without a request, the thread drops its copy of a state.
+/// After this time without a request, the thread drops its snapshots.
 const IDLE_LIMIT: Duration = Duration::from_secs(30);
 
 /// Runs until [`StateInput::Stop`], or until the stores are closed.
 pub(crate) fn run(shared: &Arc<Shared>, input: &Receiver<StateInput>, core: &Sender<CoreInput>) {
     let Ok(store) = shared.state_store.with(|store| store.clone()) else { return };
     let mut supply = StateSupply::new(&Caps::new(shared.trust.members(), &shared.trust.genesis().parameters));
+    let started = Instant::now();
     loop {
-        match input.recv_timeout(IDLE_LIMIT) {
+        let next = input.recv_timeout(IDLE_LIMIT);
+        supply.set_time(started.elapsed());
+        match next {
             Ok(StateInput::ReadForPeer { .. }) if is_before_epoch(shared, &store) => {}
             Ok(StateInput::ReadForPeer { to, fetch }) => match read(&mut supply, shared, &store, &fetch) {
-                Ok(Some(message)) => post(core, CoreInput::Event(Event::StateRead { to, message })),
+                Ok(Some(message)) => {
+                    if let Some(state) = supply.newest() {
+                        lock(&shared.block_holds).serve(state.height(), state.bytes(), Instant::now());
+                    }
+                    post(core, CoreInput::Event(Event::StateRead { to, message }));
+                }
                 Ok(None) | Err(ReadError::Failed) => {}
                 Err(ReadError::Closed) => return,
             },
@@ -52,8 +59,8 @@ pub(crate) fn run(shared: &Arc<Shared>, input: &Receiver<StateInput>, core: &Sen
 
 /// Whether the stored state is older than the first state of this epoch. Peers in this epoch could
 /// not verify it. They ask again if they get no answer.
-fn is_before_epoch(shared: &Shared, store: &RedbStateStore) -> bool {
-    matches!(store.position(), Ok(Some(height)) if height < shared.trust.members().after())
+fn is_before_epoch(shared: &Shared, store: &StateStore) -> bool {
+    matches!(store.position(), Some(height) if height < shared.trust.members().after())
 }
 
 enum ReadError {
@@ -69,7 +76,7 @@ struct Headers<'a>(&'a Shared);
 
 impl CertifiedHeaders for Headers<'_> {
     fn certified_header(&self, height: Seq) -> io::Result<Option<(Header, Option<BlockCertificate>)>> {
-        let found = self.0.blocks.with(|blocks| blocks.certified_header(height));
+        let found = self.0.with_blocks(|blocks| blocks.certified_header(height));
         found.unwrap_or_else(|_| Err(io::Error::other("the node stops")))
     }
 }
@@ -78,12 +85,16 @@ impl CertifiedHeaders for Headers<'_> {
 fn read(
     supply: &mut StateSupply,
     shared: &Shared,
-    store: &RedbStateStore,
+    store: &StateStore,
     fetch: &Fetch,
 ) -> Result<Option<Message>, ReadError> {
     shared.blocks.with(|_| ()).map_err(|_| ReadError::Closed)?;
-    supply.answer(fetch, &Headers(shared), store).map_err(|error| {
-        tracing::error!(event = "state_read_failed", %error, "cannot read the state");
-        ReadError::Failed
-    })
+    match supply.answer(fetch, &Headers(shared), store) {
+        Ok(answer) => Ok(answer),
+        Err(SupplyError::State(error)) => shared.or_stop(Err(error)),
+        Err(SupplyError::Blocks(error)) => {
+            tracing::error!(event = "state_read_failed", %error, "cannot read the state");
+            Err(ReadError::Failed)
+        }
+    }
 }

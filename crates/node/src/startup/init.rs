@@ -4,9 +4,8 @@
 use crate::config::FileConfig;
 use crate::error::NodeError;
 use crate::startup::identity::{Keys, load_member};
-use quorate_ledger::{StoredState, Versions};
-use quorate_storage::backup::BackupError;
-use quorate_storage::state::{OpenedState, open_state_file};
+use quorate_ledger::Versions;
+use quorate_storage::state::{OpenedState, open_state};
 use quorate_storage::{DataDirectory, Identity};
 use quorate_types::{Seq, StateKey, StoreId, raise};
 use std::path::Path;
@@ -57,15 +56,13 @@ pub fn init_from_backup(config: &FileConfig, backup: &Path) -> Result<(StoreId, 
 /// Marks a restored directory with the versions of the rules that its state follows. Programs that
 /// do not know these versions then refuse to open the directory.
 fn mark_restored(draft: &Path, identity: &Identity, application: &str) -> Result<(), NodeError> {
-    let state = open_state_file(&draft.join("state.redb")).map_err(BackupError::from)?;
+    let state = open_state(draft, identity.ledger).map_err(NodeError::Disk)?;
     if let OpenedState::Open(state) = state
-        && let Some(proof) = state.proof().map_err(BackupError::from)?
+        && let Some(proof) = state.proof()
     {
-        let (height, header_hash) = state.position();
         let leaves = state.leaves_below(&StateKey::RULES_VERSIONS).and_then(Iterator::collect);
-        let leaves = leaves.map_err(BackupError::from)?;
-        let versions = StoredState { height, header_hash, leaves };
-        let Versions { ledger, application: own } = Versions::in_stored(&versions, application);
+        let leaves = leaves.map_err(NodeError::Disk)?;
+        let Versions { ledger, application: own } = Versions::in_leaves(leaves, application);
         let mut directory = DataDirectory::open(draft, std::slice::from_ref(identity))?;
         directory.mark_as_of(proof.header.time, &[(raise::LEDGER, ledger), (application, own)])?;
     }

@@ -45,18 +45,21 @@ pub(crate) struct Resume {
 #[derive(Default)]
 pub(crate) struct Previous {
     pub(crate) metrics: Option<Arc<Metrics>>,
-    /// The stores, still open. Reusing them saves the next epoch from loading the state from disk,
-    /// which is slow for a large state.
+    /// The stores, still open. Reusing them saves the next epoch from executing blocks again, and
+    /// keeps the cache.
     pub(crate) stores: Option<Stores>,
     /// Whether the last call of [`load`] reused `stores`. If that call reported damage, a second
     /// call may succeed, since the second call reads everything from disk.
     pub(crate) was_taken_over: bool,
+    /// See [`DataDirectory::show_running`].
+    pub(crate) running: Option<std::fs::File>,
 }
 
 /// Opens the data directory. Takes the open stores out of `previous`. Creates `previous.metrics` if
 /// that field is `None`.
 pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) -> Result<Loaded, NodeError> {
     let mut directory = DataDirectory::open(&config.node.dir, &keys.identities())?;
+    previous.running = directory.show_running();
     let (ledger, genesis) = (keys.trust().ledger(), keys.trust().genesis());
     let new = || Arc::new(Metrics::new(directory.node(), &genesis.name, &ledger.to_string()));
     let metrics = previous.metrics.get_or_insert_with(new).clone();
@@ -67,7 +70,7 @@ pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) ->
         faults.slow_log_sync_ms,
         faults.fail_log_sync_after,
     );
-    let (mut log, found) = SegmentedLog::open(log_disk, ledger)?;
+    let (mut log, mut found) = SegmentedLog::open(log_disk, ledger)?;
     if found.cut_bytes > 0 {
         tracing::warn!(
             event = "torn_tail",
@@ -84,10 +87,12 @@ pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) ->
     previous.was_taken_over = kept.is_some();
     let mut stores = match kept {
         Some(stores) => stores,
-        None => {
-            let opening = handovers.opening(&found.records).map_err(NodeError::Disk)?;
-            stores::open(&directory, &config.storage, (genesis, ledger), (&found.records, opening))?
-        }
+        None => stores::open(
+            (&mut directory, &handovers),
+            &config.storage,
+            (genesis, ledger),
+            (&mut log, &mut found.records),
+        )?,
     };
     let ledger_stores = (&mut stores.blocks, &stores.machine);
     let OpenedEpoch { members, records } =

@@ -351,3 +351,24 @@ fn c1_a_chain_forgets_an_expired_transaction_but_still_refuses_it() {
     chain.link(&contents(&later, &[]).expect("good")).expect("in order");
     assert!(chain.outcomes.is_empty());
 }
+
+#[test]
+fn a_late_certificate_is_checked_against_a_taken_hash() {
+    let trust = trust();
+    let genesis = genesis_header(&trust);
+    let first = null_after(&genesis);
+    let second = null_after(&first.header);
+    let certificate =
+        |block: &Block| check_certificate(&trust, &certificate_of(&trust, &block.header)).expect("signed");
+    let mut chain = Chain::new(&genesis);
+    for block in [&first, &second] {
+        chain.link(&contents(block, &[]).expect("good")).expect("it follows");
+    }
+    chain.certify(certificate(&second)).expect("it fits");
+    let taken = chain.take_old_hashes();
+    assert_eq!(taken, [&genesis, &first.header].map(header_hash));
+    assert_eq!((chain.height(), chain.head()), (Seq::new(2), header_hash(&second.header)));
+    let fits = [None, Some(taken[0]), Some(taken[1])]
+        .map(|hash| chain.certify_with(certificate(&first), hash).is_ok());
+    assert_eq!(fits, [false, false, true]);
+}

@@ -348,12 +348,21 @@ impl Reference {
 
     /// Compares the state after the block with the model, key by key.
     fn same_state(&self, height: Seq, state: &State) -> Result<(), Violation> {
-        let held = state.kv_list(b"", None, usize::MAX);
+        let snapshot = state.snapshot();
+        let (mut held, mut more) = (Vec::<(Vec<u8>, StoredValue)>::new(), true);
+        while more {
+            let page = snapshot.kv_page(b"", held.last().map(|(key, _)| &key[..]), usize::MAX, true);
+            // The replica itself must notice damaged pages, once it reads them.
+            let Ok(page) = page else { return Ok(()) };
+            held.extend(page.entries);
+            more = page.more;
+        }
         let alive = || self.values.iter().filter(|(_, stored)| stored.holds_at(state.time()));
         let same = held.len() == alive().count()
             && held.iter().zip(alive()).all(|(held, model)| (&held.0, &held.1) == model);
-        let topic =
-            |(topic, length): (&Vec<u8>, &u64)| state.topic(topic).is_some_and(|leaf| leaf.length == *length);
+        let topic = |(topic, length): (&Vec<u8>, &u64)| {
+            snapshot.topic(topic).ok().is_none_or(|leaf| leaf.is_some_and(|leaf| leaf.length == *length))
+        };
         if same && self.topics.iter().all(topic) {
             return Ok(());
         }

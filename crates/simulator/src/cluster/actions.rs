@@ -3,12 +3,15 @@
 use super::{Cluster, CrashKind, ScheduledEvent, StoryEvent};
 use quorate_crypto::HashedBatch;
 use quorate_engine::{Action, Event};
-use quorate_ledger::{StateProof, StateStore};
+use quorate_ledger::StateProof;
 use quorate_pbft::{Effect, Report};
+use quorate_storage::SupplyError;
+use quorate_storage::state::{is_damage, mark_damaged};
 use quorate_storage::steps::{self, BlockStoreRestart, PeerBlocks};
 use quorate_types::probes::hit;
 use quorate_types::{BlockCertificate, Epoch, Fetch, Handover, ReplicaId, Seq, SignedTransaction};
 use std::cell::Cell;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -71,14 +74,20 @@ impl Cluster {
     fn store_state(&mut self, member: ReplicaId, seq: Seq, certificate: Option<BlockCertificate>) {
         let node = &mut self.nodes[member.index()];
         let Some(process) = &mut node.process else { return };
+        let state = match steps::state_to_store(&mut process.machine, &process.state, seq) {
+            Ok(Some(state)) => state,
+            Ok(None) => return,
+            Err(error) => return self.state_failed(member, &error),
+        };
+        let seq = state.height;
         let proof = match steps::proof_of_state(&process.blocks, seq, certificate) {
             Ok(proof) => proof,
             Err(error) => return self.cannot_read(member, &error),
         };
-        match process.machine.commit_to(&mut node.disks.state, seq, proof.as_ref()) {
-            Ok(true) => self.prune(member, seq),
+        match process.state.commit(state, proof, process.blocks.first()) {
+            Ok(true) => self.retire_blocks(member, seq),
             Ok(false) => {}
-            Err(_) => self.exit(member),
+            Err(error) => self.state_failed(member, &error),
         }
     }
 
@@ -94,7 +103,9 @@ impl Cluster {
     fn read_state(&mut self, member: ReplicaId, to: ReplicaId, fetch: &Fetch) {
         let node = &mut self.nodes[member.index()];
         let Some(process) = &mut node.process else { return };
-        match process.supply.answer(fetch, &process.blocks, &node.disks.state) {
+        process.supply.set_time(Duration::from_micros(self.now));
+        match process.supply.answer(fetch, &process.blocks, &process.state) {
+            Err(SupplyError::State(error)) => self.state_failed(member, &error),
             Ok(Some(message)) => self.event(member, Event::StateRead { to, message }),
             Ok(None) => {}
             Err(error) => self.cannot_read(member, &error),
@@ -118,7 +129,11 @@ impl Cluster {
         if seq != height.next() {
             return self.checkers.out_of_order(member, seq, height);
         }
-        let block = process.machine.execute(seq, batch);
+        let block = match process.machine.try_execute(seq, batch) {
+            Ok(block) => block,
+            Err(error) => return self.state_failed(member, &error),
+        };
+        process.state.index().add_block(&block);
         if steps::append_executed(&mut process.blocks, &block).is_err() {
             // D3: a failed write ends the process before any other replica learns of the block.
             hit("a full disk stops a process");
@@ -153,12 +168,15 @@ impl Cluster {
         self.schedule_at(at, ScheduledEvent::Done { member, incarnation, event });
     }
 
-    /// Prunes old blocks, unless `member` is configured to keep them all.
-    fn prune(&mut self, member: ReplicaId, durable: Seq) {
+    /// Prunes or seals old blocks.
+    fn retire_blocks(&mut self, member: ReplicaId, durable: Seq) {
         let node = &mut self.nodes[member.index()];
-        let (Some(process), Some(retain)) = (&mut node.process, node.retain_blocks) else { return };
-        if steps::prune(&mut process.blocks, &process.host.status(), durable, retain).is_err() {
-            self.exit(member);
+        let Some(process) = &mut node.process else { return };
+        let kept = (node.retain_blocks, Seq::MAX);
+        match steps::retire_blocks(&mut process.blocks, &process.host.status(), durable, kept) {
+            Ok(_) => {}
+            Err(error) if is_damage(&error) => self.cannot_read(member, &error),
+            Err(_) => self.exit(member),
         }
     }
 
@@ -169,26 +187,23 @@ impl Cluster {
         let killed = self.cut_installs > 0 && self.samples.permille(self.cut_installs);
         let node = &mut self.nodes[member.index()];
         let Some(process) = &mut node.process else { return };
-        let fetched = match steps::read_fetched(proof, &process.transfer) {
+        let fetched = match steps::read_fetched(proof, &process.transfer, &process.state) {
             Ok(fetched) => fetched,
+            Err(error) if !is_damage(&error) => return self.exit(member),
             Err(error) => return self.cannot_read(member, &error),
         };
         let changes = Cell::new(0);
         let change = || {
             changes.set(changes.get() + 1);
-            if killed && changes.get() == 2 { Err("killed".to_owned()) } else { Ok(()) }
+            if killed && changes.get() == 2 { Err(io::Error::other("killed")) } else { Ok(()) }
         };
-        let (state, blocks) = (&mut node.disks.state, &mut process.blocks);
+        let (state, blocks) = (&process.state, &mut process.blocks);
         let header = fetched.header.clone();
         let installed = steps::install(
             fetched,
             &mut process.machine,
-            |new, proof| {
-                change().and_then(|()| state.replace(new, &proof).map_err(|error| error.to_string()))
-            },
-            |begin: BlockStoreRestart| {
-                change().and_then(|()| begin.apply(blocks).map_err(|error| error.to_string()))
-            },
+            |new, proof| change().and_then(|()| state.commit(new, Some(proof), Seq::ZERO).map(drop)),
+            |begin: BlockStoreRestart| change().and_then(|()| begin.apply(blocks)),
         );
         let Ok((installed, admission)) = installed else {
             if killed {
@@ -205,6 +220,19 @@ impl Cluster {
     /// D4: a read error ends the process. Only a faulty disk causes one.
     fn cannot_read(&mut self, member: ReplicaId, error: &dyn std::fmt::Display) {
         self.checkers.unreadable(member, error);
+        if let Some(process) = &mut self.nodes[member.index()].process {
+            // Without the mark, the next process finds the damage again.
+            let _ = process.blocks.mark_damaged();
+        }
+        self.exit(member);
+    }
+
+    /// D3, D4: an error of the state store ends the process. The next start repairs any damage.
+    fn state_failed(&mut self, member: ReplicaId, error: &io::Error) {
+        if is_damage(error) {
+            hit("a running replica finds damage in its state");
+            let _ = mark_damaged(&self.nodes[member.index()].disks.state, &error.to_string());
+        }
         self.exit(member);
     }
 
@@ -221,14 +249,19 @@ impl Cluster {
     /// transaction with the same sender, session and number.
     ///
     /// # Panics
-    /// If the simulated disk fails, which it does only when a fault is injected.
+    /// If a correct member cannot read its blocks.
     pub fn stored_outcome(&self, member: ReplicaId, asked: &SignedTransaction) -> StoredOutcome {
         let Some(process) = &self.nodes[member.index()].process else { return StoredOutcome::Pending };
         let asked = &asked.transaction;
         let links = self.genesis.parameters.most_links();
+        // A start does not read sealed files, so a running replica can have a damaged block.
+        let unreadable = || {
+            assert!(self.checkers.faulty.contains(&member), "{member} cannot read its blocks");
+            StoredOutcome::Pending
+        };
         let mut height = process.blocks.first();
         while height <= process.blocks.tip() {
-            let stored = process.blocks.block(height).expect("the disk must work");
+            let Ok(stored) = process.blocks.block(height) else { return unreadable() };
             let batch = stored.as_ref().and_then(|stored| stored.block.batch.as_ref());
             let took = batch.into_iter().flat_map(|batch| &batch.transactions).any(|signed| {
                 let other = &signed.transaction;
@@ -238,7 +271,7 @@ impl Cluster {
                 // The transaction may be void in this block and get its outcome in a later one.
                 // Either way an outcome exists, because callers ask only about transaction numbers
                 // that are already used.
-                let proof = process.blocks.proof(height, links).expect("the disk must work");
+                let Ok(proof) = process.blocks.proof(height, links) else { return unreadable() };
                 return if proof.is_some() { StoredOutcome::Proven } else { StoredOutcome::Pending };
             }
             height = height.next();

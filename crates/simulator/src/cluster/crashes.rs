@@ -43,6 +43,9 @@ impl Cluster {
         let was_up = self.stop(member);
         let node = &mut self.nodes[member.index()];
         node.crash_history = node.crash_history.after_power_cut();
+        // The state store draws from a copy, so that its layout does not shift later draws.
+        let mut copy = random.clone();
+        node.disks.state.crash(|len| part(&mut copy, len));
         for disk in node.disks.files() {
             disk.crash(|len| part(&mut random, len));
         }

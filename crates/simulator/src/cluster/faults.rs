@@ -22,6 +22,8 @@ pub enum DiskFault {
     LogAstray,
     /// A write to the block store lands at the wrong offset.
     BlockAstray,
+    /// A bit flips in each of a few files of the state store.
+    StateBits,
 }
 
 /// The number of bytes that a misdirected write overwrites.
@@ -105,7 +107,8 @@ impl Cluster {
     pub fn corrupt_memory(&mut self, member: ReplicaId) -> bool {
         const AMONG: usize = 16;
         let Some(process) = &mut self.nodes[member.index()].process else { return false };
-        let keys = process.machine.state().kv_list(b"", None, AMONG);
+        let page = process.machine.state().snapshot().kv_page(b"", None, AMONG, false);
+        let keys = page.map(|page| page.entries).unwrap_or_default();
         if keys.is_empty() {
             return false;
         }
@@ -139,10 +142,17 @@ impl Cluster {
         self.nodes[member.index()].disks.blocks.fail_syncs();
     }
 
+    /// Makes a member's state store fail after `operations` more writes, syncs, renames or removals.
+    /// The process then ends as if it were killed there.
+    pub fn fail_state_after(&mut self, member: ReplicaId, operations: u64) {
+        let disk = &self.nodes[member.index()].disks.state;
+        disk.fail_at(disk.operations() + operations);
+    }
+
     /// Leaves only `room` bytes of free space on a member's disks until the member restarts.
     pub fn fill_disks(&mut self, member: ReplicaId, room: usize) {
         let disks = &self.nodes[member.index()].disks;
-        for disk in [&disks.log, &disks.blocks] {
+        for disk in [&disks.log, &disks.blocks, &disks.state] {
             disk.limit(disk.used() + room);
         }
     }
@@ -152,13 +162,14 @@ impl Cluster {
         let disks = &self.nodes[member.index()].disks;
         disks.log.lie_about_syncs();
         disks.blocks.lie_about_syncs();
+        disks.state.lie_about_syncs();
     }
 
     /// If the disks of a member are full or faulty, cuts the power of its machine. Its disks then
     /// work again.
     pub fn mend_disks(&mut self, member: ReplicaId) {
         let disks = &self.nodes[member.index()].disks;
-        if disks.log.fails() || disks.blocks.fails() {
+        if disks.log.fails() || disks.blocks.fails() || disks.state.fails() {
             self.crash(member);
         }
     }
@@ -181,6 +192,7 @@ impl Cluster {
         let image = node.disks.fork();
         image.log.crash(|_| 0);
         image.blocks.crash(|_| 0);
+        image.state.crash(|_| 0);
         node.backup = Some(image);
     }
 
@@ -191,10 +203,12 @@ impl Cluster {
         match fault {
             DiskFault::LogBit => node.expected_log.damage(1),
             DiskFault::LogAstray => node.expected_log.damage(MISDIRECTED_BYTES),
+            DiskFault::StateBits => node.state_was_damaged = true,
             _ => node.expected_log = crate::expected_log::ExpectedLog::default(),
         }
         match fault {
             DiskFault::Lost => node.disks = SimulatedDisks::default(),
+            DiskFault::StateBits => (0..3).for_each(|_| spoil(&node.disks.state, true, &mut self.random)),
             DiskFault::Old => {
                 if let Some(backup) = &node.backup {
                     node.disks = backup.fork();

@@ -111,7 +111,8 @@ impl History {
     fn rule_out_expired(&mut self, time: LedgerTime) {
         let state = self.machine.state();
         for transaction in &self.pool {
-            let leaf = state.tree().get(&Expiry::key_of(transaction)).map(|leaf| leaf.to_vec());
+            let leaf =
+                state.snapshot().tree.get(&Expiry::key_of(transaction)).unwrap().map(|leaf| leaf.to_vec());
             if never_commits(transaction, (time, leaf.as_deref()), &self.parameters).is_ok() {
                 let id = transaction_id(transaction);
                 assert!(!self.executed.contains(&id), "{id} counts as expired, but was executed");

@@ -9,6 +9,7 @@ mod memory;
 mod recovery;
 mod removed_keys;
 mod short_views;
+mod state_store;
 mod transfer;
 mod views;
 mod world;

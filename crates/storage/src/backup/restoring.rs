@@ -7,7 +7,7 @@ use crate::directory::create_folder;
 use crate::disk::RealDisk;
 use crate::handovers::Handovers;
 use crate::log::SegmentedLog;
-use crate::state::{OpenedState, open_state_file};
+use crate::state::{OpenedState, open_state};
 use quorate_ledger::StateProof;
 use quorate_pbft::Log;
 use quorate_types::{BaseProof, BlockCertificate, CertificateKind, Epoch, LedgerId, Record, Seq, View};
@@ -24,8 +24,8 @@ use std::path::Path;
 /// fails.
 pub fn restore(backup: &Path, data: &Path, (ledger, window): (LedgerId, u64)) -> Result<Seq, BackupError> {
     let _lock = lock_for_reading(backup)?;
-    let checkpoint = match open_state_file(&backup.join(STATE_FILE))? {
-        OpenedState::Open(state) => match (state.position().0, state.proof()?) {
+    let checkpoint = match at(backup, open_state(backup, ledger))? {
+        OpenedState::Open(state) => match (state.position().0, state.proof().cloned()) {
             (Seq::ZERO, None) => None,
             (height, Some(StateProof { certificate, .. }))
                 if certificate.kind == CertificateKind::Checkpoint && certificate.height == height =>

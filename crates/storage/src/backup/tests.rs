@@ -2,13 +2,15 @@ use super::*;
 use crate::log::SegmentedLog;
 use crate::recovery::replay;
 use crate::simulated::SimulatedDisk;
-use crate::state::{StateFile, read_state_file};
-use crate::{DataDirectory, Identity, StoredBlock};
+use crate::state::tests::{leaves_in, leaves_of, reader_of};
+use crate::{DataDirectory, Identity, StateStore, StoredBlock, migration};
 use quorate_crypto::{Ed25519Signer, Signer, genesis_ledger_id};
+use quorate_ledger::tree::{Tree, TreeSizes};
 use quorate_ledger::{StoredState, applications};
 use quorate_types::{
     BaseProof, Block, Epoch, Genesis, GenesisMember, LedgerTime, MemberSet, PublicKey, Record,
 };
+use std::sync::Arc;
 
 const LEDGER: LedgerId = LedgerId([7; 32]);
 const OTHER_LEDGER: LedgerId = LedgerId([8; 32]);
@@ -25,7 +27,7 @@ fn certificate(height: u64, kind: CertificateKind) -> BlockCertificate {
 fn state(height: u64) -> (StoredState, BlockCertificate) {
     let header_hash = header_hash(&header(height));
     let leaves = vec![(b"key".to_vec(), height.to_be_bytes().to_vec())];
-    let state = StoredState { height: Seq::new(height), header_hash, leaves };
+    let state = StoredState { height: Seq::new(height), header_hash, tree: Tree::from_leaves(leaves) };
     (state, certificate(height, CertificateKind::Checkpoint))
 }
 
@@ -52,7 +54,7 @@ fn finish(
     (state, certificate): (StoredState, BlockCertificate),
 ) -> Result<Header, BackupError> {
     let mut draft = backup.begin_state()?;
-    draft.add(state.leaves)?;
+    draft.add(leaves_of(&state.tree))?;
     backup.finish(draft, state.header_hash, certificate)
 }
 
@@ -94,10 +96,9 @@ fn a_backup_adds_new_blocks_and_can_be_restored() {
     assert!(!opened.may_vote(None), "L2: the old votes of the member are unknown");
     let blocks = BlockStore::open(RealDisk::open(&opened.blocks()).unwrap(), LEDGER).unwrap();
     assert_eq!((blocks.first(), blocks.tip(), blocks.certified()), (Seq::new(1), height, height));
-    let StateFile::State(stored, Some(kept)) = read_state_file(&opened.state()).unwrap() else {
-        panic!("a state")
-    };
-    assert_eq!((stored, kept.certificate), (second, proof.clone()));
+    let stored = reader_of(opened.path(), LEDGER);
+    assert_eq!(stored.position(), (second.height, second.header_hash));
+    assert_eq!((leaves_in(&stored), &stored.proof().unwrap().certificate), (leaves_of(&second.tree), &proof));
     let records = log_of(&opened, LEDGER);
     let [Record::Anchor { stable_checkpoint: stable, local_checkpoint: local, .. }] = &records[..] else {
         panic!("{records:?}")
@@ -175,14 +176,18 @@ fn a_ledger_without_a_checkpoint_can_be_backed_up() {
         let mut backup = Backup::open(&path, ledger).unwrap();
         assert_eq!(backup.tip(), Seq::new(again as u64));
         backup.copy_blocks(&disk, Seq::new(upto), |_| {}).unwrap();
-        backup.finish_without_checkpoint(&mut start()).unwrap();
+        backup.finish_without_checkpoint(&start()).unwrap();
         assert_eq!(backup.checkpoint().unwrap(), None);
     }
     let (height, opened) = restored(&path, &place.path().join("data"), ledger, 256);
     assert_eq!((height, log_of(&opened, ledger)), (Seq::new(2), Vec::new()));
-    let mut store = RedbStateStore::open(&opened.state()).unwrap();
+    let target: Arc<dyn crate::disk::SharedDisk> = Arc::new(SimulatedDisk::new());
+    migration::import(opened.path(), &target, (ledger, TreeSizes::TINY), |_| {}).unwrap();
+    let store = StateStore::open(target, ledger, TreeSizes::TINY).unwrap();
+    assert_eq!(store.position(), Some(Seq::ZERO));
     let mut blocks = BlockStore::open(RealDisk::open(&opened.blocks()).unwrap(), ledger).unwrap();
-    let replayed = replay(&genesis, &mut blocks, &mut store, Seq::ZERO, |_, _| {}).unwrap();
+    let replayed =
+        replay((&applications().into(), &genesis), &mut blocks, &store, (Seq::ZERO, None)).unwrap();
     assert_eq!(replayed.machine.state().header_hash(), machine.state().header_hash());
 }
 

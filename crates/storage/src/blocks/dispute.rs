@@ -23,8 +23,21 @@ pub struct Disputed {
     pub to: Seq,
 }
 
-pub(super) fn read_disputed<D: Disk>(disk: &D, ledger: LedgerId) -> io::Result<Option<Disputed>> {
+pub(crate) fn read_disputed<D: Disk>(disk: &D, ledger: LedgerId) -> io::Result<Option<Disputed>> {
     small_file::read(disk, ledger, NAME)
+}
+
+/// Durably adds the heights `from..=to` to the disputed ones, and returns all of them.
+fn widen<D: Disk>(disk: &mut D, ledger: LedgerId, from: Seq, to: Seq) -> io::Result<Disputed> {
+    let earlier = read_disputed(disk, ledger)?.unwrap_or(Disputed { from, to });
+    let disputed = Disputed { from: earlier.from.min(from), to: earlier.to.max(to) };
+    small_file::write(disk, ledger, NAME, &disputed).map(|()| disputed)
+}
+
+/// Treats all blocks up to `to` as disputed. A replica does so before it gives up a damaged state
+/// together with its blocks.
+pub(crate) fn abstain_up_to<D: Disk>(disk: &mut D, ledger: LedgerId, to: Seq) -> io::Result<()> {
+    widen(disk, ledger, Seq::new(1), to).map(drop)
 }
 
 impl<D: Disk> BlockStore<D> {
@@ -57,10 +70,8 @@ impl<D: Disk> BlockStore<D> {
         for file in file..=self.file {
             self.keep_as_evidence(&name_of(file))?;
         }
-        let to = self.disputed.map_or(self.tip(), |earlier| earlier.to.max(self.tip()));
-        let from = self.disputed.map_or(height, |earlier| earlier.from.min(height));
-        let disputed = Disputed { from, to };
-        small_file::write(&mut self.disk, self.ledger, NAME, &disputed)?;
+        let tip = self.tip();
+        let disputed = widen(&mut self.disk, self.ledger, height, tip)?;
         self.disputed = Some(disputed);
         // The newest file is removed first, so that a crash leaves no gap between files.
         for file in (file + 1..=self.file).rev() {

@@ -1,4 +1,4 @@
-//! Small files beside the block files. Each such file has one frame and is replaced atomically.
+//! Small files, such as the base. Each such file has one frame and is replaced atomically.
 
 use crate::disk::{Disk, replace_file};
 use crate::frame::{FrameBinding, Position};
@@ -18,7 +18,11 @@ pub(super) fn damaged(name: &str) -> io::Error {
 ///
 /// # Errors
 /// If the disk fails or the file is damaged.
-pub(super) fn read<T: Decode<()>, D: Disk>(disk: &D, ledger: LedgerId, name: &str) -> io::Result<Option<T>> {
+pub(crate) fn read<T: Decode<()>, D: Disk + ?Sized>(
+    disk: &D,
+    ledger: LedgerId,
+    name: &str,
+) -> io::Result<Option<T>> {
     if !disk.list()?.iter().any(|other| other == name) {
         return Ok(None);
     }
@@ -33,7 +37,7 @@ pub(super) fn read<T: Decode<()>, D: Disk>(disk: &D, ledger: LedgerId, name: &st
 ///
 /// # Errors
 /// If the disk fails.
-pub(super) fn write<T: Encode, D: Disk>(
+pub(crate) fn write<T: Encode, D: Disk + ?Sized>(
     disk: &mut D,
     ledger: LedgerId,
     name: &str,

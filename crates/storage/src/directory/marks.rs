@@ -1,13 +1,13 @@
 //! Marks in META.toml: the versions of the rules that a program must know to open the data
 //! directory.
 //!
-//! A directory without marks has format 1, which older programs can open. A node marks its
-//! directory in two cases: before the member declares support for the next version of the rules,
-//! and before the node stores blocks that follow newer rules.
+//! Only a directory without marks can go back to format 1, which older programs can open. A node
+//! marks its directory in two cases: before the member declares support for the next version of the
+//! rules, and before the node stores blocks that follow newer rules.
 
 use super::{DataDirectory, DirectoryError, Meta};
 use quorate_ledger::{UnknownRules, applications};
-use quorate_types::{LedgerTime, RaiseTarget, limits, raise, rules};
+use quorate_types::{LedgerTime, RaiseTarget, raise, rules};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
@@ -108,8 +108,8 @@ impl DataDirectory {
         if self.meta.rules == marks {
             return Ok(());
         }
-        self.meta.format = if marks.is_empty() { limits::STORE_FORMAT } else { limits::MARKED_STORE_FORMAT };
         self.meta.rules = marks;
+        self.meta.set_format(self.has_state_store());
         self.meta.write(&self.path)
     }
 }

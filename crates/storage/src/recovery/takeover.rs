@@ -4,8 +4,9 @@
 use super::epoch::local_certificate;
 use crate::blocks::BlockStore;
 use crate::disk::Disk;
+use crate::state::StateStore;
 use quorate_crypto::header_hash;
-use quorate_ledger::{Machine, StateStore};
+use quorate_ledger::Machine;
 use quorate_types::Record;
 
 /// Returns whether the next epoch can reuse `blocks`, `store` and `machine` from the epoch that has
@@ -20,37 +21,28 @@ use quorate_types::Record;
 /// header of that block. [`open_epoch`](super::open_epoch) verifies that a quorum has signed this
 /// certificate. So this function can leave out the other checks of a recovery:
 ///
-/// - Recovery hashes the whole state and compares the root with the header. This function compares
-///   the root that `machine` already knows. If faulty memory has corrupted the state, a later
-///   header will differ from the other members' headers, which is also how such a fault is detected
-///   within an epoch (K4).
 /// - Recovery re-executes blocks to find wrong headers (K4). In a takeover, the certificate proves
 ///   the last header, and thereby all earlier ones.
 /// - Recovery looks for torn or unsynced files and for partly installed states. A process leaves
 ///   those behind only when it exits, and the current process is still running.
-pub fn take_over<D: Disk, S: StateStore>(
+pub fn take_over<D: Disk>(
     blocks: &BlockStore<D>,
-    store: &S,
-    machine: &mut Machine,
+    store: &StateStore,
+    machine: &Machine,
     records: &[Record],
 ) -> bool {
     let Some(certificate) = local_certificate(records) else { return false };
     let last = certificate.height;
-    let (Ok(Some(header)), Ok(Some(stored))) = (blocks.header(last), store.position()) else { return false };
+    let Ok(Some(header)) = blocks.header(last) else { return false };
     let ends_epoch = machine.members(certificate.epoch.next()).is_some_and(|next| next.after() == last);
     let is_certified = header_hash(&header) == certificate.header;
     let is_executed = {
         let state = machine.state();
         (state.height(), state.header_hash(), state.root()) == (last, certificate.header, header.state_root)
     };
-    let fits = ends_epoch && is_certified && is_executed && blocks.tip() == last && stored <= last;
-    if !fits || machine.check_rules().is_err() {
-        return false;
-    }
-    // The stored state may be older than the last block. The machine must keep only the changes
-    // made since the stored state, and all of them, as it would after recovery.
-    machine.committed(stored);
-    true
+    let fits =
+        ends_epoch && is_certified && is_executed && blocks.tip() == last && store.position() <= Some(last);
+    fits && machine.check_rules().is_ok()
 }
 
 #[cfg(test)]

@@ -1,35 +1,46 @@
-//! Read-only access to a state file that another process wrote.
+//! Reads the state in a data directory or a backup, without changing any file.
 
-use super::{LEAVES, StateError, StateInParts, caught, stored_position, stored_proof};
+use super::folder::Folder;
+use super::manifest::Manifest;
+use super::open_pages;
+use crate::directory::{STATE_FOLDER, has_state_store};
+use crate::disk::{Access, RealDisk};
+use crate::index::Index;
+use crate::state_file::{self, FileReader};
 use quorate_ledger::StateProof;
-use quorate_types::{Digest, Seq};
-use redb::{Database, DatabaseError, ReadOnlyDatabase, ReadableDatabase};
+use quorate_ledger::tree::{Leaf, Tree, TreeSizes};
+use quorate_types::{Digest, LedgerId, Seq};
+use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
-/// A key of the state, with its value.
-pub type Leaf = (Vec<u8>, Vec<u8>);
+const CACHE_BYTES: usize = 24 << 20;
 
-/// The size of redb's page cache. A reader goes through the keys in order, and needs most pages
-/// only once.
-const CACHE_BYTES: usize = 4 << 20;
-
-/// The result of [`open_state_file`].
+/// The result of [`open_state`].
 #[derive(Debug)]
 pub enum OpenedState {
-    /// The file does not exist or has no state.
+    /// No state is stored.
     Empty,
-    /// The file has a state.
     Open(StateReader),
-    /// Another process, such as a running node, is using the file.
+    /// Another process is using the state file.
     InUse,
-    /// The file was not closed properly. The node repairs it at its next start.
+    /// The state file was not closed properly. The node repairs it at its next start.
     NotClosed,
 }
 
-/// A state file that is open for reading. While it is open, no node can start with this file.
+enum Source {
+    Store(Tree, Index),
+    File(FileReader),
+}
+
+/// A state that is open for reading.
+///
+/// # Errors
+/// A method that returns a `Result` fails if the state is damaged or cannot be read.
 pub struct StateReader {
-    database: ReadOnlyDatabase,
     position: (Seq, Digest),
+    proof: Option<StateProof>,
+    source: Source,
 }
 
 impl std::fmt::Debug for StateReader {
@@ -38,25 +49,45 @@ impl std::fmt::Debug for StateReader {
     }
 }
 
-/// Opens a state file without changing it.
+/// Opens the state in `directory`, which has either a state store or a state file. A node may be
+/// running on a state store: the reader keeps the files of the last checkpoint open.
 ///
 /// # Errors
-/// If the file is damaged or cannot be read.
-pub fn open_state_file(path: &Path) -> Result<OpenedState, StateError> {
-    if !path.exists() {
+/// If the state is damaged or cannot be read.
+pub fn open_state(directory: &Path, ledger: LedgerId) -> io::Result<OpenedState> {
+    let (store, file) = (directory.join(STATE_FOLDER), directory.join(state_file::NAME));
+    if file.exists() && !has_state_store(directory) {
+        return open_file(&file);
+    }
+    if !store.try_exists()? {
         return Ok(OpenedState::Empty);
     }
-    caught(|| {
-        let database = match Database::builder().set_cache_size(CACHE_BYTES).open_read_only(path) {
-            Ok(database) => database,
-            Err(DatabaseError::DatabaseAlreadyOpen) => return Ok(OpenedState::InUse),
-            Err(DatabaseError::RepairAborted) => return Ok(OpenedState::NotClosed),
-            Err(error) => return Err(error.into()),
-        };
-        let position = stored_position(&database)?;
-        Ok(position
-            .map_or(OpenedState::Empty, |position| OpenedState::Open(StateReader { database, position })))
-    })
+    let folder = Folder::new(Arc::new(RealDisk::open(&store)?), ledger);
+    while let Some(manifest) = Manifest::read(&folder)? {
+        match open_store(&folder, &manifest) {
+            // The node has stored a later checkpoint, and removed a file of this one.
+            Err(_) if Manifest::read(&folder)? != Some(manifest) => {}
+            opened => return opened.map(OpenedState::Open),
+        }
+    }
+    Ok(OpenedState::Empty)
+}
+
+fn open_store(folder: &Arc<Folder>, manifest: &Manifest) -> io::Result<StateReader> {
+    let sizes = TreeSizes { cache_bytes: CACHE_BYTES, ..TreeSizes::default() };
+    let (state, proof) = manifest.state(&open_pages(folder, Some(manifest), sizes, Access::Read)?.1)?;
+    let source = Source::Store(state.tree, Index::open(folder, &manifest.runs)?);
+    Ok(StateReader { position: (state.height, state.header_hash), proof, source })
+}
+
+fn open_file(path: &Path) -> io::Result<OpenedState> {
+    let file = match FileReader::open(path) {
+        Err(error) if error.is_in_use() => return Ok(OpenedState::InUse),
+        Err(error) if error.is_not_closed() => return Ok(OpenedState::NotClosed),
+        opened => opened?,
+    };
+    let Some(position) = file.position()? else { return Ok(OpenedState::Empty) };
+    Ok(OpenedState::Open(StateReader { position, proof: file.proof()?, source: Source::File(file) }))
 }
 
 impl StateReader {
@@ -66,61 +97,41 @@ impl StateReader {
     }
 
     /// The proof of the state, if it was stored with one.
-    ///
-    /// # Errors
-    /// If the file is damaged or cannot be read.
-    pub fn proof(&self) -> Result<Option<StateProof>, StateError> {
-        caught(|| stored_proof(&self.database))
+    pub fn proof(&self) -> Option<&StateProof> {
+        self.proof.as_ref()
     }
 
-    /// The whole state.
-    ///
-    /// # Errors
-    /// If the file is damaged or cannot be read.
-    #[cfg(test)]
-    pub(super) fn load(&self) -> Result<Option<quorate_ledger::StoredState>, StateError> {
-        caught(|| super::stored_state(&self.database))
-    }
-
-    /// The keys that begin with `prefix`, with their values, in order.
-    ///
-    /// # Errors
-    /// If the file is damaged or cannot be read. The caller must stop at the first item that is an
-    /// error.
-    pub fn leaves_below(
-        &self,
-        prefix: &[u8],
-    ) -> Result<impl Iterator<Item = Result<Leaf, StateError>>, StateError> {
-        let mut range = caught(|| Ok(self.database.begin_read()?.open_table(LEAVES)?.range(prefix..)?))?;
-        let mut next = move || {
-            let leaf = range.next().transpose()?.filter(|(key, _)| key.value().starts_with(prefix));
-            Ok(leaf.map(|(key, value)| (key.value().to_vec(), value.value().to_vec())))
-        };
-        Ok(std::iter::from_fn(move || caught(&mut next).transpose()))
+    /// The keys that begin with `prefix`, with their values, in order. The caller must stop at the
+    /// first error.
+    pub fn leaves_below<'a>(
+        &'a self,
+        prefix: &'a [u8],
+    ) -> io::Result<Box<dyn Iterator<Item = io::Result<Leaf>> + 'a>> {
+        Ok(match &self.source {
+            Source::Store(tree, _) => Box::new(tree.leaves(prefix, &[])),
+            Source::File(file) => Box::new(file.leaves_below(prefix)?.map(|leaf| Ok(leaf?))),
+        })
     }
 
     /// Whether the state contains `key`.
-    ///
-    /// # Errors
-    /// If the file is damaged or cannot be read.
-    pub fn contains(&self, key: &[u8]) -> Result<bool, StateError> {
-        caught(|| Ok(self.database.begin_read()?.open_table(LEAVES)?.get(key)?.is_some()))
+    pub fn contains(&self, key: &[u8]) -> io::Result<bool> {
+        Ok(self.leaves_below(key)?.next().transpose()?.is_some_and(|(first, _)| first == key))
     }
 
-    /// Computes the root of the state from all keys and values. A large state needs an unnamed
+    /// Computes the root of the state from all keys and values. A large state file needs an unnamed
     /// temporary file in `folder`, with 64 bytes for each key.
-    ///
-    /// # Errors
-    /// If the state file is damaged, or a disk fails.
-    pub fn root(&self, folder: &Path) -> Result<Digest, StateError> {
-        caught(|| super::parts::root(&self.database, folder))
+    pub fn root(&self, folder: &Path) -> io::Result<Digest> {
+        match &self.source {
+            Source::Store(tree, _) => tree.verify().map(|()| tree.root()),
+            Source::File(file) => Ok(file.root(folder)?),
+        }
     }
 
-    /// Cuts the state into parts, which are kept in an unnamed temporary file in `folder`.
-    ///
-    /// # Errors
-    /// If the state file is damaged, or a disk fails.
-    pub fn in_parts(&self, folder: &Path) -> Result<Option<StateInParts>, StateError> {
-        caught(|| StateInParts::new(&self.database, folder))
+    /// Checks the checksums of the index. A state file has none that a reader can check.
+    pub fn check_index(&self) -> io::Result<()> {
+        match &self.source {
+            Source::Store(_, index) => index.check(),
+            Source::File(_) => Ok(()),
+        }
     }
 }

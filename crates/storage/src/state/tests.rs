@@ -1,165 +1,278 @@
 use super::*;
-use quorate_types::{CertificateKind, Epoch, LedgerId, ReplicaId, Signature};
+use crate::index::key_of_entry;
+use crate::{Disk, RealDisk, SimulatedDisk};
+use quorate_ledger::Changes;
+use quorate_ledger::tree::{Leaf, TreeBuilder};
+use quorate_types::Digest;
+use std::path::Path;
+use std::sync::LazyLock;
 
-fn after(height: u64, header: u8) -> quorate_ledger::Checkpointed<'static> {
-    quorate_ledger::Checkpointed { height: Seq::new(height), header_hash: Digest([header; 32]), proof: None }
+pub(crate) const LEDGER: LedgerId = LedgerId([7; 32]);
+/// Power cuts that none, all or a part of the unsynced changes survive.
+pub(crate) const CUTS: [fn(usize) -> usize; 3] = [|_| 0, |all| all, |all| all / 2];
+const KEYS: u8 = 24;
+const COMMITS: u8 = 16;
+
+pub(crate) fn open(disk: &SimulatedDisk) -> io::Result<StateStore> {
+    StateStore::open(Arc::new(disk.clone()), LEDGER, TreeSizes::TINY)
 }
 
-fn changes(of: &[(&str, Option<&str>)]) -> Changes {
-    let one = |(key, value): &(&str, Option<&str>)| {
-        (key.as_bytes().to_vec(), value.map(|value| value.as_bytes().into()))
-    };
-    of.iter().map(one).collect()
+pub(crate) fn new_store() -> StateStore {
+    open(&SimulatedDisk::new()).unwrap()
 }
 
-fn state(height: u64, leaves: &[(&str, &str)]) -> StoredState {
-    let leaves = leaves.iter().map(|(key, value)| (key.as_bytes().to_vec(), value.as_bytes().to_vec()));
-    StoredState { height: Seq::new(height), header_hash: Digest([7; 32]), leaves: leaves.collect() }
+pub(crate) fn leaves_of(tree: &Tree) -> Vec<Leaf> {
+    tree.leaves(&[], &[]).map(Result::unwrap).collect()
 }
 
-fn proof(height: u64) -> StateProof {
-    let header = Header::for_tests(LedgerId([7; 32]), Seq::new(height));
-    let (epoch, kind) = (Epoch::ZERO, CertificateKind::Checkpoint);
-    let certificate = BlockCertificate {
-        epoch,
-        height: header.height,
-        header: Digest([6; 32]),
-        kind,
-        signatures: vec![(ReplicaId::new(2), Signature([8; 64]))],
-    };
-    StateProof { header, certificate }
+/// The same state, in the pages of `store`.
+pub(crate) fn copied_to(store: &StateStore, state: &StoredState) -> StoredState {
+    let mut builder = TreeBuilder::beside(store.empty_tree());
+    builder.add(leaves_of(&state.tree)).unwrap();
+    StoredState { tree: builder.finish().unwrap(), ..*state }
 }
 
-#[test]
-fn the_state_is_that_of_the_last_commit() {
-    let place = tempfile::tempdir().unwrap();
-    let path = place.path().join("state.redb");
-    let mut store = RedbStateStore::open(&path).unwrap();
-    assert_eq!((store.load().unwrap(), store.position().unwrap()), (None, None));
-    store.commit(after(3, 3), &changes(&[("a", Some("1")), ("b", Some("2"))])).unwrap();
-    store.commit(after(6, 7), &changes(&[("a", None), ("c", Some("3"))])).unwrap();
-    drop(store);
-    let store = RedbStateStore::open(&path).unwrap();
-    assert_eq!(store.load().unwrap(), Some(state(6, &[("b", "2"), ("c", "3")])));
-    assert_eq!(store.position().unwrap(), Some(Seq::new(6)));
-}
-
-#[test]
-fn a_replaced_state_keeps_no_old_leaves() {
-    let place = tempfile::tempdir().unwrap();
-    let path = place.path().join("state.redb");
-    let mut store = RedbStateStore::open(&path).unwrap();
-    store.commit(after(3, 3), &changes(&[("a", Some("1")), ("b", Some("2"))])).unwrap();
-    assert_eq!(store.proof().unwrap(), None);
-    store.replace(state(90, &[("b", "9"), ("z", "0")]), &proof(90)).unwrap();
-    drop(store);
-    let mut store = RedbStateStore::open(&path).unwrap();
-    assert_eq!(store.load().unwrap(), Some(state(90, &[("b", "9"), ("z", "0")])));
-    store.commit(after(93, 7), &changes(&[("z", None)])).unwrap();
-    assert_eq!(store.load().unwrap(), Some(state(93, &[("b", "9")])));
-    assert_eq!(
-        store.proof().unwrap(),
-        None,
-        "a commit without a proof removes the proof of the earlier state"
-    );
-    let proven = proof(96);
-    let after = Checkpointed { proof: Some(&proven), ..after(96, 7) };
-    store.commit(after, &changes(&[("a", Some("1"))])).unwrap();
-    assert_eq!(store.proof().unwrap(), Some(proven));
-}
-
-#[test]
-fn a_state_file_can_be_read_without_changing_it() {
-    let place = tempfile::tempdir().unwrap();
-    let path = place.path().join("state.redb");
-    assert_eq!(read_state_file(&path).unwrap(), StateFile::Empty);
-    assert!(!path.exists(), "reading created the file");
-    let mut store = RedbStateStore::open(&path).unwrap();
-    assert_eq!(read_state_file(&path).unwrap(), StateFile::InUse);
-    store.commit(after(3, 7), &changes(&[("a", Some("1"))])).unwrap();
-    // The store is still open, so the copy looks like a file left behind by a killed node.
-    let killed = place.path().join("killed.redb");
-    std::fs::copy(&path, &killed).unwrap();
-    drop(store);
-    let bytes = std::fs::read(&path).unwrap();
-    assert_eq!(read_state_file(&path).unwrap(), StateFile::State(state(3, &[("a", "1")]), None));
-    assert_eq!(std::fs::read(&path).unwrap(), bytes, "reading changed the file");
-    assert_eq!(read_state_file(&killed).unwrap(), StateFile::NotClosed);
-    std::fs::write(&path, b"no database").unwrap();
-    assert!(read_state_file(&path).is_err());
-}
-
-/// If a node starts while `quorate verify` is reading its state file, the node must not report the
-/// file as damaged.
-#[test]
-fn a_state_file_with_a_reader_is_in_use_and_not_damaged() {
-    let place = tempfile::tempdir().unwrap();
-    let path = place.path().join("state.redb");
-    drop(RedbStateStore::open(&path).unwrap());
-    let reader = ReadOnlyDatabase::open(&path).unwrap();
-    assert!(RedbStateStore::open(&path).unwrap_err().is_in_use());
-    drop(reader);
-    std::fs::write(&path, "no database").unwrap();
-    let error = RedbStateStore::open(&path).unwrap_err();
-    assert!(!error.is_in_use() && !error.is_of_disk(), "{error}");
-}
-
-/// A killed process does not close its state file. The next process rewrites the file before using
-/// it, which must not change the content.
-#[test]
-fn k1_a_state_file_that_was_not_closed_keeps_its_content() {
-    let place = tempfile::tempdir().unwrap();
-    let (path, killed) = (place.path().join("state.redb"), place.path().join("killed.redb"));
-    let mut store = RedbStateStore::open(&path).unwrap();
-    store.commit(after(3, 7), &changes(&[("a", Some("1"))])).unwrap();
-    std::fs::copy(&path, &killed).unwrap();
-    assert_eq!(read_state_file(&killed).unwrap(), StateFile::NotClosed);
-    assert_eq!(RedbStateStore::open(&killed).unwrap().load().unwrap(), Some(state(3, &[("a", "1")])));
-}
-
-/// Peers get the same parts from every member, whether the member has them in memory or in a file.
-/// The state is written and read in several pieces, as a large state would be.
-#[test]
-fn a_state_is_cut_and_replaced_without_being_in_memory() {
-    let place = tempfile::tempdir().unwrap();
-    let path = place.path().join("state.redb");
-    let store = RedbStateStore::open(&path).unwrap();
-    let leaves: Vec<_> = (0..3_000_u32).rev().map(|key| (key.to_be_bytes().to_vec(), vec![7; 100])).collect();
-    let mut draft = store.begin_replacing().unwrap();
-    draft.add(leaves.clone()).unwrap();
-    assert_eq!(store.load().unwrap(), None, "the stored state changes only at the end");
-    draft.finish((Seq::new(90), Digest([7; 32])), &proof(90)).unwrap();
-    let whole = store.load().unwrap().unwrap();
-    assert!(whole.leaves.iter().eq(leaves.iter().rev()), "all leaves are there, in order");
-
-    let (in_file, in_memory) = (store.cut().unwrap().unwrap(), quorate_ledger::PartedState::new(whole));
-    assert_eq!((in_file.position(), in_file.parts().len()), ((Seq::new(90), Digest([7; 32])), 8));
-    assert_eq!(in_file.parts(), in_memory.parts());
-    for index in 0..9 {
-        assert_eq!(in_file.leaves_of(index).unwrap().as_ref(), in_memory.leaves_of(index), "part {index}");
+pub(crate) fn reader_of(directory: &Path, ledger: LedgerId) -> StateReader {
+    match open_state(directory, ledger).unwrap() {
+        OpenedState::Open(reader) => reader,
+        other => panic!("{other:?}"),
     }
-    assert_eq!(std::fs::read_dir(place.path()).unwrap().count(), 1, "the parts are in a file without a name");
-    drop((in_file, store));
-    let OpenedState::Open(reader) = open_state_file(&path).unwrap() else { panic!("a state") };
-    assert_eq!(reader.leaves_below(&[0, 0, 1]).unwrap().map(Result::unwrap).count(), 256);
-    assert_eq!(reader.in_parts(place.path()).unwrap().unwrap().parts(), in_memory.parts());
 }
 
-/// The hashes of 3,000 leaves exceed the memory buffer of a test build, so the last case exercises
-/// the temporary file.
+pub(crate) fn leaves_in(reader: &StateReader) -> Vec<Leaf> {
+    reader.leaves_below(&[]).unwrap().map(Result::unwrap).collect()
+}
+
+/// A copy of `disk` after a power cut.
+pub(crate) fn after_cut(disk: &SimulatedDisk, cut: fn(usize) -> usize) -> SimulatedDisk {
+    let disk = disk.fork();
+    disk.crash(cut);
+    disk
+}
+
+/// The name and the content of each file.
+pub(crate) fn files_on(disk: &SimulatedDisk) -> Vec<(String, Vec<u8>)> {
+    disk.list().unwrap().iter().map(|name| (name.clone(), disk.read(name).unwrap())).collect()
+}
+
+/// Block 1 sets all keys. Half of them never change again, so only compaction frees the first file.
+fn changes(height: u8) -> Changes {
+    let keys = (0..KEYS).filter(|key| height == 1 || (*key < KEYS / 2 && key % 3 == height % 3));
+    keys.map(|key| (vec![b'k', key], (key % 5 != height % 5).then(|| vec![height; 30].into()))).collect()
+}
+
+/// The state after block `height`, in memory.
+fn expected(height: u8) -> &'static Tree {
+    static TREES: LazyLock<Vec<Tree>> = LazyLock::new(|| {
+        let mut trees = vec![Tree::default()];
+        for height in 1..=u8::MAX {
+            trees.push(trees.last().unwrap().changed(&changes(height)).unwrap());
+        }
+        trees
+    });
+    &TREES[usize::from(height)]
+}
+
+fn height_of(store: &StateStore) -> u8 {
+    store.position().map_or(0, |height| height.get().try_into().unwrap())
+}
+
+fn tree_of(store: &StateStore) -> Tree {
+    store.stored().map_or_else(|| store.empty_tree().clone(), |(state, _)| state.tree)
+}
+
+/// Commits the next block, with one index record.
+fn advance(store: &StateStore) -> io::Result<()> {
+    let next = height_of(store) + 1;
+    let (height, tree) = (Seq::new(next.into()), tree_of(store).changed(&changes(next))?.saved()?);
+    store.index().add(vec![(key_of_entry(b"topic", height.get()), (height, 1, 2))]);
+    store.commit(StoredState { height, header_hash: Digest([next; 32]), tree }, None, Seq::ZERO).map(drop)
+}
+
+fn filled(commits: u8) -> (SimulatedDisk, StateStore) {
+    let disk = SimulatedDisk::new();
+    let store = open(&disk).unwrap();
+    (0..commits).for_each(|_| advance(&store).unwrap());
+    (disk, store)
+}
+
+/// Reads everything, even after an error. Panics on a wrong answer, or an error other than damage.
+/// Returns whether all reads succeeded.
+fn is_whole(store: &StateStore) -> bool {
+    let (height, tree) = (height_of(store), tree_of(store));
+    let model = expected(height);
+    assert_eq!(tree.root(), model.root());
+    assert!(store.stored().is_none_or(|(state, _)| state.header_hash == Digest([height; 32])));
+    let mut reads = Vec::new();
+    for key in (0..=KEYS).map(|key| [b'k', key]) {
+        reads.push(tree.get(&key).map(|value| assert_eq!(value, model.get(&key).unwrap())));
+    }
+    for entry in 1..=u64::from(height) + 1 {
+        let place = (entry <= height.into()).then_some((Seq::new(entry), 1, 2));
+        reads.push(store.index().topic_entry(b"topic", entry).map(|found| assert_eq!(found, place)));
+    }
+    let listed: io::Result<Vec<_>> = tree.leaves(&[], &[]).collect();
+    reads.push(listed.map(|leaves| assert_eq!(leaves, leaves_of(model))));
+    assert!(reads.iter().all(|read| read.as_ref().err().is_none_or(is_damage)), "{reads:?}");
+    let verified = tree.verify().and_then(|()| store.index().check());
+    assert_eq!(verified.is_ok(), reads.iter().all(Result::is_ok), "{verified:?}");
+    verified.is_ok()
+}
+
+fn finds_damage(disk: &SimulatedDisk) -> bool {
+    !open(disk).inspect_err(|error| assert!(is_damage(error), "{error}")).is_ok_and(|store| is_whole(&store))
+}
+
+/// Checks that the store has one of `heights`, and that its next commit is durable.
+fn goes_on(disk: &SimulatedDisk, heights: &[u8]) {
+    let store = open(disk).unwrap();
+    let height = height_of(&store);
+    assert!(heights.contains(&height) && is_whole(&store), "{height} of {heights:?}");
+    let again = open(&after_cut(disk, CUTS[0])).unwrap();
+    assert_eq!(height_of(&again), height, "the checkpoint that a start finds is durable");
+    tree_of(&again).verify().and_then(|()| again.index().check()).unwrap();
+    advance(&store).unwrap();
+    let again = open(&after_cut(disk, CUTS[0])).unwrap();
+    assert!(height_of(&again) == height + 1 && is_whole(&again));
+}
+
+/// Checks [`goes_on`] after each kind of power cut, and after a kill.
+fn survives(disk: &SimulatedDisk, heights: &[u8]) {
+    for cut in CUTS {
+        goes_on(&after_cut(disk, cut), heights);
+    }
+    goes_on(&disk.fork(), heights);
+}
+
 #[test]
-fn the_root_of_a_state_file_is_that_of_its_tree() {
-    for count in [0, 1, 2, 3_000_u32] {
-        let place = tempfile::tempdir().unwrap();
-        let path = place.path().join("state.redb");
-        let leaves: Vec<_> =
-            (0..count).map(|key| (key.to_be_bytes().to_vec(), key.to_string().into())).collect();
-        let root = quorate_ledger::tree::Tree::from_leaves(leaves.clone()).root();
-        let stored = StoredState { leaves, ..state(9, &[]) };
-        RedbStateStore::open(&path).unwrap().replace(stored, &proof(9)).unwrap();
-        let OpenedState::Open(reader) = open_state_file(&path).unwrap() else { panic!("a state") };
-        assert_eq!(reader.root(place.path()).unwrap(), root, "{count} leaves");
-        let without_folder = reader.root(&place.path().join("missing")).map_err(|error| error.is_of_disk());
-        assert_eq!(without_folder, if count < 3_000 { Ok(root) } else { Err(true) });
+fn d1_a_failure_at_any_operation_leaves_the_previous_or_the_new_checkpoint() {
+    let (whole, _) = filled(COMMITS);
+    assert!(whole.read(&page_files::name_of(0)).is_err(), "the workload must compact the pages");
+    for operation in 0..whole.operations() {
+        let disk = SimulatedDisk::new();
+        disk.fail_at(operation);
+        let mut done = 0;
+        let run = |store| (0..COMMITS).try_for_each(|_| advance(&store).map(|()| done += 1));
+        assert!(!is_damage(&open(&disk).and_then(run).unwrap_err()));
+        survives(&disk, &[done, done + 1]);
+    }
+}
+
+#[test]
+fn d3_a_failed_sync_leaves_the_previous_checkpoint() {
+    for commits in 0..COMMITS {
+        for fail in [SimulatedDisk::fail_syncs, SimulatedDisk::omit_syncs] {
+            let (disk, store) = filled(commits);
+            fail(&disk);
+            assert!(!is_damage(&advance(&store).unwrap_err()));
+            survives(&disk, &[commits]);
+        }
+    }
+}
+
+#[test]
+fn d4_lying_syncs_cause_no_wrong_answer() {
+    let mut damaged = 0;
+    for commits in 0..COMMITS {
+        let (disk, store) = filled(commits);
+        disk.lie_about_syncs();
+        (0..3).for_each(|_| advance(&store).unwrap());
+        // Each cut loses all or half of one change.
+        for (lost, cut) in (0..20).flat_map(|lost| [(lost, CUTS[0]), (lost, CUTS[2])]) {
+            let (disk, mut numbers) = (disk.fork(), 0..);
+            disk.crash(|all| if numbers.next() == Some(lost) { cut(all) } else { all });
+            damaged += usize::from(finds_damage(&disk));
+        }
+    }
+    assert!(damaged > 0);
+}
+
+#[test]
+fn d4_a_flipped_bit_or_a_lost_file_causes_no_wrong_answer() {
+    let (disk, _) = filled(2);
+    for (name, bytes) in files_on(&disk) {
+        let mut found = 0;
+        for (offset, bit) in (0..bytes.len()).zip((0..8).cycle()) {
+            let disk = disk.fork();
+            disk.flip(&name, offset, bit);
+            found += usize::from(finds_damage(&disk));
+        }
+        // Only files of pages contain garbage.
+        assert!(found == bytes.len() || (found > 0 && name.ends_with(page_files::SUFFIX)), "{name}: {found}");
+        let mut disk = disk.fork();
+        disk.truncate(&name, bytes.len() as u64 - 1).unwrap();
+        assert!(finds_damage(&disk), "{name}");
+        disk.remove(&name).unwrap();
+        assert_eq!(finds_damage(&disk), is_data_file(&name));
+    }
+}
+
+#[test]
+fn files_stay_bounded_while_an_old_snapshot_stays_readable() {
+    let (disk, store) = filled(3);
+    let (old, _) = store.stored().unwrap();
+    for _ in 0..240 {
+        advance(&store).unwrap();
+        assert!(disk.used() < 60_000 && disk.list().unwrap().len() < 24, "{} bytes", disk.used());
+    }
+    assert!(disk.written() > 300_000 && disk.read(&page_files::name_of(0)).is_err());
+    old.tree.verify().unwrap();
+    assert_eq!(leaves_of(&old.tree), leaves_of(expected(3)));
+    disk.clone().sync_directory().unwrap();
+    let held = disk.used();
+    assert!(!store.commit(old, None, Seq::ZERO).unwrap(), "the store has a later state");
+    disk.clone().sync_directory().unwrap();
+    assert!(disk.used() < held, "dropping the snapshot frees its files");
+    assert!(is_whole(&store));
+}
+
+#[test]
+fn a_reader_works_beside_a_writer() {
+    let place = tempfile::tempdir().unwrap();
+    let folder = place.path().join(crate::directory::STATE_FOLDER);
+    std::fs::create_dir(&folder).unwrap();
+    let store =
+        StateStore::open(Arc::new(RealDisk::open(&folder).unwrap()), LEDGER, TreeSizes::TINY).unwrap();
+    assert!(matches!(open_state(place.path(), LEDGER), Ok(OpenedState::Empty)));
+    advance(&store).unwrap();
+    let check = |reader: StateReader| {
+        let height = reader.position().0.get().try_into().unwrap();
+        assert_eq!(reader.root(place.path()).unwrap(), expected(height).root());
+        assert_eq!(leaves_in(&reader), leaves_of(expected(height)));
+        reader.check_index().unwrap();
+        height
+    };
+    let first = reader_of(place.path(), LEDGER);
+    let writer = std::thread::spawn(move || (1..30).try_for_each(|_| advance(&store)));
+    while !writer.is_finished() {
+        check(reader_of(place.path(), LEDGER));
+    }
+    writer.join().unwrap().unwrap();
+    assert!(!folder.join(page_files::name_of(0)).exists());
+    assert_eq!([first, reader_of(place.path(), LEDGER)].map(check), [1, 30]);
+}
+
+#[test]
+fn d4_setting_a_state_aside_can_be_interrupted_at_any_operation() {
+    let (mut marked, _) = filled(6);
+    let aside: Vec<_> =
+        files_on(&marked).into_iter().map(|(name, bytes)| (name + SET_ASIDE_SUFFIX, bytes)).collect();
+    marked.create("earlier.pages.damaged", 0).unwrap();
+    mark_damaged(&marked, "a reason").unwrap();
+    for operation in 0.. {
+        let disk = marked.fork();
+        disk.fail_at(operation);
+        let is_done = set_aside(&disk).is_ok();
+        for disk in CUTS.map(|cut| after_cut(&disk, cut)).into_iter().chain([disk.fork()]) {
+            if let Err(error) = open(&disk) {
+                assert!(!is_done && is_damage(&error) && error.to_string() == "a reason", "{error}");
+                set_aside(&disk).unwrap();
+            }
+            assert!(files_on(&disk) == aside, "operation {operation}: {:?}", disk.list());
+            goes_on(&disk, &[0]);
+        }
+        if is_done {
+            break;
+        }
     }
 }

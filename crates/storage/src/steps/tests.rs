@@ -1,8 +1,9 @@
 use super::*;
 use crate::SimulatedDisk;
 use crate::recovery::{Opened, open_blocks};
+use crate::state::tests::{copied_to, new_store};
 use quorate_crypto::{Ed25519Signer, Signer, genesis_ledger_id};
-use quorate_ledger::{MemoryStateStore, StateStore, applications};
+use quorate_ledger::applications;
 use quorate_types::{CertificateKind, Digest, Epoch, Genesis, GenesisMember, LedgerTime, Record};
 
 fn genesis() -> Genesis {
@@ -45,12 +46,11 @@ fn replica(count: u64) -> Replica {
 }
 
 /// The state that would be fetched from a peer that has executed `count` blocks.
-fn fetched(count: u64) -> Fetched {
-    let Replica { mut machine, headers, .. } = replica(count);
-    let mut store = MemoryStateStore::new();
-    machine.commit_to(&mut store, Seq::new(count), None).unwrap();
-    let header = headers.last().unwrap().clone();
-    Fetched { certificate: checkpoint(&header), header, state: store.load().unwrap().unwrap() }
+fn fetched(count: u64, store: &StateStore) -> Fetched {
+    let Replica { machine, headers, .. } = replica(count);
+    let (header, tree) = (headers.last().unwrap().clone(), machine.state().snapshot().tree);
+    let state = StoredState { height: header.height, header_hash: header_hash(&header), tree };
+    Fetched { certificate: checkpoint(&header), header, state: copied_to(store, &state) }
 }
 
 /// Installing a fetched state updates the state store first and the block store second. The test
@@ -59,14 +59,14 @@ fn fetched(count: u64) -> Fetched {
 #[test]
 fn t3_a_state_is_durable_before_its_blocks_change() {
     let Replica { disk, mut blocks, mut machine, headers } = replica(3);
-    let mut store = MemoryStateStore::new();
+    let store = new_store();
     let killed = install(
-        fetched(8),
+        fetched(8, &store),
         &mut machine,
-        |state, proof| store.replace(state, &proof).map_err(|_| "state"),
-        |_| Err("blocks"),
+        |state, proof| store.commit(state, Some(proof), Seq::ZERO).map(drop),
+        |_| Err(io::Error::other("blocks")),
     );
-    assert_eq!(killed.unwrap_err(), "blocks");
+    assert_eq!(killed.unwrap_err().to_string(), "blocks");
     assert_eq!((blocks.tip(), machine.height()), (Seq::new(3), Seq::new(3)));
     let records = [Record::LocalCheckpoint(checkpoint(&headers[1]))];
     let ledger = genesis_ledger_id(&genesis());
@@ -74,8 +74,8 @@ fn t3_a_state_is_durable_before_its_blocks_change() {
         open_blocks(|| Ok(disk.clone()), (ledger, 1 << 20), &store, (&records, Seq::ZERO)).unwrap();
     assert_eq!((how, opened.tip()), (Opened::Installed, Seq::new(8)));
     // If the process is not killed, the result is the same.
-    let begin = |begin: BlockStoreRestart| begin.apply(&mut blocks).map_err(|_| "blocks");
-    let (installed, _) = install(fetched(8), &mut machine, |_, _| Ok(()), begin).unwrap();
+    let begin = |begin: BlockStoreRestart| begin.apply(&mut blocks);
+    let (installed, _) = install(fetched(8, &store), &mut machine, |_, _| Ok(()), begin).unwrap();
     assert_eq!((installed.seq, machine.height(), blocks.tip()), (Seq::new(8), Seq::new(8), Seq::new(8)));
 }
 
@@ -92,7 +92,7 @@ fn t1_a_peer_learns_that_blocks_were_removed() {
             PeerBlocks::Gone { first } => Err(first.get()),
         };
     assert_eq!((given(&blocks, 1), given(&blocks, 2)), (Ok(1), Ok(0)));
-    let header = fetched(8).header;
+    let header = fetched(8, &new_store()).header;
     let certificate = checkpoint(&header);
     BlockStoreRestart { header, certificate }.apply(&mut blocks).unwrap();
     assert_eq!((given(&blocks, 3), given(&blocks, 9)), (Err(9), Ok(0)));

@@ -2,7 +2,7 @@ use super::*;
 use crate::simulated::SimulatedDisk;
 use quorate_crypto::sparse::parts::{part_of_key, part_with, root_of};
 use quorate_crypto::{Ed25519Verifier, header_hash, sparse::key_hash};
-use quorate_ledger::transfer::slices::slice_of;
+use quorate_ledger::tree::Tree;
 use quorate_types::{
     BlockCertificate, CertificateKind, Epoch, Header, LedgerId, Member, Parameters, PublicKey, Seq,
     StateLeaves, StateSlice,
@@ -63,9 +63,10 @@ impl Source {
             assembly.retarget(header, parts.clone()).unwrap();
             file.begin(&self.list, assembly.held())?;
         }
+        let tree = Tree::from_leaves(self.leaves.concat());
         for added in 0..most {
             let Some((index, from)) = assembly.missing().last() else { return Ok((file, added)) };
-            let (siblings, leaves) = slice_of(self.leaves[index].clone(), DEPTH, &from, 300).unwrap();
+            let (siblings, leaves) = tree.slice(DEPTH, &from, 300).unwrap().unwrap();
             let slice = StateSlice {
                 height: header.height,
                 index: u32::try_from(index).unwrap(),

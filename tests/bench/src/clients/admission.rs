@@ -99,7 +99,6 @@ impl Admitting {
             assert!(verified.iter().all(Result::is_ok), "all are signed");
             black_box(self.machine.execute(seq, Some(block)));
             machine_time += start.elapsed().as_secs_f64();
-            self.machine.committed(seq);
         }
         let in_block = 1e6 * machine_time / (REPEATS[0] * self.transactions.len()) as f64;
         [with_signature, alone, in_block]

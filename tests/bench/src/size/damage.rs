@@ -33,11 +33,24 @@ pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
 }
 
 fn in_blocks(ledger: &Ledger<'_>) -> Result<(), String> {
+    // The member has no blocks below its fetched state. It must keep the next ones, to seal a file.
+    let config = ledger.net.path(CHANGED, "quorate.toml");
+    let pruning = std::fs::read_to_string(&config).map_err(|why| why.to_string())?;
+    let configure = |text: &str| {
+        std::fs::write(&config, text).map_err(|why| why.to_string())?;
+        ledger.restart(CHANGED)
+    };
+    configure(&pruning.replace("retain-blocks", "# retain-blocks"))?;
     for ending in [".places", ".blk"] {
-        ledger.fill_block_file()?;
+        ledger.until("the member has sealed a file", || {
+            ledger.fill_block_file()?;
+            checkpoints::store_state(ledger)?;
+            Ok(!files(&ledger.net.path(CHANGED, BLOCKS), ".places").is_empty())
+        })?;
         ledger.catch_up()?;
         round(ledger, (BLOCKS, ending), 1)?;
     }
+    configure(&pruning)?;
     // The member need not notice a byte that no read touches, but `quorate verify` would later.
     ledger.prune(&block_files(ledger))?;
     ledger.catch_up().map(drop)
@@ -64,15 +77,21 @@ fn round(ledger: &Ledger<'_>, (folder, ending): (&str, &str), flips: usize) -> R
     let noticed = || net.count_logged(CHANGED, event) > before;
     let place = flip(&net.path(CHANGED, folder), ending, flips)?;
     let (mut reader, mut exits, start) = (Reader::new(ledger, CHANGED), 0, Instant::now());
+    let mut failed_reads = net.count_logged(CHANGED, "block_read_failed");
     ledger.revive(CHANGED)?;
     let recovered = ledger.until("the member is healthy", || {
+        // A member with a damaged old block goes on voting, and asks for a restart.
+        if net.count_logged(CHANGED, "block_read_failed") > failed_reads {
+            ledger.stop(CHANGED)?;
+            failed_reads = net.count_logged(CHANGED, "block_read_failed");
+        }
         exits += usize::from(ledger.revive(CHANGED)?);
         if exits > MAX_EXITS {
             return Err(format!("the member exited {exits} times"));
         }
         // Even a member that is not ready must give no wrong answer.
         let was_ready = is_ready(api);
-        let is_searching = was_ready && folder == STATE && !noticed();
+        let is_searching = was_ready && ending == ".pages" && !noticed();
         Ok(reader.read(if is_searching { usize::MAX } else { SAMPLE })?
             && was_ready
             && (folder == STATE || read_blocks(ledger, height)?)

@@ -11,9 +11,10 @@ use quorate_crypto::sparse::parts::{hash_of, part_with, root_of};
 use quorate_ledger::{Machine, PartLeaves, StateProof, applications};
 use quorate_node::FileConfig;
 use quorate_proof::TrustRoot;
-use quorate_storage::RedbStateStore;
 use quorate_storage::backup::{Backup, BackupError};
-use quorate_storage::state::{OpenedState, StateReader, open_state_file};
+use quorate_storage::directory::has_running_node;
+use quorate_storage::state::{OpenedState, StateReader, is_damage, open_state};
+use quorate_storage::state_file::{self, StateFile};
 use quorate_types::{BlockCertificate, CertificateKind, Header, LedgerId, RegistryMode, Seq, StateParts};
 use std::path::Path;
 
@@ -50,7 +51,7 @@ pub(super) enum ProvenState {
     None,
     /// The node's state has no proof, since the node stopped before its next checkpoint.
     WithoutProof,
-    /// The state comes from the files of a stopped node.
+    /// The state comes from the node's files.
     File(StateReader, Box<StateProof>),
     /// The state comes from gateways. The list of the state's parts has already been verified.
     Gateways(Box<Client>, Box<StateParts>),
@@ -69,20 +70,29 @@ pub(super) async fn confirmed(context: &Context, config: &FileConfig, ledger: Le
 }
 
 impl ProvenState {
-    /// Finds the state of the last checkpoint. If the node runs, its state file is in use, so the
-    /// client APIs of nodes provide the state instead. `folder` is for temporary files.
+    /// Finds the state of the last checkpoint. A running node with store format 1 or 2 locks its
+    /// state file, so gateways provide the state instead. `folder` is for temporary files.
     pub(super) async fn find(
         context: &Context,
         config: &FileConfig,
         files: &LedgerFiles,
         (trust, folder): (&TrustRoot, &Path),
     ) -> Result<Self> {
-        let state = match files.open_state()? {
-            OpenedState::NotClosed => repaired(files, folder)?,
+        let state = match files.open_state(trust)? {
+            OpenedState::NotClosed => repaired(files, trust, folder)?,
             opened => opened,
         };
+        let is_checkpoint = |proof: &StateProof| proof.certificate.kind == CertificateKind::Checkpoint;
         match state {
-            OpenedState::Open(state) => Ok(match state.proof().map_err(BackupError::from)? {
+            // A node that catches up may have no state of a checkpoint, but its peers have one.
+            OpenedState::Open(state)
+                if state.position().0 > Seq::ZERO
+                    && !state.proof().is_some_and(is_checkpoint)
+                    && has_running_node(&files.data) =>
+            {
+                Self::ask(context, config, trust).await
+            }
+            OpenedState::Open(state) => Ok(match state.proof().cloned() {
                 Some(proof) => Self::File(state, Box::new(proof)),
                 None if state.position().0 == Seq::ZERO => Self::None,
                 None => Self::WithoutProof,
@@ -156,7 +166,7 @@ impl ProvenState {
         match self {
             Self::None => {
                 let genesis = Machine::genesis(trust.genesis(), applications());
-                backup.finish_without_checkpoint(&mut genesis.map_err(verify::unusable)?)?;
+                backup.finish_without_checkpoint(&genesis.map_err(verify::unusable)?)?;
                 Ok(true)
             }
             Self::WithoutProof => Err(BackupError::NoCheckpoint.into()),
@@ -171,18 +181,18 @@ impl ProvenState {
 
 /// Repairs and opens a copy of the state file that a killed node left behind. The original belongs
 /// to the node, so it stays untouched.
-fn repaired(files: &LedgerFiles, folder: &Path) -> Result<OpenedState> {
+fn repaired(files: &LedgerFiles, trust: &TrustRoot, folder: &Path) -> Result<OpenedState> {
     let folder = tempfile::tempdir_in(folder).map_err(|error| Failure::io(folder, &error))?;
-    let copy = folder.path().join("state.redb");
-    std::fs::copy(&files.state, &copy).map_err(|error| Failure::io(&files.state, &error))?;
+    let [original, copy] = [&files.data, folder.path()].map(|folder| folder.join(state_file::NAME));
+    std::fs::copy(&original, &copy).map_err(|error| Failure::io(&original, &error))?;
     // If the node has started meanwhile, it may have changed the file during the copying, so the
     // copy is useless.
-    if matches!(files.open_state()?, OpenedState::InUse) {
+    if matches!(files.open_state(trust)?, OpenedState::InUse) {
         return Ok(OpenedState::InUse);
     }
-    drop(RedbStateStore::open(&copy).map_err(BackupError::from)?);
+    drop(StateFile::open(&copy).map_err(BackupError::from)?);
     // The copy is deleted at the end of this function, but stays readable while it is open.
-    Ok(open_state_file(&copy).map_err(BackupError::from)?)
+    open_state(folder.path(), trust.ledger()).map_err(|error| files.unreadable_state(&error))
 }
 
 /// Checks that the members signed `header`, and that `backup` has the same block.
@@ -212,15 +222,17 @@ fn copy(
     check_block((&header, &certificate), (&*backup, trust))?;
     let height = header.height;
     let wrong = || Unproven::Invalid(format!("the state at height {height} does not match block {height}"));
-    let cut = state.in_parts(folder).map_err(BackupError::from)?.ok_or_else(wrong)?;
+    let unreadable = |error: std::io::Error| match is_damage(&error) {
+        true => Unproven::Invalid(error.to_string()),
+        false => Failure::io(folder, &error).into(),
+    };
     let hash = header_hash(&header);
-    if cut.position() != (height, hash) || root_of(cut.parts()) != Some(header.state_root) {
+    if state.position() != (height, hash) || state.root(folder).map_err(unreadable)? != header.state_root {
         return Err(wrong());
     }
     let mut draft = backup.begin_state()?;
-    for index in 0..cut.parts().len() {
-        let leaves = cut.leaves_of(index).map_err(|error| Failure::io(folder, &error))?;
-        draft.add(leaves.into_iter().flatten()).map_err(BackupError::from)?;
+    for leaf in state.leaves_below(&[]).map_err(unreadable)? {
+        draft.add([leaf.map_err(unreadable)?]).map_err(BackupError::from)?;
     }
     backup.finish(draft, hash, certificate)?;
     Ok(())

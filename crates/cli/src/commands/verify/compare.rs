@@ -11,8 +11,9 @@ use crate::failure::{Failure, Result};
 use crate::output::shown;
 use blocks::{Comparison, Side};
 use quorate_client::ErrorCode;
+use quorate_ledger::tree::Leaf;
 use quorate_proof::TrustRoot;
-use quorate_storage::state::{Leaf, OpenedState, StateReader};
+use quorate_storage::state::{OpenedState, StateReader};
 use quorate_types::Seq;
 use serde_json::json;
 use std::path::Path;
@@ -27,7 +28,7 @@ pub(super) fn run(context: &Context, a: &Path, b: &Path) -> Result {
     // the trust root.
     let trust = sides[1].follow(sides[0].follow(context.trust()?)?)?;
     let height = compare_blocks(&sides, &trust)?;
-    let state = compare_states(&sides)?;
+    let state = compare_states(&sides, &trust)?;
     let document = json!({
         "schema": "quorate.verify.compare.v1",
         "equal": true,
@@ -73,11 +74,11 @@ fn compare_blocks(sides: &[LedgerFiles; 2], trust: &TrustRoot) -> Result<Seq> {
 }
 
 /// Compares the stored states, if both can be read and belong to the same block.
-fn compare_states(files: &[LedgerFiles; 2]) -> Result<String> {
+fn compare_states(files: &[LedgerFiles; 2], trust: &TrustRoot) -> Result<String> {
     let unread = |files: &LedgerFiles, state: &OpenedState| {
         Ok(format!("not compared: in {}, {}", files.named.display(), state_text(state)))
     };
-    let (left, right) = match (files[0].open_state()?, files[1].open_state()?) {
+    let (left, right) = match (files[0].open_state(trust)?, files[1].open_state(trust)?) {
         (OpenedState::Open(left), OpenedState::Open(right)) => (left, right),
         (OpenedState::Open(_), right) => return unread(&files[1], &right),
         (left, _) => return unread(&files[0], &left),

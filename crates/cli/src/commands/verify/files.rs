@@ -4,7 +4,7 @@ use crate::failure::{Failure, Result};
 use quorate_client::ErrorCode;
 use quorate_proof::TrustRoot;
 use quorate_storage::blocks::{Base, read_base};
-use quorate_storage::state::{OpenedState, StateError, open_state_file};
+use quorate_storage::state::{OpenedState, is_damage, open_state};
 use quorate_storage::{Handovers, RealDisk};
 use std::path::{Path, PathBuf};
 
@@ -13,7 +13,8 @@ pub(crate) struct LedgerFiles {
     /// The directory as the user named it.
     pub(crate) named: PathBuf,
     pub(crate) blocks: PathBuf,
-    pub(crate) state: PathBuf,
+    /// The directory with the state store or the state file.
+    pub(crate) data: PathBuf,
     handovers: PathBuf,
 }
 
@@ -23,9 +24,9 @@ impl LedgerFiles {
     pub(crate) fn find(path: &Path) -> Result<Self> {
         for data in [path.join("data"), path.to_owned()] {
             if data.join("blocks").is_dir() {
-                let (blocks, state) = (data.join("blocks"), data.join("state.redb"));
+                let blocks = data.join("blocks");
                 let handovers = data.join("handovers");
-                return Ok(Self { named: path.to_owned(), blocks, state, handovers });
+                return Ok(Self { named: path.to_owned(), blocks, data, handovers });
             }
         }
         let is_block_file = |entry: std::io::Result<std::fs::DirEntry>| {
@@ -33,8 +34,8 @@ impl LedgerFiles {
         };
         let mut files = std::fs::read_dir(path).map_err(|error| Failure::io(path, &error))?;
         if files.any(is_block_file) {
-            let (blocks, state) = (path.to_owned(), path.join("state.redb"));
-            return Ok(Self { named: path.to_owned(), blocks, state, handovers: path.join("handovers") });
+            let (blocks, data) = (path.to_owned(), path.to_owned());
+            return Ok(Self { named: path.to_owned(), blocks, data, handovers: path.join("handovers") });
         }
         let what = format!("{} holds no ledger", path.display());
         let why = "it has neither a directory blocks or data/blocks, nor *.blk files";
@@ -71,20 +72,20 @@ impl LedgerFiles {
         read_base(&disk, trust.ledger()).map_err(|error| Failure::io(&self.blocks, &error))
     }
 
-    /// Opens the state file without reading the whole state.
-    pub(crate) fn open_state(&self) -> Result<OpenedState> {
-        open_state_file(&self.state).map_err(|error| self.unreadable_state(&error))
+    /// Opens the state without reading all of it.
+    pub(crate) fn open_state(&self, trust: &TrustRoot) -> Result<OpenedState> {
+        open_state(&self.data, trust.ledger()).map_err(|error| self.unreadable_state(&error))
     }
 
-    pub(super) fn unreadable_state(&self, error: &StateError) -> Failure {
-        if error.is_of_disk() {
+    pub(crate) fn unreadable_state(&self, error: &std::io::Error) -> Failure {
+        if !is_damage(error) {
             return Failure::new(ErrorCode::Io)
-                .what(format!("{} cannot be checked", self.state.display()))
+                .what(format!("the state in {} cannot be checked", self.data.display()))
                 .why(error.to_string())
                 .fix("check the permissions and the disk; TMPDIR names the folder for temporary files");
         }
         Failure::new(ErrorCode::LedgerInvalid)
-            .what(format!("{} cannot be read", self.state.display()))
+            .what(format!("the state in {} cannot be read", self.data.display()))
             .why(error.to_string())
     }
 }

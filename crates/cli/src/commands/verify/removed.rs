@@ -3,7 +3,7 @@
 use crate::names::word;
 use quorate_crypto::public_key_to_text;
 use quorate_ledger::Machine;
-use quorate_storage::state::{StateError, StateReader};
+use quorate_storage::state::StateReader;
 use quorate_types::{KeyRecord, PublicKey, StateKey};
 use serde_json::{Value, json};
 
@@ -38,7 +38,7 @@ pub(super) fn in_machine(machine: &Machine) -> Vec<Removed> {
 }
 
 /// Like [`in_machine`], for a state file.
-pub(super) fn in_file(state: &StateReader) -> Result<Vec<Removed>, StateError> {
+pub(super) fn in_file(state: &StateReader) -> std::io::Result<Vec<Removed>> {
     let mut found = Vec::new();
     for leaf in state.leaves_below(&StateKey::KEY_RECORDS)? {
         let (key, value) = leaf?;
@@ -65,9 +65,9 @@ fn sorted(mut removed: Vec<Removed>) -> Vec<Removed> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_ledger::{Checkpointed, StateStore};
-    use quorate_storage::state::{OpenedState, RedbStateStore, open_state_file};
-    use quorate_types::{Digest, Seq};
+    use quorate_storage::state::{OpenedState, open_state};
+    use quorate_storage::state_file::StateFile;
+    use quorate_types::{Digest, LedgerId, Seq};
 
     #[test]
     fn only_removed_clients_are_listed() {
@@ -80,12 +80,15 @@ mod tests {
         };
         let client = |id: u8| (StateKey::Client(key(id)).to_bytes(), b"client".to_vec());
         let leaves = vec![client(1), client(2), record(2, false, 5), record(3, true, 9), record(4, true, 7)];
-        let changes = leaves.into_iter().map(|(key, value)| (key, Some(value.into()))).collect();
-        let after = Checkpointed { height: Seq::new(9), header_hash: Digest([0; 32]), proof: None };
         let place = tempfile::tempdir().unwrap();
-        let path = place.path().join("state.redb");
-        RedbStateStore::open(&path).unwrap().commit(after, &changes).unwrap();
-        let OpenedState::Open(state) = open_state_file(&path).unwrap() else { panic!("a state") };
+        let file = StateFile::open(&place.path().join("state.redb")).unwrap();
+        let mut draft = file.begin_replacing().unwrap();
+        draft.add(leaves).unwrap();
+        draft.finish((Seq::new(9), Digest::ZERO), None).unwrap();
+        drop(file);
+        let Ok(OpenedState::Open(state)) = open_state(place.path(), LedgerId([0; 32])) else {
+            panic!("a state")
+        };
         let found = in_file(&state).unwrap();
         let found: Vec<_> = found.iter().map(|removed| (removed.name.as_str(), removed.block)).collect();
         assert_eq!(found, [("client4", 7), ("client3", 9)]);

@@ -4,7 +4,8 @@ use super::files::LedgerFiles;
 use super::removed::{self, Removed};
 use crate::failure::Result;
 use quorate_crypto::header_hash;
-use quorate_storage::state::{OpenedState, StateError, StateReader};
+use quorate_proof::TrustRoot;
+use quorate_storage::state::{OpenedState, StateReader};
 use quorate_types::{Digest, Header, Seq};
 
 /// The result of reading a state file.
@@ -25,8 +26,8 @@ pub(super) struct Summary {
 
 impl FoundState {
     /// Reads the state file and closes it, so that the node can start while its blocks are verified.
-    pub(super) fn read(files: &LedgerFiles) -> Result<Self> {
-        let opened = files.open_state()?;
+    pub(super) fn read(files: &LedgerFiles, trust: &TrustRoot) -> Result<Self> {
+        let opened = files.open_state(trust)?;
         let summary = match &opened {
             OpenedState::Open(state) => {
                 Some(Summary::of(state).map_err(|error| files.unreadable_state(&error))?)
@@ -38,8 +39,9 @@ impl FoundState {
 }
 
 impl Summary {
-    fn of(state: &StateReader) -> Result<Self, StateError> {
+    fn of(state: &StateReader) -> std::io::Result<Self> {
         let (height, header_hash) = state.position();
+        state.check_index()?;
         let root = state.root(&std::env::temp_dir())?;
         Ok(Self { height, header_hash, root, removed: removed::in_file(state)? })
     }

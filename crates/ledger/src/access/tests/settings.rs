@@ -1,4 +1,6 @@
 use super::*;
+use crate::tree::tests::{MemoryLog, all_leaves};
+use crate::tree::{TreeBuilder, TreeSizes};
 
 #[test]
 fn member_addresses_change_without_a_new_epoch() {
@@ -81,6 +83,20 @@ fn operators_can_end_the_lease_of_a_removed_client() {
     assert!(!committed(council.ledger.run((2, 0, 0), acquire(other))));
     assert_eq!(council.decide(end()), Ok(()));
     assert!(committed(council.ledger.run((2, 0, 1), acquire(other))));
+}
+
+#[test]
+#[should_panic(expected = "TimedOut")]
+fn a_failed_read_of_a_lease_makes_execution_return_the_error() {
+    let (mut council, log) = (Council::new(1), MemoryLog::default());
+    let uncached = log.tree(TreeSizes { cache_bytes: 0, ..TreeSizes::TINY });
+    let mut builder = TreeBuilder::beside(&uncached);
+    builder.add(all_leaves(&council.ledger.snapshot().tree)).unwrap();
+    council.ledger.machine.shared_state().write().tree = builder.finish().unwrap();
+    log.disk().reads = 0;
+    log.disk().failing_reads = 0..1;
+    // `Machine::execute` panics with the error that `Machine::try_execute` returns.
+    let _ = council.decide(vec![AccessChange::EndLease(b"job".to_vec())]);
 }
 
 #[test]

@@ -40,10 +40,10 @@ fn machine(keys: &[(&str, u64)]) -> Machine {
 fn keys_are_listed_by_the_time_at_which_they_expire() {
     // Every key is listed once. `b/twice` is set twice, and only its second expiry time applies.
     let machine = machine(&[("b/twice", 100), ("a", 300), ("b/1", 200), ("b/twice", 90_000)]);
-    let state = machine.state();
+    let state = machine.state().snapshot();
     let (mut found, mut asked) = (Vec::new(), KvExpiring { prefix: b"b/".to_vec(), ..Default::default() });
     loop {
-        let (entries, next) = expiring(&state, &asked, 1);
+        let (entries, next) = expiring(&state, &asked, 1).unwrap();
         found.extend(entries.into_iter().map(|entry| (entry.key, entry.expires_ms)));
         if next.is_empty() {
             break;
@@ -51,7 +51,7 @@ fn keys_are_listed_by_the_time_at_which_they_expire() {
         asked.after = next;
     }
     assert_eq!(found, [(b"b/1".to_vec(), Some(1_200)), (b"b/twice".to_vec(), Some(91_000))]);
-    assert_eq!(expiring(&state, &KvExpiring::default(), 10).0.len(), 3);
+    assert_eq!(expiring(&state, &KvExpiring::default(), 10).unwrap().0.len(), 3);
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn a_key_whose_time_to_live_was_shortened_is_listed_once() {
     for shorter in [1, 90, 300, 50_000] {
         let keys = [("k", 90_000), ("k", 20_000), ("k", shorter)];
         let machine = machine(&keys);
-        let entries = expiring(&machine.state(), &KvExpiring::default(), 10).0;
+        let entries = expiring(&machine.state().snapshot(), &KvExpiring::default(), 10).unwrap().0;
         let found: Vec<_> = entries.iter().map(|entry| (&entry.key[..], entry.expires_ms)).collect();
         assert_eq!(found, [(&b"k"[..], Some(1_000 + shorter))]);
     }

@@ -1,9 +1,10 @@
 use super::*;
 use crate::recovery::{RecoveryError, open_blocks, open_epoch, recover, replay};
+use crate::state::tests::{copied_to, leaves_of, open};
 use crate::steps::{append_executed, install};
 use crate::{Handovers, SegmentedLog, SimulatedDisk};
 use quorate_crypto::{Claim, Ed25519Signer, HashedBatch, Signer, Verifier, genesis_ledger_id};
-use quorate_ledger::{Checkpointed, Fetched, MemoryStateStore, applications};
+use quorate_ledger::{Fetched, StoredState, applications};
 use quorate_types::{
     Batch, BlockCertificate, CertificateKind, Epoch, Genesis, GenesisMember, Governance, Header, LedgerTime,
     NamedKey, Number, Ready, ReplicaId, Seq, SessionId, Signature, SignedTransaction, StoreId, Transaction,
@@ -59,12 +60,15 @@ fn checkpoint(header: &Header) -> BlockCertificate {
     }
 }
 
-/// The stores and the machine of a running replica, and the disk with its blocks.
+/// The stores and the machine of a running replica, and the disks with its blocks and its state.
 struct Replica {
     disk: SimulatedDisk,
     blocks: BlockStore<SimulatedDisk>,
-    store: MemoryStateStore,
+    store: StateStore,
     machine: Machine,
+    state_disk: SimulatedDisk,
+    /// The state after each block that this process has executed.
+    states: Vec<StoredState>,
 }
 
 impl Replica {
@@ -72,21 +76,22 @@ impl Replica {
     fn after(count: u64) -> Self {
         let (genesis, disk) = (genesis(), SimulatedDisk::new());
         let mut blocks = BlockStore::open(disk.clone(), genesis_ledger_id(&genesis)).unwrap();
-        let mut machine = Machine::genesis(&genesis, applications()).unwrap();
+        let (state_disk, mut states) = (SimulatedDisk::new(), Vec::new());
+        let store = open(&state_disk).unwrap();
+        let mut machine = Machine::genesis_in(&genesis, applications(), store.empty_tree()).unwrap();
         for height in 1..=count {
             let batch = (height == 2).then(|| change(&genesis));
             append_executed(&mut blocks, &machine.execute(Seq::new(height), batch)).unwrap();
+            states.extend(machine.take_checkpoint(Seq::new(height)).unwrap());
         }
         blocks.sync().unwrap();
-        Self { disk, blocks, store: MemoryStateStore::new(), machine }
+        Self { disk, blocks, store, machine, state_disk, states }
     }
 
-    /// Stores the state as of block `height`, without telling the machine that the state is
-    /// durable.
+    /// Stores the state as of block `height`.
     fn store_state(&mut self, height: u64) {
-        let height = Seq::new(height);
-        let (header_hash, changes) = self.machine.changes_since_commit(height).unwrap();
-        self.store.commit(Checkpointed { height, header_hash, proof: None }, &changes).unwrap();
+        let state = self.states.iter().find(|state| state.height.get() == height).unwrap();
+        self.store.commit(state.clone(), None, Seq::ZERO).unwrap();
     }
 
     fn header(&self, height: u64) -> Header {
@@ -94,17 +99,19 @@ impl Replica {
     }
 
     fn take_over(&mut self, records: &[Record]) -> bool {
-        take_over(&self.blocks, &self.store, &mut self.machine, records)
+        take_over(&self.blocks, &self.store, &self.machine, records)
     }
 
     /// Simulates a restart: recovers a new replica from the disks of `self`.
     fn recovered(&self, records: &[Record]) -> Self {
-        let (genesis, disk, mut store) = (genesis(), self.disk.clone(), self.store.clone());
+        let (genesis, disk, state_disk) = (genesis(), self.disk.clone(), self.state_disk.fork());
+        let store = open(&state_disk).unwrap();
         let place = (genesis_ledger_id(&genesis), 1 << 20);
         let (mut blocks, _) = open_blocks(|| Ok(disk.clone()), place, &store, (records, Seq::ZERO)).unwrap();
         let local = crate::recovery::local_checkpoint_in(records);
-        let machine = replay(&genesis, &mut blocks, &mut store, local, |_, _| {}).unwrap().machine;
-        Self { disk, blocks, store, machine }
+        let machine =
+            replay((&applications().into(), &genesis), &mut blocks, &store, (local, None)).unwrap().machine;
+        Self { disk, blocks, store, machine, state_disk, states: Vec::new() }
     }
 
     /// A description of all the data with which this replica begins the next epoch.
@@ -127,7 +134,7 @@ impl Replica {
             format!("{:?}", (state.height(), state.root(), state.header_hash(), state.time())),
             format!("{:?}", state.session(sender, session)),
             format!("{:?}", (self.machine.epoch(), self.machine.pending_work(), self.machine.versions())),
-            format!("{:?}", self.machine.changes_since_commit(Seq::new(LAST))),
+            format!("{:?}", leaves_of(&state.snapshot().tree)),
             format!("{:?}", (self.blocks.first(), self.blocks.tip(), self.blocks.certified())),
         ]
     }
@@ -177,14 +184,13 @@ fn d3_an_epoch_does_not_begin_again_after_a_failed_sync() {
 fn g2_a_fetched_state_is_taken_over_like_an_executed_one() {
     let mut ahead = Replica::after(LAST);
     ahead.store_state(LAST);
-    let (header, state) = (ahead.header(LAST), ahead.store.load().unwrap().unwrap());
+    let (header, state) = (ahead.header(LAST), ahead.store.stored().unwrap().0);
     let certificate = checkpoint(&header);
     let records = vec![Record::LocalCheckpoint(certificate.clone())];
-    let Replica { disk, mut blocks, mut store, mut machine } = Replica::after(3);
-    let fetched = Fetched { header, certificate, state };
-    let replace = |state, proof| store.replace(state, &proof).map_err(|_| "state");
-    install(fetched, &mut machine, replace, |begin| begin.apply(&mut blocks).map_err(|_| "blocks")).unwrap();
-    let mut behind = Replica { disk, blocks, store, machine };
+    let mut behind = Replica::after(3);
+    let fetched = Fetched { header, certificate, state: copied_to(&behind.store, &state) };
+    let replace = |state, proof| behind.store.commit(state, Some(proof), Seq::ZERO).map(drop);
+    install(fetched, &mut behind.machine, replace, |begin| begin.apply(&mut behind.blocks)).unwrap();
     let recovered = behind.recovered(&records);
     assert!(behind.take_over(&records));
     assert_eq!(behind.next_epoch(records.clone()), recovered.next_epoch(records));
@@ -207,8 +213,11 @@ fn g2_a_state_that_does_not_end_the_epoch_is_not_taken_over() {
     assert!(!fits(LAST, &other), "K4: the members have computed another header");
     let mut replica = Replica::after(LAST);
     let records = [Record::LocalCheckpoint(checkpoint(&replica.header(LAST)))];
-    assert!(!replica.take_over(&records), "no state is stored");
+    assert!(replica.take_over(&records), "the machine has the state, even if none is stored");
     replica.store_state(LAST);
     assert!(!replica.take_over(&[]), "the log has no local checkpoint");
     assert!(replica.take_over(&records));
+    let later = StoredState { height: Seq::new(LAST + 1), ..replica.store.stored().unwrap().0 };
+    replica.store.commit(later, None, Seq::ZERO).unwrap();
+    assert!(!replica.take_over(&records), "the stored state is ahead of the machine");
 }

@@ -1,7 +1,8 @@
 use super::*;
 use quorate_crypto::{Ed25519Signer, HashedBatch, Signer, header_hash, members_hash, merkle_root};
-use quorate_ledger::{StateProof, StateStore, StoredState};
-use quorate_storage::{BlockStore, RealDisk, RedbStateStore, StoredBlock};
+use quorate_ledger::StateProof;
+use quorate_storage::state_file::{self, StateFile};
+use quorate_storage::{BlockStore, RealDisk, StoredBlock};
 use quorate_types::{
     Batch, Block, BlockCertificate, CertificateKind, Digest, Epoch, Genesis, GenesisMember, Header,
     LedgerTime, Number, Operation, Operations, ReplicaId, SessionId, SignedTransaction, Transaction,
@@ -246,19 +247,22 @@ fn states_are_compared_if_both_files_were_closed() {
     ledgers.write("a", &blocks, &[]);
     ledgers.write("b", &blocks, &[]);
     let sides = ["a", "b"].map(|name| LedgerFiles::find(&ledgers.place.path().join(name)).unwrap());
-    let compared = || compare_states(&sides).unwrap();
+    let compared = || compare_states(&sides, &ledgers.trust).unwrap();
     assert!(compared().ends_with("a, none is stored"), "{}", compared());
     let header = blocks[0].block.header.clone();
     let leaves = vec![(b"flag".to_vec(), b"up".to_vec())];
-    let state = StoredState { height: header.height, header_hash: header_hash(&header), leaves };
+    let position = (header.height, header_hash(&header));
     let proof = StateProof { header, certificate: certificate(&ledgers.trust, &blocks[0]) };
-    let mut store = RedbStateStore::open(&sides[0].state).unwrap();
-    store.replace(state, &proof).unwrap();
+    let paths = sides.each_ref().map(|side| side.data.join(state_file::NAME));
+    let file = StateFile::open(&paths[0]).unwrap();
+    let mut draft = file.begin_replacing().unwrap();
+    draft.add(leaves).unwrap();
+    draft.finish(position, Some(&proof)).unwrap();
     // A copy of the open file is like the file that a killed node leaves behind.
-    std::fs::copy(&sides[0].state, &sides[1].state).unwrap();
-    drop(store);
+    std::fs::copy(&paths[0], &paths[1]).unwrap();
+    drop(file);
     assert!(compared().contains("b, the file was not closed"), "{}", compared());
-    std::fs::copy(&sides[0].state, &sides[1].state).unwrap();
+    std::fs::copy(&paths[0], &paths[1]).unwrap();
     assert_eq!(compared(), "equal after block 1");
 }
 

@@ -1,6 +1,6 @@
 //! Replaces the stored state without having the whole new state in memory.
 
-use super::{LEAVES, META, RedbStateStore, StateError, encoded};
+use super::{LEAVES, META, StateError, StateFile, encoded};
 use quorate_ledger::StateProof;
 use quorate_types::{Digest, Seq};
 use redb::WriteTransaction;
@@ -24,7 +24,7 @@ impl std::fmt::Debug for StateDraft {
     }
 }
 
-impl RedbStateStore {
+impl StateFile {
     /// Begins to replace the stored state.
     ///
     /// # Errors
@@ -68,18 +68,21 @@ impl StateDraft {
     /// last block applied to the new state.
     ///
     /// # Errors
-    /// If the disk fails; a node must then stop (D3).
+    /// If the disk fails.
     pub fn finish(
         mut self,
         (height, header_hash): (Seq, Digest),
-        proof: &StateProof,
+        proof: Option<&StateProof>,
     ) -> Result<(), StateError> {
         self.write_pending()?;
         {
             let position = [&height.get().to_be_bytes()[..], &header_hash.0].concat();
             let mut meta = self.write.open_table(META)?;
             meta.insert("position", &position[..])?;
-            meta.insert("proof", &encoded(proof)[..])?;
+            match proof {
+                Some(proof) => meta.insert("proof", &encoded(proof)[..])?,
+                None => meta.remove("proof")?,
+            };
         }
         self.write.commit()?;
         Ok(())

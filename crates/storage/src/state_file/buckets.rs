@@ -45,7 +45,7 @@ impl Buckets {
     }
 
     /// Moves all bytes from memory to the file.
-    pub(super) fn flush(&mut self) -> io::Result<()> {
+    fn flush(&mut self) -> io::Result<()> {
         let mut bytes = Vec::with_capacity(self.pending_bytes);
         for bucket in self.buckets.iter_mut().filter(|bucket| !bucket.pending.is_empty()) {
             bucket.written.push((self.file_bytes + bytes.len() as u64, bucket.pending.len()));

@@ -1,0 +1,59 @@
+//! Keeps the hashes of old headers in a temporary file, so that memory does not grow with the
+//! ledger. A certificate can stand anywhere after its block, so no hash may be lost.
+
+use quorate_proof::chain::Chain;
+use quorate_types::{Digest, Seq};
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::fs::FileExt;
+
+/// How many hashes move to the file at a time.
+const HASHES_PER_WRITE: u64 = 8_192;
+
+#[derive(Default)]
+pub(super) struct OldHashes {
+    file: Option<File>,
+    count: u64,
+}
+
+impl OldHashes {
+    /// Moves hashes from `chain` to the file, once there are enough.
+    pub(super) fn take_from(&mut self, chain: &mut Chain) -> io::Result<()> {
+        if chain.certified() < chain.start().plus(self.count + HASHES_PER_WRITE) {
+            return Ok(());
+        }
+        self.append(&chain.take_old_hashes())
+    }
+
+    fn append(&mut self, hashes: &[Digest]) -> io::Result<()> {
+        let file = match &mut self.file {
+            Some(file) => file,
+            none => none.insert(tempfile::tempfile()?),
+        };
+        self.count += hashes.len() as u64;
+        file.write_all(&hashes.iter().flat_map(|hash| hash.0).collect::<Vec<_>>())
+    }
+
+    /// The hash at `height`, if the file has it. The chain begins at `start`.
+    pub(super) fn get(&self, start: Seq, height: Seq) -> io::Result<Option<Digest>> {
+        let index = height.get().checked_sub(start.get()).filter(|index| *index < self.count);
+        let Some((file, index)) = self.file.as_ref().zip(index) else { return Ok(None) };
+        let mut hash = Digest::ZERO;
+        file.read_exact_at(&mut hash.0, index * size_of::<Digest>() as u64)?;
+        Ok(Some(hash))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hashes_are_found_by_height() {
+        let mut hashes = OldHashes::default();
+        hashes.append(&[Digest([5; 32]), Digest([6; 32])]).unwrap();
+        hashes.append(&[Digest([7; 32])]).unwrap();
+        let first_byte = |height| hashes.get(Seq::new(5), Seq::new(height)).unwrap().map(|hash| hash.0[0]);
+        assert_eq!([4, 5, 7, 8].map(first_byte), [None, Some(5), Some(7), None]);
+    }
+}

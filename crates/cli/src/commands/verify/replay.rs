@@ -1,0 +1,52 @@
+//! Executes the blocks of a ledger again. The state is in a temporary folder, so its size does not
+//! matter.
+
+use super::unusable;
+use crate::failure::{Failure, Result};
+use quorate_crypto::HashedBatch;
+use quorate_ledger::tree::TreeSizes;
+use quorate_ledger::{Machine, applications};
+use quorate_proof::TrustRoot;
+use quorate_storage::{RealDisk, StateStore};
+use quorate_types::{Header, Seq};
+use std::io;
+use std::sync::Arc;
+
+pub(super) struct Replay {
+    pub(super) machine: Machine,
+    store: StateStore,
+    /// The bytes written after the last commit.
+    written: u64,
+    _folder: tempfile::TempDir,
+}
+
+/// A commit only serves to free old pages, so it waits until there can be many.
+const BYTES_PER_COMMIT: u64 = 64 << 20;
+
+pub(super) fn failure(error: &io::Error) -> Failure {
+    Failure::io(&std::env::temp_dir(), error)
+        .fix("set TMPDIR to a folder with room for the state of the ledger")
+}
+
+impl Replay {
+    pub(super) fn new(trust: &TrustRoot) -> Result<Self> {
+        let folder = tempfile::tempdir().map_err(|error| failure(&error))?;
+        let open = |disk| StateStore::open(Arc::new(disk), trust.ledger(), TreeSizes::default());
+        let store = RealDisk::open(folder.path()).and_then(open).map_err(|error| failure(&error))?;
+        let machine =
+            Machine::genesis_in(trust.genesis(), applications(), store.empty_tree()).map_err(unusable)?;
+        Ok(Self { machine, store, written: 0, _folder: folder })
+    }
+
+    /// Executes the next block, and returns whether the result is `header`.
+    pub(super) fn gives(&mut self, header: &Header, batch: Option<Arc<HashedBatch>>) -> io::Result<bool> {
+        let executed = self.machine.try_execute(header.height, batch)?;
+        self.written += self.store.take_written_bytes();
+        let state = self.machine.take_checkpoint(header.height.previous())?;
+        if let Some(state) = state.filter(|_| self.written >= BYTES_PER_COMMIT) {
+            self.store.commit(state, None, Seq::ZERO)?;
+            self.written = 0;
+        }
+        Ok(executed.header == *header)
+    }
+}

@@ -1,0 +1,51 @@
+//! Keys and values in memory: the ledger's own leaves, and the changes of a block.
+
+use quorate_types::StateKey;
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+/// The changes of a block: each key with its new value, or `None` if it is removed.
+pub type Changes = BTreeMap<Vec<u8>, Option<Arc<[u8]>>>;
+
+/// Keys with their values, sorted.
+pub(crate) type Leaves = BTreeMap<Vec<u8>, Arc<[u8]>>;
+
+/// A collection of leaves that supports lookup by key.
+pub(crate) trait Lookup {
+    /// The value of a leaf, if there is one.
+    fn leaf(&self, key: &StateKey<'_>) -> Option<&[u8]>;
+}
+
+impl Lookup for Leaves {
+    fn leaf(&self, key: &StateKey<'_>) -> Option<&[u8]> {
+        self.get(&key.to_bytes()).map(AsRef::as_ref)
+    }
+}
+
+/// Sets or removes one leaf. Removing an absent key is not an error.
+pub(crate) fn change(leaves: &mut Leaves, key: &[u8], value: Option<&Arc<[u8]>>) {
+    match (value, leaves.get_mut(key)) {
+        (Some(value), Some(held)) => *held = value.clone(),
+        (Some(value), None) => {
+            leaves.insert(key.to_vec(), value.clone());
+        }
+        (None, Some(_)) => {
+            leaves.remove(key);
+        }
+        (None, None) => {}
+    }
+}
+
+/// The leaves whose key begins with `prefix` and is `from` or greater, in order.
+pub(crate) fn prefixed<'a>(
+    leaves: &'a Leaves,
+    prefix: &'a [u8],
+    from: &[u8],
+) -> impl Iterator<Item = (&'a [u8], &'a Arc<[u8]>)> + use<'a> {
+    let begin = (Bound::Included(from.max(prefix)), Bound::Unbounded);
+    leaves
+        .range::<[u8], _>(begin)
+        .map(|(key, value)| (key.as_slice(), value))
+        .take_while(move |(key, _)| key.starts_with(prefix))
+}

@@ -1,0 +1,103 @@
+//! Reads the keys of applications as of one block.
+
+use crate::tree::{Leaf, Tree};
+use quorate_types::operation::StoredValue;
+use quorate_types::{LedgerTime, Seq, StateKey, TopicLeaf, limits};
+use std::io;
+use std::sync::Arc;
+
+/// The state after one block. A snapshot holds no lock, so execution continues while a reader
+/// waits for the disk. Its methods fail like those of [`Tree`].
+#[derive(Clone, Debug)]
+pub struct Snapshot {
+    /// The height of the block.
+    pub height: Seq,
+    /// The time of the block.
+    pub time: LedgerTime,
+    /// All keys and values.
+    pub tree: Tree,
+}
+
+/// The result of [`Snapshot::kv_page`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KvPage {
+    /// The keys with their values, in order.
+    pub entries: Vec<(Vec<u8>, StoredValue)>,
+    /// Whether more keys follow.
+    pub more: bool,
+}
+
+impl Snapshot {
+    /// The bytes of the leaf stored under `key`, if there is one.
+    pub fn get(&self, key: &StateKey<'_>) -> io::Result<Option<Arc<[u8]>>> {
+        self.tree.get(&key.to_bytes())
+    }
+
+    /// The value that the built-in application stores under `key`.
+    pub fn kv_get(&self, key: &[u8]) -> io::Result<Option<StoredValue>> {
+        Ok(self.get(&StateKey::Kv(key))?.and_then(|leaf| self.unexpired(&leaf)))
+    }
+
+    fn unexpired(&self, leaf: &[u8]) -> Option<StoredValue> {
+        StoredValue::from_bytes(leaf).ok().filter(|stored| stored.holds_at(self.time))
+    }
+
+    /// Lists the built-in application's keys that begin with `prefix` and are greater than `after`.
+    /// The page ends after `limit` keys, at [`limits::MAX_LIST_ENTRIES`], or once it has
+    /// [`limits::MAX_PAGE_BYTES`]. The values are empty unless `with_values` is set.
+    pub fn kv_page(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+        with_values: bool,
+    ) -> io::Result<KvPage> {
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        for leaf in self.list(&StateKey::Kv(&[]), prefix, after) {
+            let (key, leaf) = leaf?;
+            let Some(mut stored) = self.unexpired(&leaf) else { continue };
+            if entries.len() == limit.min(limits::MAX_LIST_ENTRIES) || bytes >= limits::MAX_PAGE_BYTES {
+                return Ok(KvPage { entries, more: true });
+            }
+            if !with_values {
+                stored.value = Vec::new();
+            }
+            bytes += key.len() + stored.value.len();
+            entries.push((key, stored));
+        }
+        Ok(KvPage { entries, more: false })
+    }
+
+    /// A log topic; `None` if it has no entries.
+    pub fn topic(&self, topic: &[u8]) -> io::Result<Option<TopicLeaf>> {
+        Ok(self.get(&StateKey::Topic(topic))?.and_then(|leaf| TopicLeaf::from_bytes(&leaf).ok()))
+    }
+
+    /// The topics whose names begin with `prefix` and are greater than `after`, in order. Returns
+    /// up to `limit` topics, but never more than [`limits::MAX_LIST_ENTRIES`].
+    pub fn topics(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> io::Result<Vec<(Vec<u8>, TopicLeaf)>> {
+        let topic = |(name, leaf): Leaf| Some((name, TopicLeaf::from_bytes(&leaf).ok()?));
+        let leaves =
+            self.list(&StateKey::Topic(&[]), prefix, after).take(limit.min(limits::MAX_LIST_ENTRIES));
+        leaves.filter_map(|leaf| leaf.map(topic).transpose()).collect()
+    }
+
+    /// The leaves of one `kind` whose names begin with `prefix` and are greater than `after`.
+    fn list(
+        &self,
+        kind: &StateKey<'_>,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+    ) -> impl Iterator<Item = io::Result<Leaf>> + use<> {
+        let kind = kind.to_bytes();
+        // Appending a zero byte to `after` gives the smallest key that is greater than `after`.
+        let from = after.map(|after| [&kind, after, &[0]].concat()).unwrap_or_default();
+        let leaves = self.tree.leaves(&[&kind, prefix].concat(), &from);
+        leaves.map(move |leaf| leaf.map(|(mut key, value)| (key.split_off(kind.len()), value)))
+    }
+}

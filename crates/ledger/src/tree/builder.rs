@@ -1,0 +1,99 @@
+//! Builds a tree of any size from a stream of leaves, within the memory of the cache.
+
+use super::merkle::Change;
+use super::node::Link;
+use super::{CHANGES_PER_STEP, Leaf, Tree, copied_value, damaged, keys};
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::io;
+
+/// The memory of an unsorted key, without its bytes.
+const KEY_OVERHEAD_BYTES: usize = size_of::<Leaf>() + 16;
+
+/// Builds a tree from batches of leaves. If the batches ascend by key hash, the builder writes
+/// almost every page of the Merkle tree only once.
+///
+/// The keys then arrive in random order. The builder writes them as sorted runs, and merges these
+/// runs at the end.
+pub struct TreeBuilder {
+    tree: Tree,
+    unsorted: Vec<Leaf>,
+    unsorted_bytes: usize,
+    /// Each run is a B-tree of its own.
+    runs: Vec<keys::Cursor>,
+}
+
+impl TreeBuilder {
+    /// Begins an empty tree in the same log as `beside`.
+    pub fn beside(beside: &Tree) -> Self {
+        let tree = Tree { pages: beside.pages.clone(), ..Tree::default() };
+        Self { tree, unsorted: Vec::new(), unsorted_bytes: 0, runs: Vec::new() }
+    }
+
+    /// Adds `leaves`.
+    ///
+    /// # Errors
+    /// If the disk fails, or a key occurs twice.
+    pub fn add(&mut self, leaves: Vec<Leaf>) -> io::Result<()> {
+        let changes: Vec<_> = leaves.iter().map(|(key, value)| Change::new(key, Some(value))).collect();
+        let mut by_hash: Vec<_> = changes.iter().collect();
+        by_hash.sort_unstable_by_key(|change| change.key_hash);
+        by_hash.dedup_by_key(|change| change.key_hash);
+        let expected = self.tree.key_count() + leaves.len() as u64;
+        self.tree.merkle.apply(&self.tree.pages, 0, &by_hash)?;
+        if self.tree.key_count() != expected {
+            return Err(damaged("a key occurs twice"));
+        }
+        self.tree.tidy(0)?;
+        for (key, value) in leaves {
+            let value = copied_value(&key, &value).to_vec();
+            self.unsorted_bytes += key.len() + value.len() + KEY_OVERHEAD_BYTES;
+            self.unsorted.push((key, value));
+        }
+        if self.unsorted_bytes > self.tree.pages.sizes.unsaved_bytes() / 2 {
+            self.write_run()
+        } else {
+            Ok(())
+        }
+    }
+
+    fn write_run(&mut self) -> io::Result<()> {
+        self.unsorted.sort_unstable();
+        let mut pages = self.tree.pages.clone();
+        let mut run = keys::changed(&pages, &Link::default(), &as_changes(&self.unsorted))?;
+        pages.write(&mut run)?;
+        pages.read_from(run.oldest)?;
+        self.runs.push(keys::Cursor::new(&pages, &run, &[], &[]));
+        self.unsorted.clear();
+        self.unsorted_bytes = 0;
+        Ok(())
+    }
+
+    /// Returns the saved tree.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn finish(mut self) -> io::Result<Tree> {
+        self.write_run()?;
+        let Self { mut tree, mut runs, .. } = self;
+        let mut heads = BinaryHeap::new();
+        for (at, run) in runs.iter_mut().enumerate() {
+            heads.extend(run.next().transpose()?.map(|entry| Reverse((entry, at))));
+        }
+        let mut sorted = Vec::new();
+        while let Some(Reverse((entry, at))) = heads.pop() {
+            sorted.push(entry);
+            heads.extend(runs[at].next().transpose()?.map(|entry| Reverse((entry, at))));
+            if sorted.len() == CHANGES_PER_STEP || heads.is_empty() {
+                tree.keys = keys::changed(&tree.pages, &tree.keys, &as_changes(&sorted))?;
+                tree.tidy(0)?;
+                sorted.clear();
+            }
+        }
+        tree.saved()
+    }
+}
+
+fn as_changes(entries: &[Leaf]) -> Vec<keys::Change<'_>> {
+    entries.iter().map(|(key, value)| (&key[..], Some(&value[..]))).collect()
+}

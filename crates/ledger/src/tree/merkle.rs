@@ -1,0 +1,280 @@
+//! The sparse Merkle tree, in which the hash of a key determines the place of its leaf.
+//! `quorate_crypto::sparse` defines the hashes.
+//!
+//! A small subtree is one row of leaves, sorted by key hash. A row keeps no hashes: computing them
+//! again is cheaper than storing them. A large value has a row of its own.
+
+use super::node::{Link, Node, Subtree, Target};
+use super::pages::{Pages, TreeSizes};
+use super::{damaged, row};
+use quorate_crypto::sparse::{EMPTY, Terminal, bit, key_hash, leaf_hash, node_hash};
+use quorate_crypto::{SparsePath, sha256};
+use quorate_types::{Digest, StatePart};
+use std::cell::Cell;
+use std::io;
+use std::sync::Arc;
+
+/// The number of bits in a key hash.
+const MAX_DEPTH: usize = 256;
+/// What a message adds to each key and value.
+const LEAF_ENCODING_BYTES: u64 = 16;
+
+/// A key with its new value, or with `None` if the key is removed.
+pub(super) struct Change<'a> {
+    pub(super) key_hash: Digest,
+    pub(super) key: &'a [u8],
+    pub(super) value: Option<&'a [u8]>,
+    /// [`Subtree::apply`] sets this flag if the key had a value before.
+    pub(super) existed: Cell<bool>,
+}
+
+impl<'a> Change<'a> {
+    pub(super) fn new(key: &'a [u8], value: Option<&'a [u8]>) -> Self {
+        Self { key_hash: key_hash(key), key, value, existed: Cell::new(false) }
+    }
+}
+
+/// A key hash, with its key and value.
+type Leaf<'a> = (Digest, row::Entry<'a>);
+
+fn leaves_in(row: &[u8]) -> impl Iterator<Item = Leaf<'_>> {
+    row::entries(row).map(|entry| (key_hash(entry.0), entry))
+}
+
+/// Divides sorted leaves between the children of a node at `depth`.
+fn split<'a, 'b>(depth: usize, leaves: &'a [Leaf<'b>]) -> [&'a [Leaf<'b>]; 2] {
+    leaves.split_at(leaves.partition_point(|(hash, _)| !bit(hash, depth))).into()
+}
+
+/// The hash of the subtree at `depth` that consists of the sorted `leaves`.
+fn hash_of(depth: usize, leaves: &[Leaf<'_>]) -> Digest {
+    match leaves {
+        [] => EMPTY,
+        [(key_hash, (_, value))] => leaf_hash(key_hash, &sha256(value)),
+        // Only a forged row has leaves that no bit separates. Its hash then matches no root.
+        _ if depth >= MAX_DEPTH => EMPTY,
+        _ => {
+            let [left, right] = split(depth, leaves);
+            node_hash(&hash_of(depth + 1, left), &hash_of(depth + 1, right))
+        }
+    }
+}
+
+fn bytes_of(leaves: &[Leaf<'_>]) -> u64 {
+    leaves.iter().map(|(_, (key, value))| (key.len() + value.len()) as u64).sum()
+}
+
+fn fits_row(sizes: &TreeSizes, leaves: u64, bytes: u64) -> bool {
+    leaves <= 1 || (leaves <= sizes.row_leaves && bytes <= sizes.row_bytes as u64)
+}
+
+fn misplaced() -> io::Error {
+    damaged("a page does not belong to its place in the tree")
+}
+
+/// The value of `key`, whose hash is `wanted`. `link` leads to its subtree at `depth`.
+fn find(
+    pages: &Pages,
+    mut link: &Link,
+    (key, wanted): (&[u8], &Digest),
+    mut depth: usize,
+) -> io::Result<Option<Arc<[u8]>>> {
+    loop {
+        let Target::Memory { node, .. } = &link.target else {
+            return find(pages, &Link::to(pages.get(link)?), (key, wanted), depth);
+        };
+        link = match node {
+            Node::Empty => return Ok(None),
+            Node::Row(row) => {
+                return Ok(row::entries(row).find(|entry| entry.0 == key).map(|entry| entry.1.into()));
+            }
+            Node::Fork(halves) if depth < MAX_DEPTH => &halves[usize::from(bit(wanted, depth))].link,
+            Node::Fork(_) | Node::Branch(_) => return Err(misplaced()),
+        };
+        depth += 1;
+    }
+}
+
+impl Subtree {
+    /// Builds the subtree at `depth` from the sorted `leaves`.
+    pub(super) fn built(sizes: &TreeSizes, depth: usize, leaves: &[Leaf<'_>]) -> Self {
+        let (count, bytes) = (leaves.len() as u64, bytes_of(leaves));
+        if count == 0 {
+            return Self::default();
+        }
+        if !fits_row(sizes, count, bytes) {
+            let [left, right] = split(depth, leaves).map(|half| Self::built(sizes, depth + 1, half));
+            return Self::fork(left, right);
+        }
+        let link = Link::to(Node::Row(row::of(leaves.iter().map(|(_, entry)| *entry))));
+        Self { hash: hash_of(depth, leaves), leaves: count, bytes, link }
+    }
+
+    /// Applies `changes`, which must belong to this subtree and be sorted by key hash. The subtree
+    /// is unusable after an error.
+    pub(super) fn apply(&mut self, pages: &Pages, depth: usize, changes: &[&Change<'_>]) -> io::Result<()> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        *self = match pages.edit(&mut self.link)? {
+            Node::Empty => Self::changed_row(pages, depth, &[], changes),
+            Node::Row(row) => Self::changed_row(pages, depth, row, changes),
+            Node::Branch(_) => return Err(misplaced()),
+            Node::Fork(halves) => {
+                let [left, right] = Arc::make_mut(halves);
+                let to_left = changes.partition_point(|change| !bit(&change.key_hash, depth));
+                left.apply(pages, depth + 1, &changes[..to_left])?;
+                right.apply(pages, depth + 1, &changes[to_left..])?;
+                (self.leaves, self.bytes) = (left.leaves + right.leaves, left.bytes + right.bytes);
+                if !fits_row(&pages.sizes, self.leaves, self.bytes) {
+                    // Only here is it certain that the rows of the children will not be joined.
+                    pages.write_early(&mut left.link)?;
+                    pages.write_early(&mut right.link)?;
+                    self.hash = node_hash(&left.hash, &right.hash);
+                    self.link.sum_up();
+                    return Ok(());
+                }
+                let mut joined = Vec::new();
+                self.each_row(pages, &mut |row| joined.extend_from_slice(row))?;
+                Self::changed_row(pages, depth, &joined, &[])
+            }
+        };
+        Ok(())
+    }
+
+    fn changed_row(pages: &Pages, depth: usize, row: &[u8], changes: &[&Change<'_>]) -> Self {
+        let mut leaves = Vec::with_capacity(changes.len() + 16);
+        let mut old = leaves_in(row).peekable();
+        for change in changes {
+            leaves.extend(std::iter::from_fn(|| old.next_if(|(hash, _)| *hash < change.key_hash)));
+            change.existed.set(old.next_if(|(hash, _)| *hash == change.key_hash).is_some());
+            leaves.extend(change.value.map(|value| (change.key_hash, (change.key, value))));
+        }
+        leaves.extend(old);
+        Self::built(&pages.sizes, depth, &leaves)
+    }
+
+    fn each_row(&self, pages: &Pages, see: &mut impl FnMut(&[u8])) -> io::Result<()> {
+        match pages.read(&self.link)? {
+            Node::Empty => {}
+            Node::Row(row) => see(&row),
+            Node::Fork(halves) => halves.iter().try_for_each(|half| half.each_row(pages, see))?,
+            Node::Branch(_) => return Err(misplaced()),
+        }
+        Ok(())
+    }
+
+    /// The value of `key`. `self` must be the root.
+    pub(super) fn get(&self, pages: &Pages, key: &[u8]) -> io::Result<Option<Arc<[u8]>>> {
+        find(pages, &self.link, (key, &key_hash(key)), 0)
+    }
+
+    /// The two children of this subtree, which is at `depth`.
+    fn halves(&self, pages: &Pages, depth: usize) -> io::Result<[Self; 2]> {
+        match pages.get(&self.link)? {
+            Node::Empty => Ok(Default::default()),
+            Node::Row(row) => {
+                let leaves: Vec<_> = leaves_in(&row).collect();
+                Ok(split(depth, &leaves).map(|half| Self::built(&pages.sizes, depth + 1, half)))
+            }
+            Node::Fork(halves) => Ok((*halves).clone()),
+            Node::Branch(_) => Err(misplaced()),
+        }
+    }
+
+    /// The child on the path to `wanted`. Adds the other child's hash to `siblings`, which has the
+    /// siblings from the root to this subtree.
+    fn towards(&self, pages: &Pages, wanted: &Digest, siblings: &mut Vec<Digest>) -> io::Result<Self> {
+        let [left, right] = self.halves(pages, siblings.len())?;
+        let (next, sibling) = if bit(wanted, siblings.len()) { (right, left) } else { (left, right) };
+        siblings.push(sibling.hash);
+        Ok(next)
+    }
+
+    fn as_part(&self, pages: &Pages) -> io::Result<StatePart> {
+        match self.leaves {
+            0 => Ok(StatePart::Empty),
+            1 => {
+                let Node::Row(row) = pages.get(&self.link)? else { return Err(misplaced()) };
+                let (key_hash, (_, value)) = leaves_in(&row).next().ok_or_else(misplaced)?;
+                Ok(StatePart::One { key_hash, value_hash: sha256(value) })
+            }
+            _ => Ok(StatePart::Many(self.hash)),
+        }
+    }
+
+    /// See [`super::Tree::prove`].
+    pub(super) fn prove(&self, pages: &Pages, wanted: &Digest) -> io::Result<SparsePath> {
+        let (mut subtree, mut siblings) = (self.clone(), Vec::new());
+        let terminal = loop {
+            match subtree.as_part(pages)? {
+                StatePart::Empty => break Terminal::Empty,
+                StatePart::One { key_hash, value_hash } => break Terminal::Leaf { key_hash, value_hash },
+                StatePart::Many(_) => subtree = subtree.towards(pages, wanted, &mut siblings)?,
+            }
+        };
+        Ok(SparsePath { siblings, terminal })
+    }
+
+    /// See [`super::Tree::parts`].
+    pub(super) fn parts(&self, pages: &Pages, depth: usize) -> io::Result<Vec<StatePart>> {
+        let mut level = vec![self.clone()];
+        for above in 0..depth {
+            let halves = level.iter().map(|subtree| subtree.halves(pages, above));
+            level = halves.collect::<io::Result<Vec<_>>>()?.into_flattened();
+        }
+        level.iter().map(|subtree| subtree.as_part(pages)).collect()
+    }
+
+    /// See [`super::Tree::slice`].
+    pub(super) fn slice(
+        &self,
+        pages: &Pages,
+        depth: usize,
+        from: &Digest,
+        max_bytes: u64,
+    ) -> io::Result<Option<(Vec<Digest>, Vec<super::Leaf>)>> {
+        // Only the subtrees at this depth or below begin at `from`.
+        let begins = (0..MAX_DEPTH).rfind(|at| bit(from, *at)).map_or(0, |at| at + 1);
+        let (mut subtree, mut siblings) = (self.clone(), Vec::new());
+        let fits = |subtree: &Self| subtree.bytes + LEAF_ENCODING_BYTES * subtree.leaves <= max_bytes;
+        while siblings.len() < depth || (subtree.leaves > 1 && (siblings.len() < begins || !fits(&subtree))) {
+            subtree = subtree.towards(pages, from, &mut siblings)?;
+        }
+        if siblings.len() < begins {
+            return Ok(None);
+        }
+        let mut leaves = Vec::new();
+        subtree.each_row(pages, &mut |row| {
+            leaves.extend(row::entries(row).map(|(key, value)| (key.to_vec(), value.to_vec())));
+        })?;
+        Ok(Some((siblings.split_off(depth), leaves)))
+    }
+
+    /// Computes every hash and size again, and passes each key and value to `see`.
+    pub(super) fn verify(
+        &self,
+        pages: &Pages,
+        depth: usize,
+        see: &mut impl FnMut(&[u8], &[u8]),
+    ) -> io::Result<()> {
+        let found = match pages.read(&self.link)? {
+            Node::Empty => (EMPTY, 0, 0),
+            Node::Row(row) => {
+                row::entries(&row).for_each(|(key, value)| see(key, value));
+                let leaves: Vec<_> = leaves_in(&row).collect();
+                if !leaves.is_sorted_by(|one, next| one.0 < next.0) {
+                    return Err(misplaced());
+                }
+                (hash_of(depth, &leaves), leaves.len() as u64, bytes_of(&leaves))
+            }
+            Node::Fork(halves) if depth < MAX_DEPTH => {
+                halves.iter().try_for_each(|half| half.verify(pages, depth + 1, see))?;
+                let [left, right] = &*halves;
+                (node_hash(&left.hash, &right.hash), left.leaves + right.leaves, left.bytes + right.bytes)
+            }
+            Node::Fork(_) | Node::Branch(_) => return Err(misplaced()),
+        };
+        if found == (self.hash, self.leaves, self.bytes) { Ok(()) } else { Err(misplaced()) }
+    }
+}

@@ -1,0 +1,150 @@
+//! The nodes of both indexes, and the links between them.
+
+use quorate_crypto::sparse::{EMPTY, node_hash};
+use quorate_types::Digest;
+use std::io;
+use std::sync::Arc;
+
+/// What an `Arc` and the allocator add to each allocation.
+const ALLOCATION_BYTES: usize = 32;
+
+/// A child in the B-tree, after the lower bound of its keys. The first child of a branch also
+/// takes all lower keys.
+pub(super) type Bounded = (Arc<[u8]>, Link);
+
+#[derive(Clone)]
+pub(super) enum Node {
+    Empty,
+    /// Keys with their values: see [`super::row`].
+    Row(Arc<[u8]>),
+    /// An inner node of the Merkle tree, with at least two leaves below it.
+    Fork(Arc<[Subtree; 2]>),
+    /// An inner node of the B-tree, with at least one child.
+    Branch(Arc<[Bounded]>),
+}
+
+/// A subtree of the Merkle tree.
+#[derive(Clone)]
+pub(super) struct Subtree {
+    pub(super) hash: Digest,
+    pub(super) leaves: u64,
+    /// The total size of the keys and values.
+    pub(super) bytes: u64,
+    pub(super) link: Link,
+}
+
+/// Where a page is in the log, and what it must contain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Place {
+    pub(super) address: u64,
+    pub(super) length: u32,
+    pub(super) checksum: [u8; 8],
+}
+
+#[derive(Clone)]
+pub(super) enum Target {
+    /// A node in memory. `bytes` includes all descendants in memory.
+    Memory {
+        node: Node,
+        bytes: usize,
+    },
+    Page(Place),
+}
+
+/// Leads to a node, and sums up the pages of the node and its descendants.
+#[derive(Clone)]
+pub(super) struct Link {
+    pub(super) target: Target,
+    /// The lowest address of these pages, or `u64::MAX` if there is none.
+    pub(super) oldest: u64,
+    /// The total size of these pages.
+    pub(super) page_bytes: u64,
+}
+
+impl Default for Link {
+    fn default() -> Self {
+        Self::to(Node::Empty)
+    }
+}
+
+impl Default for Subtree {
+    fn default() -> Self {
+        Self { hash: EMPTY, leaves: 0, bytes: 0, link: Link::default() }
+    }
+}
+
+impl Subtree {
+    /// The parent of two subtrees that have at least two leaves together.
+    pub(super) fn fork(left: Self, right: Self) -> Self {
+        Self {
+            hash: node_hash(&left.hash, &right.hash),
+            leaves: left.leaves.saturating_add(right.leaves),
+            bytes: left.bytes.saturating_add(right.bytes),
+            link: Link::to(Node::Fork(Arc::new([left, right]))),
+        }
+    }
+}
+
+impl Link {
+    /// A link to a node in memory.
+    pub(super) fn to(node: Node) -> Self {
+        let mut link = Self { target: Target::Memory { node, bytes: 0 }, oldest: u64::MAX, page_bytes: 0 };
+        link.sum_up();
+        link
+    }
+
+    /// Computes the sums again, after the node in memory has changed.
+    pub(super) fn sum_up(&mut self) {
+        let Self { target: Target::Memory { node, bytes }, oldest, page_bytes } = self else { return };
+        (*oldest, *page_bytes, *bytes) = (u64::MAX, 0, 0);
+        let mut add = |child: &Self, own: usize| {
+            *oldest = child.oldest.min(*oldest);
+            *page_bytes = page_bytes.saturating_add(child.page_bytes);
+            *bytes += child.memory() + own;
+        };
+        match node {
+            Node::Empty => {}
+            Node::Row(row) => *bytes = row.len() + ALLOCATION_BYTES,
+            Node::Fork(halves) => {
+                halves.iter().for_each(|half| add(&half.link, size_of::<Subtree>() + ALLOCATION_BYTES / 2));
+            }
+            Node::Branch(children) => {
+                for (bound, child) in children.iter() {
+                    add(child, size_of::<Bounded>() + bound.len() + ALLOCATION_BYTES);
+                }
+            }
+        }
+    }
+
+    /// The memory that this link keeps alive, in bytes.
+    pub(super) fn memory(&self) -> usize {
+        match self.target {
+            Target::Memory { bytes, .. } => bytes,
+            Target::Page(_) => 0,
+        }
+    }
+
+    /// The address after the linked page, or zero. A page follows all pages below it.
+    pub(super) fn end(&self) -> u64 {
+        match self.target {
+            Target::Memory { .. } => 0,
+            Target::Page(place) => place.address.saturating_add(place.length.into()),
+        }
+    }
+}
+
+impl Node {
+    /// Lets `relink` replace each link by another one to the same content. Copies the node first if
+    /// a snapshot shares it.
+    pub(super) fn relink(&mut self, mut relink: impl FnMut(&mut Link) -> io::Result<()>) -> io::Result<()> {
+        match self {
+            Self::Empty | Self::Row(_) => Ok(()),
+            Self::Fork(halves) => {
+                Arc::make_mut(halves).iter_mut().try_for_each(|half| relink(&mut half.link))
+            }
+            Self::Branch(children) => {
+                Arc::make_mut(children).iter_mut().try_for_each(|(_, child)| relink(child))
+            }
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! Moves nodes between memory and the log of pages.
+
+use super::cache::Cache;
+use super::node::{Link, Node, Place, Target};
+use super::{damaged, page};
+use quorate_types::mutants::{Mutant, mutant};
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// An append-only sequence of bytes, to which trees write their pages.
+pub trait PageLog: Send + Sync {
+    /// Appends `page`, and returns its address. Addresses only grow.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    fn append(&self, page: &[u8]) -> io::Result<u64>;
+
+    /// A reader of all pages appended so far, from the address `oldest` on. The reader keeps
+    /// working after the log has removed these pages.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    fn reader(&self, oldest: u64) -> io::Result<Arc<dyn PageReader>>;
+}
+
+/// Reads from a part of a [`PageLog`].
+pub trait PageReader: Send + Sync {
+    /// Reads one page.
+    ///
+    /// # Errors
+    /// If the disk fails. The kind is [`io::ErrorKind::InvalidData`] if the page is missing.
+    fn read(&self, address: u64, length: usize) -> io::Result<Vec<u8>>;
+}
+
+/// The sizes of a tree's nodes and buffers. No root or proof depends on them.
+#[derive(Clone, Copy, Debug)]
+pub struct TreeSizes {
+    /// The memory for cached pages and for changed nodes.
+    pub cache_bytes: usize,
+    /// The most leaves in a row of the Merkle tree.
+    pub row_leaves: u64,
+    /// The most bytes in a row, unless it has a single leaf.
+    pub row_bytes: usize,
+    /// The most children of a node in the B-tree.
+    pub branch_children: usize,
+    /// Less garbage than this never starts a compaction.
+    pub min_garbage_bytes: usize,
+}
+
+impl Default for TreeSizes {
+    fn default() -> Self {
+        Self {
+            cache_bytes: 128 << 20,
+            row_leaves: 6,
+            row_bytes: 2_048,
+            branch_children: 32,
+            min_garbage_bytes: 16 << 20,
+        }
+    }
+}
+
+impl TreeSizes {
+    /// Sizes for tests, with which even a few keys cause splits, evictions and compactions.
+    pub const TINY: Self = Self {
+        cache_bytes: 32 << 10,
+        row_leaves: 3,
+        row_bytes: 256,
+        branch_children: 4,
+        min_garbage_bytes: 4_096,
+    };
+
+    /// The tier of a Merkle subtree. Each tier has subtrees up to eight times as large as the one
+    /// below. Neighbouring forks of one tier share a page, so pages are similar in size.
+    fn tier(&self, leaves: u64, bytes: u64) -> u32 {
+        let rows = (leaves / self.row_leaves).max(bytes / self.row_bytes as u64).min(leaves);
+        rows.max(1).ilog2() / 3
+    }
+
+    /// The share of changed nodes in the cache. The upper limit keeps each write short.
+    pub(super) fn unsaved_bytes(&self) -> usize {
+        (self.cache_bytes / 3).min(64 << 20)
+    }
+}
+
+/// What all trees in one log share.
+struct Backing {
+    log: Arc<dyn PageLog>,
+    cache: Mutex<Cache>,
+}
+
+/// One tree's access to its pages.
+#[derive(Clone, Default)]
+pub(super) struct Pages {
+    pub(super) sizes: TreeSizes,
+    /// Whether changed rows of the Merkle tree go to the log at once: see [`Pages::write_early`].
+    pub(super) writes_early: bool,
+    backing: Option<Arc<Backing>>,
+    reader: Option<Arc<dyn PageReader>>,
+}
+
+impl Backing {
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Turns the node in memory at `link` into a page.
+    fn append(&self, link: &mut Link, is_cached: bool) -> io::Result<()> {
+        let Target::Memory { node, bytes } = &link.target else { return Ok(()) };
+        let mut page = Vec::with_capacity(*bytes);
+        page::encode(node, &mut page);
+        let length = u32::try_from(page.len()).map_err(|_| io::Error::other("a value exceeds 4 GiB"))?;
+        let address = self.log.append(&page)?;
+        if is_cached {
+            self.cache().insert(address, node.clone(), *bytes);
+        }
+        link.target = Target::Page(Place { address, length, checksum: page::checksum(&page) });
+        link.oldest = if mutant(Mutant::ForgetOldPages) { address } else { link.oldest.min(address) };
+        link.page_bytes += u64::from(length);
+        Ok(())
+    }
+}
+
+impl Pages {
+    pub(super) fn new(log: Arc<dyn PageLog>, sizes: TreeSizes) -> Self {
+        let cache = Mutex::new(Cache::new(sizes.cache_bytes - sizes.unsaved_bytes()));
+        Self { sizes, writes_early: false, backing: Some(Arc::new(Backing { log, cache })), reader: None }
+    }
+
+    pub(super) fn has_log(&self) -> bool {
+        self.backing.is_some()
+    }
+
+    /// Makes all pages from the address `oldest` on readable, and releases older ones.
+    pub(super) fn read_from(&mut self, oldest: u64) -> io::Result<()> {
+        self.reader = self.backing.as_ref().map(|backing| backing.log.reader(oldest)).transpose()?;
+        Ok(())
+    }
+
+    /// Appends the nodes below `link` that are in memory to the log. The caller must call
+    /// [`Pages::read_from`] before it follows the link again.
+    pub(super) fn write(&self, link: &mut Link) -> io::Result<()> {
+        self.write_below(link, None)
+    }
+
+    /// `above` is the tier of the parent, if that is a fork.
+    fn write_below(&self, link: &mut Link, above: Option<u32>) -> io::Result<()> {
+        let (Some(backing), Target::Memory { node, .. }) = (&self.backing, &mut link.target) else {
+            return Ok(());
+        };
+        let tier = match node {
+            Node::Empty => return Ok(()),
+            Node::Fork(halves) => {
+                Some(self.sizes.tier(halves[0].leaves + halves[1].leaves, halves[0].bytes + halves[1].bytes))
+            }
+            Node::Row(_) | Node::Branch(_) => None,
+        };
+        node.relink(|child| self.write_below(child, tier))?;
+        link.sum_up();
+        if tier.is_none() || tier != above { backing.append(link, true) } else { Ok(()) }
+    }
+
+    /// Appends a changed row at once if changes are spread over many keys. The row is then unlikely
+    /// to change again before the checkpoint, and the processor still has it in its cache.
+    pub(super) fn write_early(&self, link: &mut Link) -> io::Result<()> {
+        match (&self.backing, &link.target) {
+            (Some(backing), Target::Memory { node: Node::Row(_), .. }) if self.writes_early => {
+                backing.append(link, false)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The linked node. Bypasses the cache, so that a scan evicts nothing.
+    pub(super) fn read(&self, link: &Link) -> io::Result<Node> {
+        let place = match &link.target {
+            Target::Memory { node, .. } => return Ok(node.clone()),
+            Target::Page(place) => place,
+        };
+        let is_damaged = || damaged(format!("the page at address {:#x} is damaged", place.address));
+        let bytes =
+            self.reader.as_ref().ok_or_else(is_damaged)?.read(place.address, place.length as usize)?;
+        if page::checksum(&bytes) != place.checksum && !mutant(Mutant::TrustPages) {
+            return Err(is_damaged());
+        }
+        page::decode(&bytes).ok_or_else(is_damaged)
+    }
+
+    /// The linked node, through the cache.
+    pub(super) fn get(&self, link: &Link) -> io::Result<Node> {
+        let (Target::Page(place), Some(backing)) = (&link.target, &self.backing) else {
+            return self.read(link);
+        };
+        if let Some(node) = backing.cache().get(place.address) {
+            return Ok(node);
+        }
+        let node = self.read(link)?;
+        backing.cache().insert(place.address, node.clone(), Link::to(node.clone()).memory());
+        Ok(node)
+    }
+
+    /// The linked node, for a caller that replaces it. The page leaves the cache.
+    pub(super) fn take(&self, link: &Link) -> io::Result<Node> {
+        let (Target::Page(place), Some(backing)) = (&link.target, &self.backing) else {
+            return self.read(link);
+        };
+        let cached = backing.cache().remove(place.address);
+        cached.map_or_else(|| self.read(link), Ok)
+    }
+
+    /// The linked node, for a caller that changes it and then calls [`Link::sum_up`].
+    pub(super) fn edit<'a>(&self, link: &'a mut Link) -> io::Result<&'a mut Node> {
+        if let Target::Page(_) = link.target {
+            *link = Link::to(self.take(link)?);
+        }
+        match &mut link.target {
+            Target::Memory { node, .. } => Ok(node),
+            Target::Page(_) => unreachable!("the node is in memory"),
+        }
+    }
+
+    /// Moves pages with an address under `below` to the end of the log, or into memory. Moves at
+    /// most `rows` rows, and counts them down.
+    pub(super) fn lift(&self, link: &mut Link, below: u64, rows: &mut usize) -> io::Result<()> {
+        if link.oldest >= below || *rows == 0 {
+            return Ok(());
+        }
+        let node = self.edit(link)?;
+        if let (Node::Row(row), Some(backing)) = (&node, &self.backing) {
+            *rows = rows.saturating_sub(row.len().div_ceil(self.sizes.row_bytes));
+            return backing.append(link, false);
+        }
+        node.relink(|child| self.lift(child, below, rows))?;
+        link.sum_up();
+        Ok(())
+    }
+}

@@ -1,0 +1,73 @@
+//! A log of pages in memory, whose faults a test controls.
+
+use crate::tree::{PageLog, PageReader, Tree, TreeSizes, damaged};
+use std::io;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+#[derive(Default)]
+pub(crate) struct Disk {
+    pub(crate) bytes: Vec<u8>,
+    /// The number of reads so far.
+    pub(crate) reads: usize,
+    /// The numbers of the reads that fail, counted from zero.
+    pub(crate) failing_reads: Range<usize>,
+    /// Whether appends fail.
+    pub(crate) full: bool,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct MemoryLog(Arc<Mutex<Disk>>);
+
+impl MemoryLog {
+    pub(crate) fn disk(&self) -> MutexGuard<'_, Disk> {
+        self.0.lock().unwrap()
+    }
+
+    /// An empty tree with a cache of its own.
+    pub(crate) fn tree(&self, sizes: TreeSizes) -> Tree {
+        Tree::empty_in(Arc::new(self.clone()), sizes)
+    }
+
+    /// Opens `saved` with an empty cache.
+    pub(crate) fn reopen(&self, saved: &Tree, sizes: TreeSizes) -> Tree {
+        self.tree(sizes).open(&saved.roots().unwrap()).unwrap()
+    }
+}
+
+impl PageLog for MemoryLog {
+    fn append(&self, page: &[u8]) -> io::Result<u64> {
+        let mut disk = self.disk();
+        if disk.full {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        let address = disk.bytes.len() as u64;
+        disk.bytes.extend_from_slice(page);
+        Ok(address)
+    }
+
+    fn reader(&self, oldest: u64) -> io::Result<Arc<dyn PageReader>> {
+        Ok(Arc::new(Reader { log: self.clone(), readable: oldest..self.disk().bytes.len() as u64 }))
+    }
+}
+
+/// Reads only the pages that [`PageLog::reader`] promises.
+struct Reader {
+    log: MemoryLog,
+    readable: Range<u64>,
+}
+
+impl PageReader for Reader {
+    fn read(&self, address: u64, length: usize) -> io::Result<Vec<u8>> {
+        let mut disk = self.log.disk();
+        let fails = disk.failing_reads.contains(&disk.reads);
+        disk.reads += 1;
+        if fails {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        if address < self.readable.start || address + length as u64 > self.readable.end {
+            return Err(damaged("the page is missing"));
+        }
+        Ok(disk.bytes[usize::try_from(address).unwrap()..][..length].to_vec())
+    }
+}

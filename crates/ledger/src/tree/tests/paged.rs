@@ -1,0 +1,257 @@
+//! Trees that keep their pages in a log.
+
+use super::*;
+use crate::Assembly;
+use quorate_types::{Header, LedgerId, Seq, StateSlice};
+
+type Model = BTreeMap<Vec<u8>, Vec<u8>>;
+
+const TINY: TreeSizes = TreeSizes::TINY;
+
+/// Every third key is one of the ledger's own.
+fn key(number: u16) -> Vec<u8> {
+    [&[u8::try_from(number % 3).unwrap()][..], &number.to_be_bytes()].concat()
+}
+
+/// Sets the keys to values of `length` bytes, or removes them.
+fn set(numbers: impl IntoIterator<Item = u16>, length: Option<usize>) -> Changes {
+    let value = |number: u16| length.map(|length| vec![number.to_le_bytes()[0]; length].into());
+    numbers.into_iter().map(|number| (key(number), value(number))).collect()
+}
+
+fn apply(tree: &mut Tree, model: &mut Model, changes: Changes) {
+    *tree = tree.changed(&changes).unwrap();
+    for (key, value) in changes {
+        match value {
+            Some(value) => model.insert(key, value.to_vec()),
+            None => model.remove(&key),
+        };
+    }
+}
+
+/// A saved tree with `keys` values of `length` bytes.
+fn filled(keys: u16, length: usize) -> (MemoryLog, Tree, Model) {
+    let log = MemoryLog::default();
+    let (mut tree, mut model) = (log.tree(TINY), Model::new());
+    apply(&mut tree, &mut model, set(0..keys, Some(length)));
+    (log, tree.saved().unwrap(), model)
+}
+
+/// The sorted leaves that a peer fetches and verifies in slices.
+fn fetched(tree: &Tree, depth: usize) -> Vec<Leaf> {
+    let header = Header { state_root: tree.root(), ..Header::for_tests(LedgerId([1; 32]), Seq::ZERO) };
+    let mut assembly = Assembly::new(&header, tree.parts(depth).unwrap()).unwrap();
+    let mut all = Vec::new();
+    for max_bytes in [0, 300, 5_000].into_iter().cycle() {
+        let Some((index, from)) = assembly.missing().next() else { break };
+        let (siblings, leaves) = tree.slice(depth, &from, max_bytes).unwrap().unwrap();
+        let slice =
+            StateSlice { height: Seq::ZERO, index: index.try_into().unwrap(), from, siblings, leaves };
+        assembly.accept_slice(&slice).unwrap();
+        all.extend(slice.leaves);
+    }
+    all.sort();
+    all
+}
+
+/// Compares each kind of read with the model.
+fn check(tree: &Tree, model: &Model) {
+    let (root, leaves) = (naive_root_of(model), Vec::from_iter(model.clone()));
+    let bytes: usize = model.iter().map(|(key, value)| key.len() + value.len()).sum();
+    assert_eq!((tree.root(), tree.key_count(), tree.bytes()), (root, model.len() as u64, bytes as u64));
+    tree.verify().unwrap();
+    assert_eq!(all_leaves(tree), leaves);
+    assert_eq!(fetched(tree, model.len() % 6), leaves);
+    for from in (0..600).skip(model.len() % 37).step_by(37).map(key) {
+        let value = model.get(&from).map(Vec::as_slice);
+        assert_eq!(tree.get(&from).unwrap().as_deref(), value);
+        assert!(tree.prove(&from).unwrap().verify(&root, &from, value));
+        let expected = model.keys().filter(|key| key.starts_with(&from[..2]) && **key >= from);
+        assert!(tree.keys(&from[..2], &from).map(Result::unwrap).eq(expected.cloned()));
+    }
+}
+
+#[derive(Clone, Debug)]
+enum Step {
+    /// The keys get values of this length, or are removed.
+    Set(Vec<u16>, Option<usize>),
+    Save,
+    Reopen,
+}
+
+fn any_step() -> impl Strategy<Value = Step> {
+    let run = || (0..300u16, 0..400u16).prop_map(|(first, count)| (first..first + count).collect());
+    let few = prop::collection::vec(0..600u16, 0..20);
+    prop_oneof![
+        3 => (run(), 0..40usize).prop_map(|(keys, length)| Step::Set(keys, Some(length))),
+        3 => (few, prop::option::of(0..1_500usize)).prop_map(|(keys, length)| Step::Set(keys, length)),
+        2 => run().prop_map(|keys| Step::Set(keys, None)),
+        1 => (0..3u16).prop_map(|kept| Step::Set((kept..700).collect(), None)),
+        3 => Just(Step::Save),
+        1 => Just(Step::Reopen),
+    ]
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(12))]
+
+    #[test]
+    fn every_version_equals_the_model_after_later_changes(steps in prop::collection::vec(any_step(), 1..24)) {
+        let (log, mut tree, mut model) = filled(200, 8);
+        let mut versions = Vec::new();
+        for step in steps {
+            match step {
+                Step::Set(keys, length) => apply(&mut tree, &mut model, set(keys, length)),
+                Step::Save => tree = tree.saved().unwrap(),
+                Step::Reopen => tree = log.reopen(&tree.saved().unwrap(), TINY),
+            }
+            versions.push((tree.clone(), model.clone()));
+        }
+        for (tree, model) in &versions {
+            check(tree, model);
+        }
+    }
+}
+
+#[test]
+fn a_tree_can_be_reopened_with_other_sizes() {
+    let (log, mut tree, mut model) = filled(300, 20);
+    let smallest = TreeSizes { cache_bytes: 0, row_leaves: 1, row_bytes: 1, ..TINY };
+    for (round, sizes) in (0..).zip([TreeSizes::default(), smallest, TreeSizes::default(), TINY]) {
+        tree = log.reopen(&tree.saved().unwrap(), sizes);
+        check(&tree, &model);
+        apply(&mut tree, &mut model, set((round..400).step_by(5), Some(30)));
+        apply(&mut tree, &mut model, set((round..400).step_by(7), None));
+        check(&tree, &model);
+    }
+}
+
+#[test]
+fn opening_reads_no_page() {
+    let (log, tree, model) = filled(300, 20);
+    log.disk().reads = 0;
+    let opened = log.reopen(&tree, TINY);
+    assert_eq!((opened.root(), opened.key_count()), (naive_root_of(&model), 300));
+    assert_eq!(log.disk().reads, 0);
+}
+
+/// The length of the part of the log that the store must keep.
+fn log_length(tree: &Tree) -> u64 {
+    tree.addresses().end.saturating_sub(tree.addresses().start)
+}
+
+#[test]
+fn the_log_stays_within_a_multiple_of_the_live_data() {
+    for hot_keys in [300, 4, 1] {
+        let (log, mut tree, mut model) = filled(300, 100);
+        let (fresh, mut longest) = (log_length(&tree), 0);
+        for round in 0..600 {
+            let keys = (0..4).map(|at| (round * 4 + at) * 7 % hot_keys);
+            apply(&mut tree, &mut model, set(keys, Some(100 + usize::from(round % 2))));
+            tree = tree.saved().unwrap();
+            longest = longest.max(log_length(&tree));
+        }
+        // With few hot keys, all other rows must move, and the log grows meanwhile.
+        let factor = if hot_keys <= 4 { 6 } else { 4 };
+        assert!(longest < factor * fresh, "{hot_keys} hot keys: {longest} bytes for {fresh} live bytes");
+        assert!(tree.addresses().end > 10 * fresh, "the test writes too little");
+        check(&log.reopen(&tree, TINY), &model);
+    }
+}
+
+#[test]
+fn the_log_shrinks_after_deletes() {
+    let (log, mut tree, mut model) = filled(600, 300);
+    let before = log_length(&tree);
+    apply(&mut tree, &mut model, set(20..600, None));
+    for _ in 0..60 {
+        tree = tree.saved().unwrap();
+    }
+    assert!(log_length(&tree) < before / 5, "{} of {before} bytes", log_length(&tree));
+    check(&log.reopen(&tree, TINY), &model);
+    assert_eq!(log_length(&tree.changed(&set(0..20, None)).unwrap().saved().unwrap()), 0);
+}
+
+#[test]
+fn unsaved_nodes_and_the_cache_stay_bounded() {
+    let (log, mut tree, mut model) = filled(0, 0);
+    for keys in (0..200).map(|number| number..number + 1).chain(std::iter::once(200..1_500)) {
+        apply(&mut tree, &mut model, set(keys, Some(200)));
+        assert!(tree.unsaved_bytes() <= TINY.unsaved_bytes());
+    }
+    let tree = tree.saved().unwrap();
+    check(&tree, &model);
+    tree.get(&key(1)).unwrap();
+    // Only values in memory can be read now.
+    log.disk().failing_reads = 0..usize::MAX;
+    let cached = model.keys().filter(|key| tree.get(key).is_ok()).count();
+    assert!((1..=TINY.cache_bytes / 200).contains(&cached), "{cached} values");
+}
+
+#[test]
+fn the_cache_evicts_even_if_all_its_pages_are_in_use() {
+    let mut cache = cache::Cache::new(10_000);
+    let size = |address: u64| usize::try_from(address * address).unwrap();
+    for address in 0..120 {
+        cache.insert(address, node::Node::Empty, size(address));
+        let held: usize = (0..=address).filter(|at| cache.get(*at).is_some()).map(size).sum();
+        assert!(held <= 10_000);
+        assert_eq!(cache.get(address).is_some(), address < 100);
+    }
+}
+
+#[test]
+fn a_flipped_bit_gives_the_right_answer_or_invalid_data() {
+    fn same<T: PartialEq + std::fmt::Debug>(trees: [&Tree; 2], read: impl Fn(&Tree) -> io::Result<T>) {
+        match read(trees[0]) {
+            Ok(found) => assert_eq!(found, read(trees[1]).unwrap()),
+            Err(error) => assert_eq!(error.kind(), io::ErrorKind::InvalidData),
+        }
+    }
+    let (log, saved, model) = filled(14, 50);
+    let (good, block) = (Tree::from_leaves(model.clone()), set(12..16, Some(1)));
+    let length = log.disk().bytes.len();
+    for at in 0..length {
+        log.disk().bytes[at] ^= 1 << (at % 8);
+        let flipped = log.reopen(&saved, TINY);
+        assert_eq!(flipped.verify().unwrap_err().kind(), io::ErrorKind::InvalidData, "byte {at}");
+        let trees = [&flipped, &good];
+        for key in model.keys() {
+            same(trees, |tree| tree.get(key));
+        }
+        same(trees, |tree| tree.prove(&key(99)));
+        same(trees, |tree| tree.leaves(&[], &[]).collect::<io::Result<Vec<_>>>());
+        same(trees, |tree| tree.parts(3));
+        same(trees, |tree| tree.slice(1, &Digest::ZERO, 300));
+        same(trees, |tree| Ok(tree.changed(&block)?.root()));
+        log.disk().bytes[at] ^= 1 << (at % 8);
+    }
+}
+
+#[test]
+fn a_builder_with_many_runs_equals_from_leaves() {
+    for (keys, by_hash) in [(0, true), (1, true), (500, false), (1_500, true)] {
+        let (log, beside, model) = filled(keys, 20);
+        let mut leaves = Vec::from_iter(model.clone());
+        if by_hash {
+            leaves.sort_by_cached_key(|(key, _)| key_hash(key));
+        }
+        let mut builder = TreeBuilder::beside(&beside);
+        for batch in leaves.chunks(40) {
+            builder.add(batch.to_vec()).unwrap();
+        }
+        let built = builder.finish().unwrap();
+        assert_eq!(built.root(), Tree::from_leaves(leaves).root());
+        check(&log.reopen(&built, TINY), &model);
+    }
+}
+
+#[test]
+fn a_builder_refuses_a_key_that_occurs_twice() {
+    let leaf = |number| (key(number), vec![1]);
+    for second in [[500, 500], [500, 7]] {
+        let mut builder = TreeBuilder::beside(&MemoryLog::default().tree(TINY));
+        builder.add((0..200).map(leaf).collect()).unwrap();
+        assert_eq!(builder.add(second.map(leaf).into()).unwrap_err().kind(), io::ErrorKind::InvalidData);
+    }
+}

@@ -1,0 +1,14 @@
+use super::*;
+use std::time::Duration;
+
+#[test]
+fn a_hold_grows_with_the_state_and_cannot_be_prolonged() {
+    let (mut holds, start) = (BlockHolds::default(), Instant::now());
+    let after = |seconds| start + Duration::from_secs(seconds);
+    holds.serve(Seq::new(128), 20_000_000, start);
+    holds.serve(Seq::new(256), 40_000_000, start);
+    assert_eq!([9, 11].map(|seconds| holds.lowest(after(seconds)).get()), [128, 256]);
+    holds.serve(Seq::new(128), 20_000_000, after(19));
+    holds.serve(Seq::new(256), 40_000_000, after(19));
+    assert_eq!(holds.lowest(after(21)), Seq::MAX);
+}

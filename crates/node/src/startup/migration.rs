@@ -1,0 +1,85 @@
+//! Migrates a data directory with a state file at its first start, and takes it back on request.
+
+use crate::config::FileConfig;
+use crate::error::NodeError;
+use crate::startup::identity::Keys;
+use quorate_ledger::tree::TreeSizes;
+use quorate_storage::directory::RulesMark;
+use quorate_storage::disk::SharedDisk;
+use quorate_storage::migration::{self, Progress};
+use quorate_storage::state::{is_damage, mark_damaged};
+use quorate_storage::{DataDirectory, state_file};
+use quorate_types::LedgerId;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// How long a node waits for another process, such as a verification, to close the state file.
+const LOCK_WAIT: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Copies the state file into the store on `disk`, if the directory still uses such a file. Returns
+/// whether it does. A damaged file leaves a store that is marked as damaged.
+pub(crate) fn import(
+    directory: &DataDirectory,
+    disk: &Arc<dyn SharedDisk>,
+    store: (LedgerId, TreeSizes),
+) -> io::Result<bool> {
+    let file = directory.path().join(state_file::NAME);
+    if directory.has_state_store() || !file.try_exists()? {
+        return Ok(false);
+    }
+    let (begin, mut shown, mut has_warned) = (Instant::now(), None, false);
+    let mut show = |Progress { step, done, total }| {
+        let percent = (10 * done).checked_div(total).map_or(100, |tenths| 10 * tenths);
+        if shown.replace((step, percent)) != Some((step, percent)) {
+            tracing::info!(
+                event = "migration_progress",
+                step,
+                percent,
+                "migrates the state: {step}, {percent} %"
+            );
+        }
+    };
+    while let Err(error) = migration::import(directory.path(), disk, store, &mut show) {
+        let what = format!("{}: {error}", file.display());
+        if is_damage(&error) {
+            return mark_damaged(&**disk, &what).map(|()| true);
+        }
+        if error.kind() != io::ErrorKind::ResourceBusy || begin.elapsed() > LOCK_WAIT {
+            return Err(io::Error::other(what));
+        }
+        if !std::mem::replace(&mut has_warned, true) {
+            tracing::warn!(
+                event = "state_in_use",
+                "another process reads {}: waiting for it",
+                file.display()
+            );
+        }
+        std::thread::sleep(RETRY_INTERVAL);
+    }
+    Ok(true)
+}
+
+/// The result of [`downgrade`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Downgrade {
+    /// The directory has format 1.
+    Done,
+    /// The member has declared rules that no program of format 1 knows. Nothing has changed.
+    NewerRules(RulesMark),
+}
+
+/// Takes the data directory of a stopped node back to format 1.
+///
+/// # Errors
+/// If the directory is in use or damaged, or the disk fails.
+pub fn downgrade(config: &FileConfig) -> Result<Downgrade, NodeError> {
+    let keys = Keys::load(config)?;
+    let mut directory = DataDirectory::open(&config.node.dir, &keys.identities())?;
+    if let Some(mark) = directory.marks().first() {
+        return Ok(Downgrade::NewerRules(mark.clone()));
+    }
+    migration::downgrade(&mut directory, keys.trust().ledger())?;
+    Ok(Downgrade::Done)
+}

@@ -1,0 +1,147 @@
+//! A run: an immutable file of index records, sorted by key. The file consists of frames, each with
+//! [`RECORDS_PER_FRAME`] records except the last. Keys are hashes, so a search can guess the frame.
+
+use super::{Key, Place, Record, SUFFIX};
+use crate::disk::{Access, OpenFile};
+use crate::frame::{FrameBinding, OVERHEAD, Position};
+use crate::state::folder::{Folder, damaged};
+use bincode::{Decode, Encode};
+use quorate_types::Seq;
+use std::io;
+use std::sync::Arc;
+
+/// A record is key ‖ height: u64 ‖ transaction: u32 ‖ operation: u32, in big-endian order.
+const RECORD_BYTES: usize = size_of::<Key>() + 16;
+const RECORDS_PER_FRAME: usize = 64;
+const FRAME_BYTES: usize = RECORDS_PER_FRAME * RECORD_BYTES + OVERHEAD;
+const WRITE_BYTES: usize = 256 << 10;
+/// After this many guesses, a search bisects. Senders can choose ids that mislead the guesses.
+const MAX_GUESSES: usize = 4;
+
+/// What the manifest says about a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct RunInfo {
+    pub(super) number: u64,
+    /// The file number that the checksums cover. It tells this file from another one that
+    /// had the same name before a crash.
+    salt: u64,
+    pub(super) records: usize,
+    /// The highest block with a record in this run.
+    pub(super) last: Seq,
+}
+
+impl RunInfo {
+    pub(crate) fn name(&self) -> String {
+        format!("{:016}{SUFFIX}", self.number)
+    }
+
+    fn frames(&self) -> usize {
+        self.records.div_ceil(RECORDS_PER_FRAME)
+    }
+
+    fn bytes(&self) -> usize {
+        self.records * RECORD_BYTES + self.frames() * OVERHEAD
+    }
+}
+
+pub(super) struct Run {
+    pub(super) info: RunInfo,
+    binding: FrameBinding,
+    file: Arc<dyn OpenFile>,
+}
+
+fn encode((key, (height, transaction, operation)): &Record, out: &mut Vec<u8>) {
+    out.extend_from_slice(key);
+    out.extend_from_slice(&height.get().to_be_bytes());
+    out.extend_from_slice(&transaction.to_be_bytes());
+    out.extend_from_slice(&operation.to_be_bytes());
+}
+
+fn decode(bytes: &[u8]) -> Option<Record> {
+    let (key, rest) = bytes.split_first_chunk()?;
+    let (height, rest) = rest.split_first_chunk()?;
+    let (transaction, operation) = (*rest.first_chunk()?, *rest.last_chunk()?);
+    let height = Seq::new(u64::from_be_bytes(*height));
+    Some((*key, (height, u32::from_be_bytes(transaction), u32::from_be_bytes(operation))))
+}
+
+/// The first 64 bits of `key`.
+fn prefix(key: &Key) -> u64 {
+    u64::from_be_bytes(*key.first_chunk().expect("a key has more than 8 bytes"))
+}
+
+impl Run {
+    pub(super) fn open(folder: &Folder, info: RunInfo) -> io::Result<Self> {
+        let file = folder.open(&info.name(), info.bytes() as u64, Access::Read)?;
+        Ok(Self { info, binding: FrameBinding::new(folder.ledger, info.salt), file })
+    }
+
+    /// Writes and syncs a run. `records` must be sorted, with distinct keys. `height` is that of the
+    /// state that the caller is storing.
+    pub(super) fn write(
+        folder: &Folder,
+        (number, height): (u64, Seq),
+        mut records: impl Iterator<Item = io::Result<Record>>,
+    ) -> io::Result<Self> {
+        let mut info =
+            RunInfo { number, salt: number.rotate_left(32) ^ height.get(), records: 0, last: Seq::ZERO };
+        let binding = FrameBinding::new(folder.ledger, info.salt);
+        let file = folder.open(&info.name(), 0, Access::Create)?;
+        let (mut payload, mut frames, mut written) = (Vec::new(), Vec::new(), 0);
+        loop {
+            payload.clear();
+            for record in records.by_ref().take(RECORDS_PER_FRAME) {
+                let record = record?;
+                encode(&record, &mut payload);
+                (info.records, info.last) = (info.records + 1, info.last.max(record.1.0));
+            }
+            if payload.is_empty() || frames.len() >= WRITE_BYTES {
+                folder.write(&*file, written as u64, &frames)?;
+                written += frames.len();
+                frames.clear();
+            }
+            if payload.is_empty() {
+                return file.sync().map(|()| Self { info, binding, file });
+            }
+            binding.write(written + frames.len(), Position::default(), &payload, &mut frames);
+        }
+    }
+
+    /// The records of one frame; at least one.
+    fn frame(&self, number: usize) -> io::Result<Vec<Record>> {
+        let offset = number * FRAME_BYTES;
+        let bytes = self.file.read(offset as u64, FRAME_BYTES.min(self.info.bytes() - offset))?;
+        let payload = self.binding.read_alone(&bytes, offset);
+        let records = payload.and_then(|payload| payload.chunks(RECORD_BYTES).map(decode).collect());
+        records.ok_or_else(|| damaged(format!("{} is damaged at byte {offset}", self.info.name())))
+    }
+
+    /// All records, in order.
+    pub(super) fn records(&self) -> impl Iterator<Item = io::Result<Record>> {
+        (0..self.info.frames()).flat_map(|number| match self.frame(number) {
+            Ok(records) => records.into_iter().map(Ok).collect(),
+            Err(error) => vec![Err(error)],
+        })
+    }
+
+    pub(super) fn find(&self, key: &Key) -> io::Result<Option<Place>> {
+        let (mut frames, mut lowest, mut highest, mut guesses) = (0..self.info.frames(), 0, u64::MAX, 0);
+        while !frames.is_empty() {
+            let guess =
+                u128::from(prefix(key) - lowest) * frames.len() as u128 / (u128::from(highest - lowest) + 1);
+            let guess = usize::try_from(guess).ok().filter(|_| guesses < MAX_GUESSES);
+            let number = frames.start + guess.unwrap_or(frames.len() / 2);
+            let records = self.frame(number)?;
+            match records.binary_search_by(|record| record.0.cmp(key)) {
+                Ok(at) => return Ok(Some(records[at].1)),
+                Err(0) => (frames.end, highest) = (number, prefix(&records[0].0)),
+                Err(at) if at == records.len() => {
+                    (frames.start, lowest) = (number + 1, prefix(&records[at - 1].0))
+                }
+                Err(_) => break,
+            }
+            guesses += 1;
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,221 @@
+//! Moves a state between a state file (store formats 1 and 2) and the state store (format 3).
+//!
+//! Either direction builds its result beside the source, and leaves the source unchanged. The
+//! format in `META.toml` says which of the two counts, so writing that file is the commit point.
+
+use crate::blocks::audit::{newest_height, read_entries};
+use crate::blocks::{Entry, read_disputed, remove_places};
+use crate::directory::{DataDirectory, DirectoryError, STATE_FOLDER};
+use crate::disk::{RealDisk, SharedDisk};
+use crate::index::stored_entries;
+use crate::state::folder::damaged;
+use crate::state::{OpenedState, StateStore, is_damage, open_state};
+use crate::state_file::{self, FileReader, StateFile};
+use quorate_ledger::tree::TreeSizes;
+use quorate_ledger::{Changes, StateProof, StoredState};
+use quorate_types::{Digest, LedgerId, Seq};
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+/// How many index records are in memory at a time.
+const RECORDS_PER_WRITE: usize = if cfg!(test) { 100 } else { 200_000 };
+
+/// How far a migration has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Progress {
+    /// What the migration is doing, such as "copies the state".
+    pub step: &'static str,
+    pub done: u64,
+    pub total: u64,
+}
+
+/// Copies the state file of `directory` into the store on `disk`: first the state, then the index.
+/// Each step is a commit, so the next attempt continues where an interrupted one has stopped.
+///
+/// # Errors
+/// If the disk fails, or the file is damaged ([`is_damage`]). The kind is
+/// [`io::ErrorKind::ResourceBusy`] if another process is using the file.
+pub fn import(
+    directory: &Path,
+    disk: &Arc<dyn SharedDisk>,
+    (ledger, sizes): (LedgerId, TreeSizes),
+    mut report: impl FnMut(Progress),
+) -> io::Result<()> {
+    let path = directory.join(state_file::NAME);
+    report(Progress { step: "checks the file", done: 0, total: 1 });
+    let file = match FileReader::open(&path) {
+        Err(error) if error.is_not_closed() => checked(&path)?,
+        opened => opened?,
+    };
+    let position = file.position()?;
+    let store = open_at(disk, (ledger, sizes), position)?;
+    let file = match store.position() {
+        Some(_) => file,
+        None => {
+            drop(file);
+            checked(&path)?
+        }
+    };
+    let Some(position) = position else { return Ok(()) };
+    let state = copy_state(&file, &store, position, sizes.cache_bytes / 4, &mut report)?;
+    let (proof, (_, total)) = (file.proof()?, file.counts()?);
+    check_root(state.tree.root(), proof.as_ref())?;
+    let commit = |records| {
+        store.index().add(records);
+        store.commit(state.clone(), proof.clone(), Seq::ZERO).map(drop)
+    };
+    let (mut some, mut done, stored) = (Vec::new(), 0, store.index().stored_records() as u64);
+    file.each_record(|record @ (_, (height, ..))| {
+        // A backup also indexes later blocks. The node indexes them when it executes them.
+        if height <= state.height {
+            done += 1;
+            some.extend((done > stored).then_some(record));
+        }
+        if some.len() == RECORDS_PER_WRITE {
+            commit(std::mem::take(&mut some))?;
+            report(Progress { step: "copies the index", done, total });
+        }
+        Ok(())
+    })?;
+    commit(some).map(|()| report(Progress { step: "copies the index", done: total, total }))
+}
+
+/// Repairs the state file if it was not closed, and checks all its checksums.
+fn checked(path: &Path) -> io::Result<FileReader> {
+    drop(StateFile::open(path)?);
+    Ok(FileReader::open(path)?)
+}
+
+/// Copies the keys that `store` lacks, in order, with about `step_bytes` in each commit.
+fn copy_state(
+    file: &FileReader,
+    store: &StateStore,
+    (height, header_hash): (Seq, Digest),
+    step_bytes: usize,
+    report: &mut impl FnMut(Progress),
+) -> io::Result<StoredState> {
+    const LEAF_OVERHEAD_BYTES: usize = 32;
+    let empty = || StoredState { height, header_hash, tree: store.empty_tree().clone() };
+    let mut state = store.stored().map_or_else(empty, |(state, _)| state);
+    let (stored, (total, _)) = (state.tree.key_count(), file.counts()?);
+    let (mut leaves, mut bytes) = (Vec::new(), 0);
+    for (done, leaf) in (1..).zip(file.leaves_below(&[])?) {
+        let (key, value) = leaf?;
+        if done <= stored {
+            continue;
+        }
+        bytes += key.len() + value.len() + LEAF_OVERHEAD_BYTES;
+        leaves.push((key, Some(value.into())));
+        if bytes >= step_bytes || done == total {
+            state.tree.apply(&leaves.drain(..).collect::<Changes>())?;
+            state.tree.save()?;
+            store.commit(state.clone(), None, Seq::ZERO)?;
+            report(Progress { step: "copies the state", done, total });
+            bytes = 0;
+        }
+    }
+    Ok(state)
+}
+
+/// Opens the store on `disk`. Empties it first, unless it has the state at `position`.
+fn open_at(
+    disk: &Arc<dyn SharedDisk>,
+    (ledger, sizes): (LedgerId, TreeSizes),
+    position: Option<(Seq, Digest)>,
+) -> io::Result<StateStore> {
+    match StateStore::open(disk.clone(), ledger, sizes) {
+        Ok(store) if store.stored().map(|(state, _)| (state.height, state.header_hash)) == position => {
+            return Ok(store);
+        }
+        Err(error) if !is_damage(&error) => return Err(error),
+        _ => {}
+    }
+    let mut by_name = disk.by_name();
+    by_name.list()?.iter().try_for_each(|name| by_name.remove(name))?;
+    StateStore::open(disk.clone(), ledger, sizes)
+}
+
+fn check_root(root: Digest, proof: Option<&StateProof>) -> io::Result<()> {
+    match proof.filter(|proof| proof.header.state_root != root) {
+        Some(proof) => {
+            Err(damaged(format!("the state does not match the header of block {}", proof.header.height)))
+        }
+        None => Ok(()),
+    }
+}
+
+fn unless_missing(result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+/// Commits `directory` to the state store, and removes the state file. The caller must have
+/// compared the stored state with the blocks. If `was_damaged`, the file is set aside instead.
+///
+/// # Errors
+/// If the disk fails.
+pub fn finish(directory: &mut DataDirectory, was_damaged: bool) -> Result<(), DirectoryError> {
+    directory.set_has_state_store(true)?;
+    let file = directory.path().join(state_file::NAME);
+    let gone = if was_damaged {
+        std::fs::rename(&file, file.with_extension("redb.damaged"))
+    } else {
+        std::fs::remove_file(&file)
+    };
+    unless_missing(gone).map_err(|error| DirectoryError::Io(file, error))
+}
+
+/// Takes `directory` back to a state file, which programs without the state store can open.
+///
+/// # Errors
+/// If the disk fails, or the state or the blocks are damaged.
+pub fn downgrade(directory: &mut DataDirectory, ledger: LedgerId) -> Result<(), DirectoryError> {
+    let path = directory.path().to_owned();
+    let failed = |error: io::Error| match is_damage(&error) {
+        true => DirectoryError::Damaged(path.clone(), error.to_string()),
+        false => DirectoryError::Io(path.clone(), error),
+    };
+    if directory.has_state_store() {
+        export(directory, ledger).map_err(failed)?;
+        directory.set_has_state_store(false)?;
+    }
+    unless_missing(std::fs::remove_dir_all(path.join(STATE_FOLDER))).map_err(failed)
+}
+
+/// Writes the state file. The store's index has only hashes, so the indexes come from the blocks.
+fn export(directory: &DataDirectory, ledger: LedgerId) -> io::Result<()> {
+    let mut blocks = RealDisk::open(&directory.blocks())?;
+    let newest = newest_height(&blocks, ledger)?;
+    if read_disputed(&blocks, ledger)?.is_some_and(|disputed| disputed.to > newest) {
+        return Err(damaged("the node has set blocks aside, and must catch up with this program first"));
+    }
+    // An older program would change the blocks without updating their places.
+    remove_places(&mut blocks)?;
+    std::fs::remove_dir_all(directory.transfer()?)?;
+    let path = directory.path().join(state_file::NAME);
+    unless_missing(std::fs::remove_file(&path))?;
+    let file = StateFile::open(&path)?;
+    let OpenedState::Open(state) = open_state(directory.path(), ledger)? else { return Ok(()) };
+    check_root(state.root(directory.path())?, state.proof())?;
+    let (height, mut entries, mut written) = (state.position().0, Vec::new(), Ok(()));
+    let read = read_entries(&blocks, ledger, |entry, _| {
+        let Entry::Block(stored) = entry else { return true };
+        if stored.block.header.height <= height {
+            entries.extend(stored_entries(&stored));
+        }
+        if entries.len() >= RECORDS_PER_WRITE {
+            written = file.add_to_index(std::mem::take(&mut entries));
+        }
+        written.is_ok() && stored.block.header.height < height
+    });
+    read.map_err(damaged)?;
+    written.and_then(|()| file.add_to_index(entries))?;
+    let mut draft = file.begin_replacing()?;
+    for leaf in state.leaves_below(&[])? {
+        draft.add([leaf?])?;
+    }
+    Ok(draft.finish(state.position(), state.proof())?)
+}
+
+#[cfg(test)]
+mod tests;

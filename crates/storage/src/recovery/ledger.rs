@@ -1,0 +1,202 @@
+//! Opens the blocks and the state together, and replaces a damaged state (D4).
+
+use super::epoch::local_certificate;
+use super::{
+    Opened, RecoveryError, Replayed, local_checkpoint_in, not_cut_short, open_blocks, replay,
+    stable_checkpoint_in,
+};
+use crate::blocks::audit::newest_height;
+use crate::blocks::{self, BlockStore, Disputed, read_base, remove_places};
+use crate::disk::{Disk, SharedDisk};
+use crate::handovers::Handovers;
+use crate::index::stored_entries;
+use crate::log::LogError;
+use crate::state::{self, StateStore, is_damage};
+use quorate_ledger::tree::TreeSizes;
+use quorate_ledger::{Machine, Program};
+use quorate_pbft::Log;
+use quorate_types::probes::hit;
+use quorate_types::{BaseProof, BlockCertificate, CertificateKind, Epoch, Genesis, LedgerId, Record, Seq};
+use std::io;
+use std::sync::Arc;
+
+/// Where a replica keeps its ledger, and how it executes blocks.
+pub struct LedgerSource<'a, D> {
+    pub program: &'a Program,
+    pub genesis: &'a Genesis,
+    pub ledger: LedgerId,
+    /// Opens the folder of the blocks.
+    pub blocks: &'a dyn Fn() -> io::Result<D>,
+    pub block_file_bytes: usize,
+    pub state: Arc<dyn SharedDisk>,
+    pub sizes: TreeSizes,
+    pub handovers: &'a Handovers<D>,
+}
+
+/// The stores of a ledger, and a machine that has executed all stored blocks.
+#[derive(Debug)]
+pub struct OpenedLedger<D> {
+    pub blocks: BlockStore<D>,
+    pub state: StateStore,
+    pub machine: Machine,
+    /// How the block store was opened.
+    pub opened: Opened,
+    /// The heights of the blocks that were set aside because they are disputed.
+    pub disputed: Option<Disputed>,
+}
+
+/// How a replica replaces a damaged state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Repair {
+    /// The state itself is whole. The replica builds the index again from its blocks.
+    Index,
+    /// The replica executes all blocks again.
+    Execute,
+    /// The replica has removed old blocks. It sets the others aside, and catches up from its peers.
+    Fetch,
+}
+
+impl<D: Disk> LedgerSource<'_, D> {
+    /// Opens the ledger. `records` is the content of `log`, and a repair may change both. If the
+    /// state is damaged, `on_damage` learns why before the repair begins.
+    ///
+    /// # Errors
+    /// If the disk fails, or the replica cannot repair the damage.
+    pub fn open(
+        &self,
+        (log, records): (&mut impl Log<Error = LogError>, &mut Vec<Record>),
+        mut on_damage: impl FnMut(&str, Repair),
+    ) -> Result<OpenedLedger<D>, RecoveryError> {
+        let why = match self.open_stores(records) {
+            Err(RecoveryError::State(why)) => why,
+            opened => return opened,
+        };
+        let repaired = self.rebuild_index(records, || on_damage(&why, Repair::Index));
+        match repaired.and_then(|opened| Ok(OpenedLedger { opened, ..self.open_stores(records)? })) {
+            Err(RecoveryError::State(_)) => {}
+            opened => return opened,
+        }
+        let is_pruned = read_base(&(self.blocks)()?, self.ledger)?.is_some();
+        if is_pruned && !self.has_peers()? {
+            return Err(RecoveryError::State(why));
+        }
+        if is_pruned {
+            self.check_log(records)?;
+        }
+        on_damage(&why, if is_pruned { Repair::Fetch } else { Repair::Execute });
+        // The mark stays until the last step, so the next start repeats an interrupted repair.
+        state::mark_damaged(&*self.state, &why)?;
+        if is_pruned {
+            hit("a replica fetches a state in place of a damaged one");
+            // The core must know how far this replica had come: see `Recovered::disputed`.
+            let stable = stable_checkpoint_in(records);
+            blocks::abstain_up_to(&mut (self.blocks)()?, self.ledger, stable)?;
+            *records =
+                records.drain(..).filter_map(|record| without_local_checkpoint(record, stable)).collect();
+            log.compact(records)?;
+            blocks::set_aside(&mut (self.blocks)()?)?;
+        }
+        state::set_aside(&*self.state)?;
+        self.open_stores(records)
+    }
+
+    /// Builds the index again, if the state is whole. Calls `begin` once that is certain.
+    fn rebuild_index(&self, records: &[Record], begin: impl FnOnce()) -> Result<Opened, RecoveryError> {
+        const ENTRIES_PER_COMMIT: usize = 100_000;
+        let store = StateStore::without_index(self.state.clone(), self.ledger, self.sizes)
+            .map_err(RecoveryError::of_state)?;
+        let (state, proof) = store.stored().expect("a whole state is stored");
+        begin();
+        // This function reads all blocks, so the block store must find any damage first.
+        remove_places(&mut (self.blocks)()?)?;
+        let opening = self.handovers.opening(records)?;
+        let (blocks, opened) =
+            open_blocks(self.blocks, (self.ledger, self.block_file_bytes), &store, (records, opening))?;
+        let mut count = 0;
+        for height in (blocks.first().get()..=state.height.get()).map(Seq::new) {
+            let entries = blocks.block(height)?.as_ref().map(stored_entries).unwrap_or_default();
+            store.index().add_entries(&entries);
+            count += entries.len();
+            if count >= ENTRIES_PER_COMMIT {
+                store.commit(state.clone(), proof.clone(), Seq::ZERO)?;
+                count = 0;
+            }
+        }
+        store.commit(state, proof, Seq::ZERO)?;
+        state::clear_mark(&*self.state)?;
+        Ok(opened)
+    }
+
+    /// Checks that the log has not lost its end. Only the blocks can show such a loss, so this
+    /// check must come before they are set aside.
+    fn check_log(&self, records: &[Record]) -> Result<(), RecoveryError> {
+        if stable_checkpoint_in(records) == Seq::ZERO {
+            return Err(RecoveryError::Corrupt("the state is damaged, and the log was lost".to_owned()));
+        }
+        not_cut_short(records, newest_height(&(self.blocks)()?, self.ledger)?, self.genesis.parameters.window)
+    }
+
+    /// Whether the latest known epoch has more than one member.
+    fn has_peers(&self) -> io::Result<bool> {
+        let (mut epoch, mut members) = (Epoch::ZERO, self.genesis.members.len());
+        while let Some(handover) = self.handovers.get(epoch)? {
+            (epoch, members) = (epoch.next(), handover.next.seats.len());
+        }
+        Ok(members > 1)
+    }
+
+    /// The certificate of the local checkpoint. If that checkpoint opens an epoch, the certificate
+    /// is in a handover.
+    fn local_certificate(&self, records: &[Record]) -> io::Result<Option<BlockCertificate>> {
+        Ok(match (local_certificate(records), records.first()) {
+            (None, Some(Record::Anchor { epoch, .. })) if *epoch > Epoch::ZERO => {
+                self.handovers.get(epoch.previous())?.map(|handover| handover.certificate)
+            }
+            (logged, _) => logged.cloned(),
+        })
+    }
+
+    fn open_stores(&self, records: &[Record]) -> Result<OpenedLedger<D>, RecoveryError> {
+        match self.open_once(records) {
+            // The block store does not check sealed files when it opens. Without their places, it
+            // reads all files, and finds the damage.
+            Err(RecoveryError::Disk(error)) if is_damage(&error) => {
+                remove_places(&mut (self.blocks)()?)?;
+                self.open_once(records)
+            }
+            opened => opened,
+        }
+    }
+
+    fn open_once(&self, records: &[Record]) -> Result<OpenedLedger<D>, RecoveryError> {
+        let state =
+            StateStore::open(self.state.clone(), self.ledger, self.sizes).map_err(RecoveryError::of_state)?;
+        let opening = self.handovers.opening(records)?;
+        let (mut blocks, opened) =
+            open_blocks(self.blocks, (self.ledger, self.block_file_bytes), &state, (records, opening))?;
+        // The rest of the recovery reads no sealed block but this one.
+        blocks.header(blocks.certified())?;
+        let certificate = self.local_certificate(records)?;
+        let Replayed { machine, disputed } = replay(
+            (self.program, self.genesis),
+            &mut blocks,
+            &state,
+            (local_checkpoint_in(records), certificate.as_ref()),
+        )?;
+        Ok(OpenedLedger { blocks, state, machine, opened, disputed })
+    }
+}
+
+/// Turns the log into that of a replica that knows the stable checkpoint, but has executed nothing.
+/// All votes stay, so the replica keeps its promises.
+fn without_local_checkpoint(mut record: Record, stable: Seq) -> Option<Record> {
+    if let Record::Anchor { local_checkpoint, .. } = &mut record {
+        *local_checkpoint = BaseProof::Genesis;
+    }
+    let Record::LocalCheckpoint(certificate) = record else { return Some(record) };
+    (certificate.kind == CertificateKind::Checkpoint && certificate.height == stable)
+        .then_some(Record::StableCheckpoint(certificate))
+}
+
+#[cfg(test)]
+mod tests;

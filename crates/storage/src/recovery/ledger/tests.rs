@@ -1,0 +1,240 @@
+use super::*;
+use crate::state::tests::{CUTS, files_on};
+use crate::steps::{append_executed, proof_of_state};
+use crate::{SegmentedLog, SimulatedDisk, SimulatedDisks};
+use quorate_crypto::{Ed25519Signer, Signer, genesis_ledger_id, header_hash};
+use quorate_ledger::applications;
+use quorate_types::{
+    Digest, GenesisMember, LedgerTime, ReplicaId, Signature, SignedStatement, Statement, View,
+};
+
+const CHECKPOINT: Seq = Seq::new(16);
+const TIP: Seq = Seq::new(18);
+
+/// A stopped replica.
+struct Replica {
+    genesis: Genesis,
+    disks: SimulatedDisks,
+}
+
+fn vote(seq: u64) -> Record {
+    Record::Vote(SignedStatement {
+        epoch: Epoch::ZERO,
+        signer: ReplicaId::new(0),
+        statement: Statement::Prepare { view: View::ZERO, seq: Seq::new(seq), digest: Digest([3; 32]) },
+        signature: Signature([5; 64]),
+    })
+}
+
+impl Replica {
+    /// A replica with blocks up to [`TIP`], and the state of [`CHECKPOINT`].
+    fn new(members: u8, is_pruned: bool) -> Self {
+        let key = |seed: u8| Ed25519Signer::from_seed(&[seed; 32]).public_key();
+        let member = |id: u8| GenesisMember::new(format!("node{id}"), key(id), key(100 + id));
+        let mut genesis = Genesis::new("repairs", LedgerTime(1), (0..members).map(member).collect());
+        (genesis.parameters.checkpoint_every, genesis.parameters.window) = (8, 16);
+        genesis.allow_crash_only = members == 1;
+        let replica = Self { genesis, disks: SimulatedDisks::default() };
+        let OpenedLedger { mut blocks, state, mut machine, .. } = replica.start().unwrap().0;
+        let (epoch, kind) = (Epoch::ZERO, CertificateKind::Checkpoint);
+        for height in (1..=TIP.get()).map(Seq::new) {
+            let block = machine.execute(height, None);
+            append_executed(&mut blocks, &block).unwrap();
+            let header = header_hash(&block.header);
+            blocks
+                .append_certificate(BlockCertificate { epoch, height, header, kind, signatures: vec![] })
+                .unwrap();
+        }
+        blocks.sync().unwrap();
+        let [earlier, last] =
+            [Seq::new(8), CHECKPOINT].map(|height| blocks.certificate(height).unwrap().unwrap());
+        let base = BaseProof::Checkpoint(earlier);
+        let anchor = Record::Anchor {
+            epoch,
+            view: View::ZERO,
+            active: true,
+            stable_checkpoint: base.clone(),
+            local_checkpoint: base,
+        };
+        replica
+            .log()
+            .unwrap()
+            .0
+            .compact(&[anchor, vote(16), Record::LocalCheckpoint(last), vote(19)])
+            .unwrap();
+        let proof = proof_of_state(&blocks, CHECKPOINT, None).unwrap();
+        state.commit(machine.take_checkpoint(CHECKPOINT).unwrap().unwrap(), proof, Seq::ZERO).unwrap();
+        assert!(!is_pruned || blocks.prune(Seq::new(8)).unwrap());
+        blocks.seal(CHECKPOINT).unwrap();
+        replica
+    }
+
+    fn log(&self) -> Result<(SegmentedLog<SimulatedDisk>, Vec<Record>), LogError> {
+        let (log, found) =
+            SegmentedLog::open_with(self.disks.log.clone(), genesis_ledger_id(&self.genesis), 2_048)?;
+        Ok((log, found.records))
+    }
+
+    fn start(&self) -> Result<(OpenedLedger<SimulatedDisk>, Option<Repair>), RecoveryError> {
+        let ledger = genesis_ledger_id(&self.genesis);
+        let source = LedgerSource {
+            program: &applications().into(),
+            genesis: &self.genesis,
+            ledger,
+            blocks: &|| Ok(self.disks.blocks.clone()),
+            block_file_bytes: 2_000,
+            state: Arc::new(self.disks.state.clone()),
+            sizes: TreeSizes::TINY,
+            handovers: &Handovers::new(self.disks.handovers.clone(), ledger),
+        };
+        let ((mut log, mut records), mut repair) = (self.log()?, None);
+        let opened = source.open((&mut log, &mut records), |_, how| repair = Some(how))?;
+        Ok((opened, repair))
+    }
+
+    fn fork(&self) -> Self {
+        Self { genesis: self.genesis.clone(), disks: self.disks.fork() }
+    }
+
+    /// One copy for each kind of damage to the state.
+    fn damaged(&self) -> [Self; 4] {
+        let pages = &self.disks.state.list().unwrap()[0];
+        let zeros = vec![0; self.disks.state.read(pages).unwrap().len()];
+        let mut copies = [(); 4].map(|()| self.fork());
+        copies[0].disks.state.flip("checkpoint", 40, 0);
+        copies[1].disks.state.write_at(pages, 0, &zeros).unwrap();
+        copies[2].disks.state.remove(pages).unwrap();
+        copies[3].disks.state.write_at(pages, 0, &zeros).unwrap();
+        state::mark_damaged(&copies[3].disks.state, "a reason").unwrap();
+        copies
+    }
+
+    /// One copy for each disk operation of a start, killed at that operation.
+    fn interrupted(&self) -> Vec<Self> {
+        let (whole, mut copies) = (self.fork(), Vec::new());
+        whole.start().unwrap();
+        for (at, disk) in whole.disks.files().into_iter().enumerate() {
+            for operation in 0..disk.operations() {
+                let copy = self.fork();
+                copy.disks.files()[at].fail_at(operation);
+                assert!(copy.start().is_err());
+                copies.push(copy.fork());
+            }
+        }
+        copies
+    }
+
+    /// Checks a copy after each kind of power cut, and one without a cut.
+    fn after_any_cut(&self, check: impl Fn(&Self)) {
+        for cut in CUTS {
+            let copy = self.fork();
+            copy.disks.files().into_iter().for_each(|disk| disk.crash(cut));
+            check(&copy);
+        }
+        check(&self.fork());
+    }
+}
+
+#[test]
+fn d4_a_damaged_state_is_rebuilt_from_the_blocks() {
+    for replica in [1, 4].map(|members| Replica::new(members, false)) {
+        let ((before, repair), records) = (replica.start().unwrap(), replica.log().unwrap().1);
+        assert_eq!((repair, before.machine.height()), (None, TIP));
+        let check = |replica: &Replica| {
+            let (after, _) = replica.start().unwrap();
+            assert_eq!(after.machine.state().header_hash(), before.machine.state().header_hash());
+            assert_eq!((after.state.proof(), after.blocks.disputed()), (before.state.proof(), None));
+            after.state.stored().unwrap().0.tree.verify().unwrap();
+            assert_eq!(replica.log().unwrap().1, records);
+        };
+        for damaged in replica.damaged() {
+            assert_eq!([(); 2].map(|()| damaged.start().unwrap().1), [Some(Repair::Execute), None]);
+            damaged.after_any_cut(check);
+        }
+        replica.damaged()[0].interrupted().iter().for_each(|killed| killed.after_any_cut(check));
+    }
+}
+
+/// Checks that the replica starts from the genesis, but remembers what it has signed.
+fn is_ready_to_fetch(replica: &Replica) {
+    let (OpenedLedger { blocks, state, machine, .. }, _) = replica.start().unwrap();
+    assert_eq!((machine.height(), blocks.tip(), state.position()), (Seq::ZERO, Seq::ZERO, None));
+    assert!(blocks.disputed().unwrap().to >= CHECKPOINT);
+    replica.disks.lose_unsynced_writes();
+    let mut records = replica.log().unwrap().1;
+    assert_eq!((local_checkpoint_in(&records), stable_checkpoint_in(&records)), (Seq::ZERO, CHECKPOINT));
+    records.retain(|record| matches!(record, Record::Vote(_)));
+    assert_eq!(records, [16, 19].map(vote));
+}
+
+#[test]
+fn d4_a_pruned_replica_fetches_a_state_and_keeps_its_votes() {
+    let replica = Replica::new(4, true);
+    let mut lost = replica.fork();
+    lost.disks.state = SimulatedDisk::new();
+    for damaged in replica.damaged().into_iter().chain([lost]) {
+        assert_eq!([(); 2].map(|()| damaged.start().unwrap().1), [Some(Repair::Fetch), None]);
+        damaged.after_any_cut(is_ready_to_fetch);
+    }
+}
+
+#[test]
+fn d4_the_repair_of_a_pruned_replica_can_be_interrupted_at_any_operation() {
+    for killed in Replica::new(4, true).damaged()[0].interrupted() {
+        killed.after_any_cut(is_ready_to_fetch);
+        // The blocks look as if they were set aside, but a power cut may bring some of them back.
+        if killed.disks.blocks.read("base").is_err() {
+            for again in killed.interrupted() {
+                for lost in 0..4 {
+                    let copy = again.fork();
+                    copy.disks.blocks.crash(|all| all.saturating_sub(lost));
+                    is_ready_to_fetch(&copy);
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn d4_a_sole_member_without_old_blocks_refuses_and_changes_nothing() {
+    for damaged in Replica::new(1, true).damaged() {
+        let contents =
+            || (damaged.log().unwrap().1, files_on(&damaged.disks.blocks), files_on(&damaged.disks.state));
+        let before = contents();
+        assert!(matches!(damaged.start(), Err(RecoveryError::State(_))));
+        assert!(contents() == before);
+    }
+}
+
+#[test]
+fn d4_a_damage_mark_makes_the_next_start_check_sealed_files() {
+    let replica = Replica::new(4, false);
+    replica.disks.blocks.flip("0000000000000001.blk", 60, 0);
+    let (mut first, _) = replica.start().unwrap();
+    assert_eq!(first.opened, Opened::Intact, "a start skips sealed files");
+    assert!(is_damage(&first.blocks.block(Seq::new(1)).unwrap_err()));
+    assert_eq!([(); 2].map(|()| first.blocks.mark_damaged().unwrap()), [true, false]);
+    replica.disks.lose_unsynced_writes();
+    let (mut second, repair) = replica.start().unwrap();
+    assert!(matches!(second.opened, Opened::SetAside(_)), "{:?}", second.opened);
+    assert_eq!((repair, second.blocks.first()), (None, CHECKPOINT.next()));
+    assert!(second.blocks.mark_damaged().unwrap(), "the start has removed the mark");
+}
+
+#[test]
+fn d4_a_whole_state_survives_damage_to_the_index() {
+    let replica = Replica::new(1, true);
+    state::mark_damaged(&replica.disks.state, "an index file is damaged").unwrap();
+    let check = |replica: &Replica| assert_eq!(replica.start().unwrap().0.machine.height(), TIP);
+    replica.interrupted().iter().for_each(|killed| killed.after_any_cut(check));
+    assert_eq!([(); 2].map(|()| replica.start().unwrap().1), [Some(Repair::Index), None]);
+}
+
+#[test]
+fn d4_a_repair_does_not_hide_a_lost_log() {
+    let [mut replica, ..] = Replica::new(4, true).damaged();
+    replica.disks.log = SimulatedDisk::new();
+    let before = files_on(&replica.disks.blocks);
+    assert!(replica.start().unwrap_err().to_string().contains("the log was lost"));
+    assert!(files_on(&replica.disks.blocks) == before);
+}

@@ -1,0 +1,43 @@
+//! The folder of the state store.
+
+use crate::disk::{Access, OpenFile, SharedDisk};
+use quorate_types::LedgerId;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// What the pages, the index and the manifest share.
+pub(crate) struct Folder {
+    pub(crate) disk: Arc<dyn SharedDisk>,
+    pub(crate) ledger: LedgerId,
+    /// How many bytes this process has written to the folder.
+    pub(crate) written: AtomicU64,
+}
+
+pub(crate) fn damaged(what: impl std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, what.to_string())
+}
+
+/// Whether `error` means that a working disk has a damaged, short or missing file.
+pub fn is_damage(error: &io::Error) -> bool {
+    use io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
+    matches!(error.kind(), InvalidData | NotFound | UnexpectedEof)
+}
+
+impl Folder {
+    pub(crate) fn new(disk: Arc<dyn SharedDisk>, ledger: LedgerId) -> Arc<Self> {
+        Arc::new(Self { disk, ledger, written: AtomicU64::new(0) })
+    }
+
+    /// Opens a file that must have at least `length` bytes.
+    pub(crate) fn open(&self, name: &str, length: u64, access: Access) -> io::Result<Arc<dyn OpenFile>> {
+        let named = |error: io::Error| io::Error::new(error.kind(), format!("{name}: {error}"));
+        let file = self.disk.open_file(name, access).map_err(named)?;
+        if file.length()? < length { Err(damaged(format!("{name} is too short"))) } else { Ok(file) }
+    }
+
+    pub(crate) fn write(&self, file: &dyn OpenFile, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.written.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        file.write(offset, bytes)
+    }
+}

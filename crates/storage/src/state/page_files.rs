@@ -1,0 +1,154 @@
+//! The log of pages, as a sequence of files. Each file is named after its first address.
+
+use super::folder::{Folder, damaged};
+use crate::disk::{Access, OpenFile};
+use quorate_ledger::tree::{PageLog, PageReader};
+use std::io;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+pub(super) const SUFFIX: &str = ".pages";
+/// How many bytes of pages the log gathers for one write.
+const WRITE_BYTES: usize = 256 << 10;
+/// A file takes at least this fraction of the log, which limits the number of open files.
+const FILES_PER_LOG: u64 = 24;
+
+pub(super) fn name_of(start: u64) -> String {
+    format!("{start:016x}{SUFFIX}")
+}
+
+/// Consecutive files, each with its first address.
+#[derive(Clone, Default)]
+struct Files(Vec<(u64, Arc<dyn OpenFile>)>);
+
+impl Files {
+    /// The index of the file with `address`, or zero if the files begin above it.
+    fn index_of(&self, address: u64) -> usize {
+        self.0.partition_point(|(start, _)| *start <= address).saturating_sub(1)
+    }
+
+    /// The files that overlap with `addresses`.
+    fn within(&self, addresses: &Range<u64>) -> Self {
+        let later = self.0[self.index_of(addresses.start)..].iter();
+        Self(later.take_while(|(start, _)| *start < addresses.end).cloned().collect())
+    }
+}
+
+impl PageReader for Files {
+    fn read(&self, address: u64, length: usize) -> io::Result<Vec<u8>> {
+        let missing = || damaged(format!("the page at address {address:#x} is missing"));
+        let (start, file) = self.0.get(self.index_of(address)).ok_or_else(missing)?;
+        match file.read(address.checked_sub(*start).ok_or_else(missing)?, length) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(missing()),
+            read => read,
+        }
+    }
+}
+
+struct Tail {
+    files: Files,
+    /// The address of the next page.
+    end: u64,
+    /// The pages below this address are durable, or a sync of them is under way.
+    synced: u64,
+    /// The last pages, which are not in the file yet.
+    unwritten: Vec<u8>,
+}
+
+/// The execution thread appends pages. The checkpoint thread syncs and removes files, and holds no
+/// lock while it waits for the disk.
+pub(super) struct PageFiles {
+    folder: Arc<Folder>,
+    file_bytes: u64,
+    tail: Mutex<Tail>,
+}
+
+impl PageFiles {
+    /// Opens the files that begin at `starts`. New pages follow at `end`.
+    pub(super) fn open(
+        folder: &Arc<Folder>,
+        (starts, end): (&[u64], u64),
+        file_bytes: u64,
+        access: Access,
+    ) -> io::Result<Self> {
+        let mut files = Files::default();
+        for (start, next) in starts.iter().zip(starts.iter().skip(1).chain([&end])) {
+            files.0.push((*start, folder.open(&name_of(*start), next.saturating_sub(*start), access)?));
+        }
+        Ok(Self {
+            folder: folder.clone(),
+            file_bytes,
+            tail: Mutex::new(Tail { files, end, synced: end, unwritten: Vec::new() }),
+        })
+    }
+
+    fn tail(&self) -> MutexGuard<'_, Tail> {
+        self.tail.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn flush(&self, tail: &mut Tail) -> io::Result<()> {
+        if let Some((start, file)) = tail.files.0.last().filter(|_| !tail.unwritten.is_empty()) {
+            self.folder.write(&**file, tail.end - tail.unwritten.len() as u64 - start, &tail.unwritten)?;
+            tail.unwritten.clear();
+        }
+        Ok(())
+    }
+
+    /// The first address of each file that overlaps with `addresses`.
+    pub(super) fn starts(&self, addresses: &Range<u64>) -> Vec<u64> {
+        self.tail().files.within(addresses).0.iter().map(|(start, _)| *start).collect()
+    }
+
+    /// How many bytes were appended after the last sync began.
+    pub(super) fn unsynced_bytes(&self) -> u64 {
+        let tail = self.tail();
+        tail.end - tail.synced
+    }
+
+    /// Makes all readable pages durable, but not the names of their files.
+    pub(super) fn sync(&self) -> io::Result<()> {
+        let files = {
+            let tail = &mut *self.tail();
+            let written = tail.end - tail.unwritten.len() as u64;
+            tail.files.within(&(std::mem::replace(&mut tail.synced, written)..written))
+        };
+        files.0.iter().try_for_each(|(_, file)| file.sync())
+    }
+
+    /// Removes the files that end at or below `address`. Their space is free once no snapshot
+    /// reads them.
+    pub(super) fn remove_below(&self, address: u64) -> io::Result<()> {
+        let old: Vec<_> = {
+            let files = &mut self.tail().files;
+            let count = files.index_of(address);
+            files.0.drain(..count).collect()
+        };
+        old.into_iter().try_for_each(|(start, _)| self.folder.disk.by_name().remove(&name_of(start)))
+    }
+}
+
+impl PageLog for PageFiles {
+    fn append(&self, page: &[u8]) -> io::Result<u64> {
+        let tail = &mut *self.tail();
+        let address = tail.end;
+        let ends = tail.files.0.first().zip(tail.files.0.last());
+        let is_full = ends.is_none_or(|((first, _), (last, _))| {
+            address - last >= self.file_bytes.max((address - first) / FILES_PER_LOG)
+        });
+        if is_full || tail.unwritten.len() >= WRITE_BYTES {
+            self.flush(tail)?;
+        }
+        if is_full {
+            tail.files.0.push((address, self.folder.open(&name_of(address), 0, Access::Create)?));
+        }
+        tail.unwritten.extend_from_slice(page);
+        tail.end += page.len() as u64;
+        Ok(address)
+    }
+
+    fn reader(&self, oldest: u64) -> io::Result<Arc<dyn PageReader>> {
+        let tail = &mut *self.tail();
+        self.flush(tail)?;
+        Ok(Arc::new(tail.files.within(&(oldest..u64::MAX))))
+    }
+}
