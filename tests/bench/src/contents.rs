@@ -55,8 +55,8 @@ impl Contents {
         commit(client, puts((0..count.min(keys_in_one(self.size))).map(|_| self.random_entry()))).await
     }
 
-    /// Writes all entries, in the order of their keys, as an import would. Their places in the
-    /// Merkle tree are random all the same.
+    /// Writes all entries, in the order of their keys, as an import would. The Merkle tree orders
+    /// keys by hash, so each write still changes a random part of it.
     pub(crate) async fn fill(self, client: &Client) -> Result<(), String> {
         let in_one = usize::try_from(self.keys / TRANSACTIONS)
             .unwrap_or(usize::MAX)
