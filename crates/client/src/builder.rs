@@ -134,8 +134,9 @@ impl Builder {
         Ok(self.genesis(TrustRoot::read_file(path)?))
     }
 
-    /// Sets the ledger id, for a client without a genesis file. The client fetches the genesis from
-    /// a gateway, and accepts only a genesis whose hash equals `ledger`.
+    /// Sets the ledger id, which is the hash of the genesis. Use this method if you have no genesis
+    /// file. The client fetches the genesis from a gateway, and accepts only a genesis whose hash
+    /// equals `ledger`.
     #[must_use]
     pub fn genesis_hash(mut self, ledger: LedgerId) -> Self {
         self.trusted_hash = Some(ledger);
@@ -167,8 +168,8 @@ impl Builder {
     }
 
     /// Stores the session in a file in `directory`, so that the next process continues the same
-    /// session. A session numbers the client's transactions. Without this call, each client starts
-    /// a new session.
+    /// session. A session numbers the client's transactions. By default, each client starts a new
+    /// session.
     #[must_use]
     pub fn sessions_in(mut self, directory: impl Into<PathBuf>) -> Self {
         self.sessions = Some(directory.into());
@@ -237,8 +238,8 @@ impl Builder {
         let ledger = trust.ledger();
         let trust = Trust::new(trust);
         for index in handshake.answered {
-            // A gateway may lie about the epoch, so `learn` changes nothing unless the gateway
-            // proves that epoch's membership.
+            // A gateway may lie about the epoch. `learn` therefore accepts a new epoch only with a
+            // proof of its membership.
             trust.learn(&mut gateways[index].api(), handshake.epoch).await;
         }
         let session = match (&self.sessions, &self.key) {
@@ -290,7 +291,7 @@ impl Builder {
     }
 }
 
-/// Reads a file, and checks its certificates.
+/// Reads the file at `path`, and validates its contents with `check`.
 fn certificate_file(
     path: &Path,
     check: impl Fn(&[u8]) -> Result<(), String>,
@@ -304,8 +305,8 @@ fn certificate_file(
 /// Fetches the genesis from `gateway`, and checks it against `hash`.
 async fn genesis_from(gateway: &Gateway, hash: LedgerId) -> Result<TrustRoot, String> {
     let wrong = |why: String| format!("{}: {why}", gateway.url);
-    // This small request soon shows whether the gateway answers at all. Fetching the genesis can
-    // take much longer, since a genesis may list many clients.
+    // Send a small request first, to detect an unresponsive gateway quickly. Fetching the genesis
+    // can take much longer, since a genesis may list many clients.
     let greet = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
     gateway.ask(HANDSHAKE_TIMEOUT, greet).await.map_err(wrong)?;
     let ask = |mut api: Api| async move { api.get_genesis(v1::GetGenesisRequest {}).await };

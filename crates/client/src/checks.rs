@@ -1,5 +1,5 @@
-//! Input validation. The checks run before the client signs, so that a mistake costs neither a
-//! transaction nor one of the session's transaction numbers.
+//! Input validation. The checks run before the client signs. Invalid input therefore wastes neither
+//! a transaction nor a transaction number.
 
 use crate::error::{ClientError, TRANSACTION};
 use quorate_types::{Operation, Operations, RuleSet, StateKey, limits, rules};
@@ -12,7 +12,7 @@ pub(crate) const MAX_KEYS: usize = 64;
 /// [`ClientError::TooLarge`] uses the unit whose prefix matches the error's `what` field.
 const UNITS: [(&str, &str); 2] = [("the number of ", ""), ("the time ", " ms")];
 
-/// The text of [`ClientError::TooLarge`].
+/// Formats the message of [`ClientError::TooLarge`].
 pub(crate) fn too_large(what: &str, size: usize, most: usize) -> String {
     let unit = UNITS.iter().find(|(begin, _)| what.starts_with(begin)).map_or(" bytes", |(_, unit)| unit);
     format!("{what} is {size}{unit}; at most {most} are allowed")
@@ -44,7 +44,7 @@ fn lasting(what: &'static str, millis: u64, allowed: &RangeInclusive<u64>) -> Re
 }
 
 /// Checks operations against the newest rules that this client knows. A ledger that follows older
-/// rules may allow less. `most` is the ledger's limit on one transaction, in bytes.
+/// rules may have stricter limits. `most` is the ledger's limit on one transaction, in bytes.
 pub(crate) fn check_operations(operations: &Operations, most: usize) -> Result<(), ClientError> {
     let rules = rules::newest();
     at_most("the number of operations", operations.0.len(), rules.max_operations)?;
@@ -89,17 +89,15 @@ fn check(operation: &Operation, rules: &RuleSet) -> Result<(), ClientError> {
     }
 }
 
-/// Checks the name of a lease that a client wants to take.
 pub(crate) fn check_lease_name(name: &[u8]) -> Result<(), ClientError> {
     named("the lease's name", name, rules::newest().max_lease_name_bytes)
 }
 
-/// Checks the name of an application.
 pub(crate) fn check_application(name: &str) -> Result<(), ClientError> {
     at_most("the application's name", name.len(), limits::MAX_APP_BYTES)
 }
 
-/// Checks the keys of one read.
+/// Checks the keys of a read request against the count and size limits.
 pub(crate) fn check_keys(keys: &[StateKey<'_>]) -> Result<(), ClientError> {
     if keys.is_empty() {
         return Err(invalid("the keys to read", format!("there are none; 1 to {MAX_KEYS} are allowed")));

@@ -43,7 +43,7 @@ pub struct Client {
     key: Option<Ed25519Signer>,
     session: Arc<Session>,
     submitter: Arc<Submitter>,
-    /// The ledger's latest answer about which of the session's transaction numbers it accepts.
+    /// Caches which transaction numbers the ledger accepts in this session.
     window_answer: Arc<tokio::sync::Mutex<Option<blocked::Answer>>>,
     current_reads: Arc<ReadBatcher>,
     /// How long a call waits for the outcome of a transaction, or for the answers of a quorum.
@@ -78,8 +78,8 @@ impl Client {
         }
     }
 
-    /// Returns a client that shares the connections, key and session of this one, but whose calls
-    /// take at most `timeout`. Use it to limit a single call:
+    /// Returns a clone of this client whose calls take at most `timeout`. The clone shares the
+    /// connections, key and session. Use this method to limit a single call:
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -110,8 +110,8 @@ impl Client {
         Self { key: Some(key), session: Arc::new(session), window_answer: Arc::default(), ..self.clone() }
     }
 
-    /// Returns the trust root against which the client checks answers. It holds the genesis, plus
-    /// the membership of each later epoch that the client has needed so far.
+    /// Returns the trust root against which the client checks answers. The trust root holds the
+    /// genesis and the memberships that the client has learned so far.
     pub fn trust(&self) -> Arc<TrustRoot> {
         self.pool.root()
     }
@@ -132,15 +132,15 @@ impl Client {
         self.pool.clock.ahead_ms
     }
 
-    /// The time in milliseconds since 1970, for decisions that must be right even if some gateways
-    /// lie (N11, X2).
+    /// The current Unix time in milliseconds. Use it for decisions that lying gateways must not
+    /// influence (N11, X2).
     pub(crate) fn now_ms(&self) -> u64 {
         self.pool.clock.trusted_ms()
     }
 
     /// Signs `operations` as a transaction for the `kv` application, using the session's next
-    /// number. If the session is kept in a file, the transaction is stored beside that file before
-    /// this method returns.
+    /// number. If the session is kept in a file, this method also saves the transaction next to
+    /// that file.
     ///
     /// # Errors
     /// If the client has no signing key, the session file cannot be written, or the transaction or
@@ -149,7 +149,7 @@ impl Client {
         self.sign_payload(operation::APP, self.payload_of(operations)?)
     }
 
-    /// Checks operations, and encodes them.
+    /// Validates `operations`, and encodes them as a transaction payload.
     fn payload_of(&self, operations: &Operations) -> Result<Vec<u8>, ClientError> {
         check_operations(operations, self.trust().genesis().parameters.max_transaction_bytes as usize)?;
         Ok(operations.to_payload())
@@ -158,7 +158,7 @@ impl Client {
     /// Like [`Client::sign`], but signs an arbitrary `payload` for the application `app`.
     ///
     /// # Errors
-    /// Those of [`Client::sign`].
+    /// Fails in the same cases as [`Client::sign`].
     pub fn sign_payload(&self, app: &str, payload: Vec<u8>) -> Result<SignedTransaction, ClientError> {
         let key = self.key.as_ref().ok_or(ClientError::NoKey)?;
         check_application(app)?;

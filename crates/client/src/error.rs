@@ -17,8 +17,8 @@ use std::io::ErrorKind;
 /// Any error from this crate. Useful in functions that apply `?` to calls with different error
 /// types.
 ///
-/// `Debug` gives the same text as `Display`, since a program whose `main` returns an error prints
-/// the `Debug` text.
+/// `Debug` prints the same text as `Display`, because Rust uses `Debug` to print an error returned
+/// from `main`.
 ///
 /// ```no_run
 /// async fn save(client: &quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -29,13 +29,13 @@ use std::io::ErrorKind;
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The client cannot connect, or a call has no answer.
+    /// The client could not connect, or a call got no answer.
     #[error("{0}")]
     Client(#[from] ClientError),
     /// A transaction did not commit, or its outcome is not known yet.
     #[error("{0}")]
     NotCommitted(#[from] NotCommitted),
-    /// A lease was not granted, or it is not known whether a client holds it.
+    /// A lease was not granted, or its holder could not be determined.
     #[error("{0}")]
     Lease(#[from] LeaseError),
 }
@@ -57,12 +57,12 @@ impl fmt::Debug for Error {
     }
 }
 
-/// Why a client cannot connect, or a call has no answer. `Debug` gives the same text as `Display`,
-/// as for [`Error`].
+/// Why a client could not connect, or why a call got no answer. As with [`Error`], `Debug` prints
+/// the same text as `Display`.
 #[derive(thiserror::Error)]
 pub enum ClientError {
-    /// A file cannot be read, or an argument of the call cannot be used. For an argument, the cause
-    /// has the kind [`ErrorKind::InvalidInput`], and the client has signed nothing.
+    /// A file cannot be read, or an argument is invalid. For an invalid argument, the inner error's
+    /// kind is [`ErrorKind::InvalidInput`], and the client has signed nothing.
     #[error("{0}: {1}")]
     Io(String, std::io::Error),
     /// A genesis file is malformed.
@@ -89,7 +89,7 @@ pub enum ClientError {
     /// A session file cannot be used.
     #[error("{0}")]
     Session(#[from] SessionError),
-    /// No gateway answers. The text says why, for at least one gateway.
+    /// No gateway answers. The string explains why at least one of the gateways failed.
     #[error("no gateway answers: {0}")]
     Unreachable(String),
     /// The gateways serve another ledger.
@@ -106,13 +106,13 @@ pub enum ClientError {
     /// seconds.
     #[error("the clock of this machine and those of the gateways are {0} s apart")]
     Clock(u64),
-    /// Something is too large for this ledger, so the client has not signed it.
+    /// The input exceeds a limit of the ledger, so the client did not sign it.
     #[error("{}", too_large(what, *size, *most))]
     TooLarge {
         /// What is too large: the transaction, or a part of it, such as the key of an operation.
         what: &'static str,
-        /// The actual size. It is a count if `what` begins with "the number of", and in
-        /// milliseconds if `what` begins with "the time". All other sizes are in bytes.
+        /// The actual size. If `what` begins with "the number of", the size is a count. If `what`
+        /// begins with "the time", the size is in milliseconds. All other sizes are in bytes.
         size: usize,
         /// The maximum size, in the same unit as `size`.
         most: usize,

@@ -1,5 +1,5 @@
-//! The write history of keys and topics. A history tells who made each write and when, newest
-//! first.
+//! The write history of keys and topics. A history lists the writes, newest first, each with its
+//! author and time.
 
 mod keys;
 mod topics;
@@ -48,31 +48,30 @@ impl fmt::Display for WriteKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PastWrite {
-    /// How the write came about.
+    /// The kind of write.
     pub kind: WriteKind,
     /// The new value or entry; `None` if the key was deleted or expired.
     pub value: Option<Vec<u8>>,
-    /// The height of the block with the write. For an expiry, this is the first block without the
-    /// key.
+    /// The height of the block with the write. For an expiry, this is the first block whose state
+    /// lacks the key.
     pub height: u64,
     /// The zero-based position of the transaction in the block at `height`; `None` for an expiry.
     pub index: Option<u32>,
     /// The time of the block at `height`.
     pub time: LedgerTime,
-    /// The client that signed the transaction. For an expiry, this is the client that chose when
-    /// the key expires.
+    /// The client that signed the transaction. For an expiry, this is the client that set the key's
+    /// expiry time.
     pub sender: PublicKey,
-    /// The transaction. For an expiry, this is the earlier transaction that set the time of the
-    /// expiry.
+    /// The id of the transaction that made the write. For an expiry, this is the transaction that
+    /// set the key's expiry time.
     pub id: TransactionId,
     /// The zero-based position of the entry in the topic; `None` for keys.
     pub entry: Option<u64>,
 }
 
 impl Client {
-    /// Reads `key` from the newest state. If the client knows too few gateways to find out which
-    /// state is the newest, it reads the newest state of one gateway. That state is proven too, but
-    /// may be stale.
+    /// Reads `key` with a linearizable read. If the client cannot reach a quorum of gateways, falls
+    /// back to one gateway's latest state. That state is proven too, but may be stale.
     async fn read_newest(&self, key: StateKey<'_>) -> Result<ProvenRead, ClientError> {
         match self.read_current(&[key]).await {
             Err(ClientError::NotCurrent(_)) => self.read_proven(&[key], Freshness::default()).await,

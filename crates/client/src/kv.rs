@@ -9,18 +9,18 @@ use quorate_types::{Operation, Operations, StateKey};
 use std::time::Duration;
 
 impl Client {
-    /// The keys and values of the ledger.
+    /// Returns a handle to the ledger's key-value store.
     pub fn kv(&self) -> Kv<'_> {
         Kv { client: self }
     }
 
-    /// The topic called `name`. It exists once it has an entry.
+    /// Returns a handle to the topic called `name`. The first append creates the topic.
     pub fn topic(&self, name: impl Into<Vec<u8>>) -> Topic<'_> {
         Topic { client: self, name: name.into() }
     }
 }
 
-/// Keys and values.
+/// A handle to the ledger's key-value store.
 ///
 /// [`Kv::value`], [`Kv::list`] and [`Kv::watch`] only read. Every other method submits one
 /// transaction and returns its outcome. The ledger puts all transactions in a total order.
@@ -47,7 +47,7 @@ impl Kv<'_> {
     /// [`Client::read_current`] reads in the same way, and also tells which block set the value.
     ///
     /// # Errors
-    /// Those of [`Client::read_current`].
+    /// Fails in the same cases as [`Client::read_current`].
     pub async fn value(&self, key: impl AsRef<[u8]>) -> Result<Option<Vec<u8>>, ClientError> {
         let read = self.client.read_current(&[StateKey::Kv(key.as_ref())]).await?;
         Ok(read.kv(0).map(|stored| stored.value))
@@ -72,8 +72,8 @@ impl Kv<'_> {
     /// new changes as they are committed.
     ///
     /// The expiry of a key also counts as a change. In that case the value is `None`, and
-    /// [`crate::Change::is_expiry`] is true. The expiry comes with the first block whose state no
-    /// longer has the key. If `from` is in the past, the stream may miss the expiries of keys that
+    /// [`crate::Change::is_expiry`] is true. The stream reports the expiry at the first block whose
+    /// state lacks the key. If `from` is in the past, the stream may miss the expiries of keys that
     /// were set long before block `from`.
     pub fn watch(&self, prefix: impl Into<Vec<u8>>, from: u64) -> Changes {
         self.client.changes(prefix.into(), from)
@@ -100,7 +100,7 @@ impl Kv<'_> {
     /// Sets a key.
     ///
     /// # Errors
-    /// Those of [`Client::execute`].
+    /// Fails in the same cases as [`Client::execute`].
     pub async fn put(
         &self,
         key: impl Into<Vec<u8>>,
@@ -113,7 +113,7 @@ impl Kv<'_> {
     /// block. [`Kv::watch`] also reports the expiry as a change.
     ///
     /// # Errors
-    /// Those of [`Client::execute`].
+    /// Fails in the same cases as [`Client::execute`].
     pub async fn put_for(
         &self,
         key: impl Into<Vec<u8>>,
@@ -129,7 +129,7 @@ impl Kv<'_> {
     /// Sets `key` if it is absent. If the key exists, the transaction fails.
     ///
     /// # Errors
-    /// Those of [`Client::execute`].
+    /// Fails in the same cases as [`Client::execute`].
     pub async fn put_if_absent(
         &self,
         key: impl Into<Vec<u8>>,
@@ -142,16 +142,16 @@ impl Kv<'_> {
     /// transaction was executed. [`Kv::value`] reads without a transaction.
     ///
     /// # Errors
-    /// Those of [`Client::execute`].
+    /// Fails in the same cases as [`Client::execute`].
     pub async fn get(&self, key: impl Into<Vec<u8>>) -> Result<Outcome, ClientError> {
         self.execute(Operation::Get { key: key.into() }).await
     }
 
-    /// Sets `key` if its current value equals `expected`, and fails the transaction if not. An
-    /// `expected` of `None` requires the key to be absent.
+    /// Sets `key` if its current value equals `expected`. If the value differs, the transaction
+    /// fails. An `expected` of `None` requires the key to be absent.
     ///
     /// # Errors
-    /// Those of [`Client::execute`].
+    /// Fails in the same cases as [`Client::execute`].
     pub async fn cas(
         &self,
         key: impl Into<Vec<u8>>,
@@ -164,7 +164,7 @@ impl Kv<'_> {
     /// Deletes a key. The transaction commits even if the key is absent.
     ///
     /// # Errors
-    /// Those of [`Client::execute`].
+    /// Fails in the same cases as [`Client::execute`].
     pub async fn delete(&self, key: impl Into<Vec<u8>>) -> Result<Outcome, ClientError> {
         self.execute(Operation::Delete { key: key.into() }).await
     }
@@ -181,14 +181,15 @@ impl Topic<'_> {
     /// Appends an entry.
     ///
     /// # Errors
-    /// Those of [`Client::execute`].
+    /// Fails in the same cases as [`Client::execute`].
     pub async fn append(&self, entry: impl Into<Vec<u8>>) -> Result<Outcome, ClientError> {
         let operation = Operation::Append { topic: self.name.clone(), entry: entry.into() };
         self.client.execute(&Operations(vec![operation])).await
     }
 
-    /// Reads the whole topic, in order; a topic without entries is empty. The list has every entry
-    /// that was acknowledged before this call, and is proven to be complete.
+    /// Reads all entries of the topic, in order. Returns an empty list if the topic has no entries.
+    /// The list has every entry that was acknowledged before this call, and is proven to be
+    /// complete.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -201,7 +202,7 @@ impl Topic<'_> {
     ///
     /// # Errors
     /// If the client knows too few gateways, fewer than a quorum answer, or no gateway has all
-    /// entries. Nodes that remove old blocks, or joined later, lack old entries.
+    /// entries. A node lacks old entries if it prunes old blocks or joined the ledger late.
     pub async fn read(&self) -> Result<Vec<TopicEntry>, ClientError> {
         self.read_from(0).await
     }
@@ -212,11 +213,11 @@ impl Topic<'_> {
         TopicHistory::new(self.client.clone(), self.name.clone())
     }
 
-    /// Reads the entries from `index` on. If the index is not 0, one gateway sends the entries
-    /// without a proof.
+    /// Reads the entries starting at `index`. Unless `index` is 0, the entries come from a single
+    /// gateway and are not proven.
     ///
     /// # Errors
-    /// Those of [`Topic::read`].
+    /// Fails in the same cases as [`Topic::read`].
     pub async fn read_from(&self, index: u64) -> Result<Vec<TopicEntry>, ClientError> {
         self.client.topic_entries(&self.name, index).await
     }

@@ -1,4 +1,5 @@
-//! Leases: a lease gives a name to one holder at a time. Locks and leader elections use leases.
+//! Leases, which locks and leader elections build on. A lease grants a name to one holder at a
+//! time.
 //!
 //! A lease ends when the ledger's time reaches its deadline, or when the holder releases it. The
 //! ledger decides who holds a lease. A holder that acts outside the ledger must watch its own
@@ -8,9 +9,9 @@
 //!
 //! A lease can also end while the holder's machine is suspended. On Linux, the holder notices the
 //! suspension. But a process that was stopped, or whose virtual machine was paused, may keep
-//! working after its lease has expired. Only the fencing token stops such a process: each new
-//! holder gets a greater token, and the protected resource refuses any token below the greatest
-//! that it has seen. If the resource is the ledger itself, [`LeaseGuard::guard`] makes the ledger
+//! working after its lease has expired. Only the fencing token stops such a process. Each new
+//! holder gets a higher token. The protected resource remembers the highest token so far, and
+//! refuses lower ones. If the resource is the ledger itself, [`LeaseGuard::guard`] makes the ledger
 //! check the token.
 
 mod clock;
@@ -30,11 +31,11 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::MissedTickBehavior;
 
-/// How often a waiting candidate checks whether the name was released.
+/// How often a waiting candidate checks whether the lease was released.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The shortest pause between two attempts to take a name.
+/// The shortest pause between two attempts to acquire a lease.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How many times a [`LeaseGuard`] renews a lease within the duration of that lease.
+/// How many times a [`LeaseGuard`] renews its lease per lease duration.
 pub const RENEWALS: u32 = 6;
 
 /// The old name of [`HeldLease`].
@@ -81,7 +82,7 @@ impl LeaseError {
     }
 }
 
-/// The result of an attempt to take a name.
+/// The result of an attempt to acquire a lease.
 #[must_use = "another candidate may have the lease"]
 #[derive(Clone, Debug)]
 pub enum Taken {
@@ -100,7 +101,7 @@ pub enum Taken {
 #[must_use = "the lease may be over"]
 #[derive(Clone, Debug)]
 pub enum Renewed {
-    /// The lease is renewed: it ends later than before.
+    /// The renewal succeeded and extended the lease.
     Held(HeldLease),
     /// The lease is over. The field is the current holder's lease, or `None` if the name is free.
     Lost(Option<Lease>),
@@ -128,15 +129,15 @@ impl HeldLease {
     }
 
     /// The deadline by which the holder must stop acting, unless it renews the lease. The client
-    /// counts the duration from the moment before it sent the request, and subtracts a margin for
-    /// clock error. On Linux, the returned `Instant` moves earlier each time the machine is
+    /// measures the lease duration from just before it sent the request. It then subtracts a margin
+    /// for clock error. On Linux, the returned `Instant` moves earlier each time the machine is
     /// suspended.
     pub fn until(&self) -> Instant {
         self.asked.after(self.lasts)
     }
 
-    /// An operation that fails unless the lease still holds. Put it first in a transaction: then
-    /// the other operations take effect only if the lease still holds.
+    /// Returns an operation that fails if this lease has ended. Put it first in a transaction, so
+    /// that the other operations take effect only under the lease.
     pub fn guard(&self, name: impl Into<Vec<u8>>) -> Operation {
         Operation::Guard { name: name.into(), fence: self.lease.fence }
     }
@@ -164,8 +165,8 @@ impl LeaseGuard {
         self.lease.fence
     }
 
-    /// An operation that fails unless the lease still holds. Put it first in a transaction: then
-    /// the other operations take effect only if the lease still holds.
+    /// Returns an operation that fails if this lease has ended. Put it first in a transaction, so
+    /// that the other operations take effect only under the lease.
     pub fn guard(&self) -> Operation {
         Operation::Guard { name: self.candidate.name.clone(), fence: self.lease.fence }
     }
@@ -176,8 +177,7 @@ impl LeaseGuard {
         self.held.borrow_and_update().as_ref().map(HeldLease::until)
     }
 
-    /// Waits until the result of [`LeaseGuard::until`] has changed since that method was last
-    /// called.
+    /// Waits until the deadline has changed since the last call to [`LeaseGuard::until`].
     pub async fn changed(&mut self) {
         if self.held.changed().await.is_err() {
             // The renewals have ended, so the value never changes again.
@@ -185,8 +185,8 @@ impl LeaseGuard {
         }
     }
 
-    /// Waits until the holder must no longer act: another candidate has the name, or no renewal
-    /// succeeded in time.
+    /// Waits until the lease is lost, either to another candidate or because no renewal succeeded
+    /// in time. The holder must then stop acting.
     pub async fn lost(&mut self) {
         while let Some(until) = self.until() {
             tokio::select! {
@@ -201,10 +201,10 @@ impl LeaseGuard {
         self.renewals.abort();
     }
 
-    /// Releases the name, so that the next candidate can take it at once.
+    /// Releases the lease, so that the next candidate can take it at once.
     ///
     /// # Errors
-    /// Those of [`Candidate::give_back`].
+    /// Fails in the same cases as [`Candidate::give_back`].
     pub async fn give_back(self) -> Result<(), LeaseError> {
         self.stop();
         self.candidate.give_back().await
@@ -286,9 +286,9 @@ impl Client {
         Ok(Candidate { client: self.clone(), name, holder, lasts, about })
     }
 
-    /// Waits until the name is free, takes it, and renews the lease until the guard is dropped. The
-    /// parameters are those of [`Client::candidate`]. To elect a leader, let each process make this
-    /// call with the same name.
+    /// Acquires the lease on `name`, waiting until it is free. The client renews the lease until
+    /// the returned guard is dropped. The parameters are those of [`Client::candidate`]. To elect a
+    /// leader, let each process make this call with the same name.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -307,7 +307,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// Those of [`Client::candidate`] and [`Candidate::take`].
+    /// Fails in the same cases as [`Client::candidate`] and [`Candidate::take`].
     pub async fn lock(
         &self,
         name: impl Into<Vec<u8>>,
@@ -318,7 +318,7 @@ impl Client {
         loop {
             match candidate.take().await? {
                 Taken::Held(held) if held.until() > Instant::now() => return Ok(candidate.keep(held)),
-                // The answer came so late that this client must no longer act under the lease. The
+                // The lease was granted, but the answer arrived after the holder's deadline. The
                 // next attempt renews the lease.
                 Taken::Held(_) => tokio::time::sleep(MIN_POLL_INTERVAL).await,
                 Taken::By { lease, left } => candidate.wait(lease, left).await,
@@ -360,17 +360,18 @@ async fn decide(client: &Client, operations: Vec<Operation>) -> Result<Decision,
 }
 
 impl Candidate {
-    /// The name that this candidate wants.
+    /// The name of the lease that this candidate competes for.
     pub fn name(&self) -> &[u8] {
         &self.name
     }
 
-    /// Takes the name if it is free. It is safe to retry after an error: if the first attempt
+    /// Acquires the lease if it is free. It is safe to retry after an error: if the first attempt
     /// succeeded, the ledger reports this candidate as the holder.
     ///
     /// # Errors
-    /// Those of [`Client::execute`], and [`LeaseError::Undecided`] if the transaction has no
-    /// receipt. After such an error, this candidate may or may not hold the name.
+    /// Fails in the same cases as [`Client::execute`]. Also returns [`LeaseError::Undecided`] if
+    /// the transaction has no receipt. After such an error, this candidate may or may not hold the
+    /// lease.
     pub async fn take(&self) -> Result<Taken, LeaseError> {
         let asked = self.now();
         let decision = decide(&self.client, vec![self.acquire()]).await?;
@@ -384,16 +385,16 @@ impl Candidate {
         }
     }
 
-    /// How long a holder may act without a renewal, counted from the moment before it sent the
-    /// request.
+    /// How long the holder may act without renewing. The period starts just before the holder
+    /// requests the lease.
     pub fn holds_for(&self) -> Duration {
         self.lasts.saturating_sub(margin(self.lasts, self.client.max_clock_skew()))
     }
 
-    /// Waits until the holder of `lease` has released it, or until the lease should have expired.
-    /// Then a new attempt is likely to succeed. `left` is the time remaining on `lease`. While the
-    /// candidate waits, it reads the lease every second. Such a read needs a quorum of members, but
-    /// no transaction.
+    /// Waits until the holder of `lease` has released it, or until the lease should have expired. A
+    /// new attempt to acquire the lease is then likely to succeed. `left` is the time remaining on
+    /// `lease`. While the candidate waits, it reads the lease every second. Such a read needs a
+    /// quorum of members, but no transaction.
     pub async fn wait(&self, mut lease: Lease, left: Duration) {
         let (start, mut lasts) = (Moment::now(), left);
         loop {
@@ -413,11 +414,12 @@ impl Candidate {
         }
     }
 
-    /// If the lease still holds, renews it for its full duration, counted from now.
+    /// Renews `held` for the full lease duration, starting now. A lease that has already ended is
+    /// not renewed.
     ///
     /// # Errors
-    /// Those of [`Client::execute`], and [`LeaseError::Undecided`] if the transaction has no
-    /// receipt. A failed renewal never shortens the lease.
+    /// Fails in the same cases as [`Client::execute`]. Also returns [`LeaseError::Undecided`] if
+    /// the transaction has no receipt. A failed renewal never shortens the lease.
     pub async fn renew(&self, held: &HeldLease) -> Result<Renewed, LeaseError> {
         let asked = self.now();
         let decision = decide(&self.client, vec![held.guard(self.name.clone()), self.acquire()]).await?;
@@ -427,7 +429,7 @@ impl Candidate {
         })
     }
 
-    /// Starts to renew a lease in the background.
+    /// Renews `held` in the background until the returned guard is dropped.
     pub fn keep(&self, held: HeldLease) -> LeaseGuard {
         let (sender, latest) = watch::channel(Some(held.clone()));
         let lease = held.lease.clone();
@@ -442,11 +444,11 @@ impl Candidate {
         LeaseGuard { candidate: self.clone(), lease, held: latest, renewals, suspensions }
     }
 
-    /// Releases the name, so that the next candidate can take it at once.
+    /// Releases the lease, so that the next candidate can take it at once.
     ///
     /// # Errors
-    /// Those of [`Client::execute`], and [`LeaseError::Undecided`] if the transaction has no
-    /// receipt.
+    /// Fails in the same cases as [`Client::execute`]. Also returns [`LeaseError::Undecided`] if
+    /// the transaction has no receipt.
     pub async fn give_back(&self) -> Result<(), LeaseError> {
         let operation = Operation::Release { name: self.name.clone(), holder: self.holder };
         decide(&self.client, vec![operation]).await.map(|_| ())

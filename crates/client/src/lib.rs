@@ -4,7 +4,7 @@
 //! the genesis of the ledger. It sends a transaction to one gateway first. Until an outcome
 //! arrives, the client keeps resending the same bytes to other gateways. Resending is safe because
 //! the ledger executes a transaction at most once. The client reports a transaction as executed
-//! only with a receipt that verifies.
+//! only after verifying its receipt.
 //!
 //! # Write and read
 //!

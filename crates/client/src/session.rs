@@ -1,8 +1,9 @@
 //! Client sessions. A session gives each transaction a number that no other transaction uses.
 //!
-//! A session can be kept in a file. Then each number is durable before it is used. Transactions
-//! without an outcome are stored beside the file, so that the same bytes can be submitted again.
-//! Several processes may share the file, since each process locks the file while taking a number.
+//! A session can be kept in a file. The client then syncs each number to disk before using it.
+//! Transactions without an outcome are stored beside the file, so that the same bytes can be
+//! submitted again. Several processes may share the file, since each process locks the file while
+//! taking a number.
 
 use quorate_types::{
     LedgerId, Number, PublicKey, SessionId, Signature, SignedTransaction, Transaction, TransactionId,
@@ -61,7 +62,7 @@ impl fmt::Debug for Otherwise {
     }
 }
 
-/// A session: an id, and the next unused number in it.
+/// A client session, which consists of an id and the next unused transaction number.
 #[derive(Debug)]
 pub struct Session(Kind);
 
@@ -80,8 +81,8 @@ impl Session {
         Self(Kind::Memory { id: Mutex::new(random()), next: AtomicU64::new(0) })
     }
 
-    /// Opens the session of `sender` on `ledger`, which is kept in a file in `directory`. The
-    /// directory is created if it is missing.
+    /// Opens the session of `sender` on `ledger`. The session file is in `directory`. The directory
+    /// is created if it is missing.
     ///
     /// # Errors
     /// If the directory cannot be written, or the file belongs to another sender or ledger.
@@ -132,9 +133,9 @@ impl Session {
     pub fn take(&self) -> Result<(SessionId, Number), SessionError> {
         match &self.0 {
             Kind::Memory { id, next } => {
-                // The lock is held until the number is taken. Otherwise `renew` could start a new
-                // session in between, and the old session's id would be paired with a number of the
-                // new one.
+                // Hold the lock while taking the number. Without the lock, `renew` could run
+                // between the two reads. The result would then pair the old session's id with the
+                // new session's number.
                 let id = id.lock().unwrap_or_else(PoisonError::into_inner);
                 Ok((*id, Number::new(next.fetch_add(1, Ordering::Relaxed))))
             }
@@ -155,9 +156,9 @@ impl Session {
         }
     }
 
-    /// Starts a new session to replace `full`, a session in which the ledger accepts no more
-    /// numbers. Does nothing if `full` is no longer the current session, because several
-    /// transactions in flight may try to replace the same session.
+    /// Replaces the session `full` with a new session. Call this method when the ledger accepts no
+    /// more numbers in `full`. Several transactions in flight may try to replace the same session,
+    /// so only the first call has an effect.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -212,7 +213,8 @@ impl Session {
             let read = read.map_err(|error| SessionError::Malformed(path.clone(), error.to_string()));
             match (read, otherwise) {
                 (Err(error), Some(otherwise)) => {
-                    // A new session has a random id, so none of its numbers was ever used.
+                    // Starting a new session is safe. Its id is random, so none of its numbers has
+                    // been used.
                     (otherwise.warn)(&error);
                     new()
                 }

@@ -1,5 +1,5 @@
-//! A program needs no other crate of Quorate: `quorate-client` exports every type that its calls
-//! take and return.
+//! Checks that `quorate-client` exports every type in its API, so that a program needs no other
+//! Quorate crate.
 
 use quorate_client::lease::{Renewed, Taken};
 use quorate_client::{

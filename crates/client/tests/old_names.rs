@@ -28,7 +28,7 @@ async fn old_program(client: Client) -> Result<Option<Done>, ClientError> {
     }
 }
 
-/// Programs may name all fields of a request, so a new field would break them.
+/// Programs may build requests with struct literals, so a new field would break those programs.
 fn lists(prefix: Vec<u8>) -> [Query; 2] {
     let keys = KvList { prefix: prefix.clone(), after: Vec::new(), limit: 10 };
     [Query::KvList(keys), Query::TopicList(TopicList { prefix, limit: 10 })]

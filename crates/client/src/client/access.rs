@@ -24,8 +24,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Client {
-    /// Returns a handle for inspecting and changing the ledger's clients, operators and their
-    /// rights.
+    /// Returns a handle for inspecting and changing the ledger's access rights and its lists of
+    /// clients and operators.
     pub fn access(&self) -> Access<'_> {
         Access { client: self }
     }
@@ -59,7 +59,7 @@ impl Access<'_> {
     /// acknowledged before this call.
     ///
     /// # Errors
-    /// Those of [`Client::read_current`].
+    /// Fails in the same cases as [`Client::read_current`].
     pub async fn rights(&self, key: PublicKey) -> Result<KeyRights, ClientError> {
         let proof = self.proof(key).await?;
         let genesis = self.client.trust().genesis().registry;
@@ -67,11 +67,11 @@ impl Access<'_> {
             .map_err(|error| ClientError::Unreachable(format!("the state cannot be read: {error}")))
     }
 
-    /// Like [`Access::rights`], but returns the proof. [`KeyProof::to_json`] writes the proof as a
-    /// file, which anybody can check with [`KeyProof::verify`] or `quorate receipt verify`.
+    /// Like [`Access::rights`], but returns the proof. [`KeyProof::to_json`] serializes the proof.
+    /// Anybody can check the proof with [`KeyProof::verify`] or `quorate receipt verify`.
     ///
     /// # Errors
-    /// Those of [`Client::read_current`].
+    /// Fails in the same cases as [`Client::read_current`].
     pub async fn proof(&self, key: PublicKey) -> Result<KeyProof, ClientError> {
         let read = self.client.read_current(&KeyRights::leaves_of(key)).await?;
         let handovers = self.client.trust().handovers_to(read.state.certificate.epoch);
@@ -83,7 +83,7 @@ impl Access<'_> {
     /// expired, was withdrawn, or was never made.
     ///
     /// # Errors
-    /// Those of [`Client::read_proven`].
+    /// Fails in the same cases as [`Client::read_proven`].
     pub async fn proposal(
         &self,
         id: TransactionId,
@@ -104,7 +104,7 @@ impl Access<'_> {
     /// [`crate::ProvenOutcome::refusal`] says why.
     ///
     /// # Errors
-    /// Those of [`Client::execute`].
+    /// Fails in the same cases as [`Client::execute`].
     pub async fn propose(&self, changes: Vec<AccessChange>) -> Result<Outcome, ClientError> {
         self.submit(AccessRequest::Propose { changes }.to_payload()).await
     }
@@ -113,7 +113,7 @@ impl Access<'_> {
     /// proposer.
     ///
     /// # Errors
-    /// Those of [`Client::execute`].
+    /// Fails in the same cases as [`Client::execute`].
     pub async fn approve(&self, proposal: TransactionId) -> Result<Outcome, ClientError> {
         self.submit(Governance::Approve { proposal, ready: None }.to_payload()).await
     }
@@ -121,21 +121,21 @@ impl Access<'_> {
     /// Withdraws `proposal`. The client must sign with the proposer's key.
     ///
     /// # Errors
-    /// Those of [`Client::execute`].
+    /// Fails in the same cases as [`Client::execute`].
     pub async fn withdraw(&self, proposal: TransactionId) -> Result<Outcome, ClientError> {
         self.submit(Governance::Withdraw { proposal }.to_payload()).await
     }
 
-    /// Replaces the key of this client by `next`. A signature by `next` proves that the owner of
-    /// the new key agrees. If `at_once` is true, the old key becomes invalid immediately. If it is
-    /// false, the old key can send transactions for one more hour. A client can replace its key
-    /// once an hour.
+    /// Replaces this client's registered key with `next`. The request carries a signature from
+    /// `next`, which proves that the new key's owner agrees. If `at_once` is true, the old key
+    /// becomes invalid immediately. If it is false, the old key can send transactions for one more
+    /// hour. A client can replace its key once an hour.
     ///
     /// This client keeps signing with the old key. To sign with the new key, see
     /// [`Client::signing_as`].
     ///
     /// # Errors
-    /// Those of [`Client::execute`].
+    /// Fails in the same cases as [`Client::execute`].
     pub async fn rotate(&self, next: &Ed25519Signer, at_once: bool) -> Result<Outcome, ClientError> {
         let old = self.client.key.as_ref().ok_or(ClientError::NoKey)?.public_key();
         let new = next.public_key();
@@ -150,9 +150,9 @@ impl Access<'_> {
         self.client.submit(self.client.sign_payload(governance::APP, payload)?).await
     }
 
-    /// Waits until every responsive gateway has executed the block at `height`, and therefore knows
-    /// all changes up to that block. Returns the addresses of the gateways that have not executed
-    /// the block within the client's timeout.
+    /// Waits until every responsive gateway has executed the block at `height`. Those gateways then
+    /// know all changes up to that block. Returns the addresses of any gateways that are still
+    /// behind when the client's timeout elapses.
     pub async fn settle(&self, height: u64) -> Vec<String> {
         let ask = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
         let settled = self.client.pool.gateways.iter().map(|gateway| async move {

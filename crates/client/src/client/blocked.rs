@@ -1,8 +1,8 @@
 //! Detects when the ledger would refuse a session's next transaction number.
 //!
-//! [`crate::submit`] knows the numbers that this client has taken and not used. But another process
-//! may share the session and have left a number unused, or the ledger may have removed a session
-//! after a long idle period. So the client also asks the ledger from time to time.
+//! [`crate::submit`] tracks this client's unused numbers, but it can miss two cases. Another
+//! process that shares the session may have left a number unused. The ledger may also have removed
+//! the session after a long idle period. So the client also asks the ledger from time to time.
 
 use super::Client;
 use crate::read::{Freshness, read_keys};
@@ -12,11 +12,11 @@ use std::time::{Duration, Instant};
 /// How long the ledger may take to answer. If no answer arrives in time, the client sends the
 /// transaction anyway.
 const ANSWER_LIMIT: Duration = Duration::from_secs(1);
-/// How long the client relies on an answer before it asks again.
+/// How long the client caches the ledger's answer.
 const ANSWER_LASTS: Duration = Duration::from_secs(600);
 
-/// The ledger's latest answer, which says that the session may use numbers below `until`. The
-/// client asks again before it uses `until` or a higher number.
+/// A cached answer from the ledger: `session` may use numbers below `until`. The client asks again
+/// before it uses `until` or a higher number.
 #[derive(Debug)]
 pub(super) struct Answer {
     session: SessionId,
@@ -26,8 +26,8 @@ pub(super) struct Answer {
 
 impl Client {
     /// Whether the ledger would refuse the number of `transaction`, which the client has not sent
-    /// yet. The ledger refuses a number if a much lower one is unused. The result is `false` if
-    /// this client has a transaction in flight that will use that lower number.
+    /// yet. The ledger refuses a number if a much lower one is unused. A lower number that this
+    /// client has in flight does not count as unused.
     pub(super) async fn is_blocked(&self, transaction: &Transaction) -> bool {
         let width = u64::from(self.trust().genesis().parameters.session_window);
         let (session, number) = (transaction.session, transaction.number);
@@ -51,7 +51,8 @@ impl Client {
         let read = read_keys(&self.pool, vec![key], Freshness::default());
         let Ok(Ok(read)) = tokio::time::timeout(ANSWER_LIMIT, read).await else { return false };
         let leaf = read.state.leaves.into_iter().next().and_then(|leaf| leaf.value);
-        // If the ledger has no such session, a new one begins at number 0.
+        // If the ledger does not know the session, treat it as a new session that starts at number
+        // 0.
         let leaf = leaf.and_then(|leaf| SessionLeaf::from_bytes(&leaf).ok()).unwrap_or_default();
         let until = leaf.low.get() + width;
         *known = Some(Answer { session, until, at: Instant::now() });

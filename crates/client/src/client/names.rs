@@ -21,8 +21,8 @@ impl Client {
     /// Looks up the name of the client, operator or member that owns each of `keys`. The result
     /// includes replaced and removed keys, but not keys that never had a name.
     ///
-    /// Names that are in the genesis cost no request. The client reads the other names from a
-    /// certified state, 16 keys per request.
+    /// The client looks in the genesis first, which needs no request. The client reads the other
+    /// names from a certified state, 16 keys per request.
     ///
     /// # Errors
     /// If no gateway returns a valid state proof.

@@ -49,8 +49,9 @@ impl Client {
     /// Reads keys from a state that includes every write that was acknowledged to any client before
     /// this call. The read is linearizable and proven, and costs no transaction.
     ///
-    /// The client first asks a quorum of members which block they executed last, so it must know
-    /// and reach a quorum of gateways. Concurrent reads of one client share these requests.
+    /// The client first asks a quorum of members which block they executed last. It must therefore
+    /// be able to reach a quorum of gateways. Concurrent reads on the same client share these
+    /// requests.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::ClientError> {
@@ -72,8 +73,8 @@ impl Client {
         self.with_quorum(self.current_reads.read(keys)).await
     }
 
-    /// Notes that the gateway at `endpoint` sent an answer that other gateways disprove. The client
-    /// then asks that gateway last.
+    /// Records that the gateway at `endpoint` sent a wrong answer. From then on, the client asks
+    /// that gateway last.
     pub(crate) fn distrust(&self, endpoint: &str) {
         if let Some(gateway) = self.pool.gateways.iter().find(|gateway| gateway.url == endpoint) {
             gateway.record_invalid_answer();
@@ -97,7 +98,8 @@ impl Client {
         self.in_time(read_topic(&self.pool, (topic, from), height)).await
     }
 
-    /// A height whose state includes every write that was acknowledged before this call (X1).
+    /// Returns the read index (X1). The state at that height includes every write acknowledged
+    /// before this call.
     pub(super) async fn read_index(&self) -> Result<u64, ClientError> {
         self.with_quorum(async { Ok(read_index(&self.pool, false).await) }).await
     }
@@ -116,8 +118,8 @@ impl Client {
         read.await.map_err(|_| ClientError::NotCurrent(self.pool.quorum()))?
     }
 
-    /// Reads one block, and checks its transactions, results and certificate. Height 0 asks for the
-    /// newest block.
+    /// Reads one block, and checks its transactions, results and certificate. If `height` is 0,
+    /// reads the newest block.
     ///
     /// # Errors
     /// If no gateway has the block, or no answer verifies.

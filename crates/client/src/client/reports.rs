@@ -39,18 +39,17 @@ impl Client {
         best.ok_or(ClientError::Unreachable(why))
     }
 
-    /// Asks each gateway for its READY: a signed statement that the gateway's node follows the
-    /// ledger (G3).
+    /// Asks each gateway for a READY message. READY is a node's signed statement that it is
+    /// following the ledger (G3).
     pub async fn readies(&self) -> Vec<(String, Result<v1::Ready, String>)> {
         self.pool.ask_all(|mut api: Api| async move { api.get_ready(v1::GetReadyRequest {}).await }).await
     }
 
     /// Asks every gateway to declare that its software supports the next version of the rules.
     ///
-    /// Each member records the declaration in its store. From then on, older releases that lack
-    /// support for the declared version cannot open the store. `approvals` holds the signatures of
-    /// operators. On a ledger without operators, each member needs an approval signed with its own
-    /// vote key.
+    /// Each member records the declaration in its store. From then on, a release can open the store
+    /// only if it supports the declared version. `approvals` holds the signatures of operators. On
+    /// a ledger without operators, each member needs an approval signed with its own vote key.
     pub async fn declare_rules(
         &self,
         target: &RaiseTarget,
@@ -70,8 +69,8 @@ impl Client {
         self.pool.ask_all(|mut api: Api| async move { api.declare_rules(request.clone()).await }).await
     }
 
-    /// The hash of each gateway's own header at `height`, for comparing the gateways. The hashes
-    /// are not proven.
+    /// Asks each gateway for its header at `height`, and returns the hashes. Use them to check that
+    /// the gateways agree. The hashes are not proven.
     pub async fn hashes_at(&self, height: u64) -> Vec<(String, Result<Digest, String>)> {
         let ask = |mut api: Api| async move {
             api.get_block(v1::GetBlockRequest { height, ..Default::default() }).await

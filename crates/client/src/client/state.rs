@@ -1,4 +1,4 @@
-//! Fetching the whole state of a checkpoint, part by part (T2). The caller checks the parts.
+//! Downloads the state of a checkpoint in parts (T2). The caller must verify the parts.
 
 use super::Client;
 use crate::error::ClientError;
@@ -12,14 +12,14 @@ use std::time::Duration;
 const STATE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Client {
-    /// Fetches the list of the parts that make up a checkpoint's state. The checkpoint's height
-    /// must be greater than `above`. Passes each answer to `accept`, and returns the first result
-    /// that is not `None`. This function itself checks only the encoding of the answers.
+    /// Fetches the list of state parts for a checkpoint higher than `above`. Passes each answer to
+    /// `accept`, and returns the first result that is not `None`. This function itself checks only
+    /// the encoding of the answers.
     ///
     /// # Errors
-    /// If no gateway sends an answer that passes `accept`. The error is [`ClientError::NotFound`]
-    /// if at least one gateway says that it has no such state, and [`ClientError::Unreachable`] if
-    /// none does.
+    /// If no gateway sends an answer that passes `accept`. If any gateway reports that it has no
+    /// such state, the error is [`ClientError::NotFound`]. In all other cases, the error is
+    /// [`ClientError::Unreachable`].
     pub async fn state_parts<T>(
         &self,
         above: Seq,
@@ -37,7 +37,7 @@ impl Client {
     /// selects the part. Uses `accept` as [`Client::state_parts`] does.
     ///
     /// # Errors
-    /// Those of [`Client::state_parts`].
+    /// Fails in the same cases as [`Client::state_parts`].
     pub async fn state_leaves<T>(
         &self,
         (height, index): (Seq, u32),

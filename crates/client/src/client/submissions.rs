@@ -18,7 +18,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The time that a gateway gets to answer, on top of the wait that the client requested.
+/// Extra time for a gateway to answer. If the client asks a gateway to wait for an outcome, the
+/// request's timeout is that wait plus this margin.
 const ANSWER_MARGIN: Duration = Duration::from_secs(2);
 
 impl Client {
@@ -47,9 +48,9 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// Those of [`Client::sign`] and [`Client::submit`]. This method returns `Ok` even if the
-    /// transaction did not commit. Use [`Outcome::committed`] to turn such an outcome into an
-    /// error.
+    /// Fails in the same cases as [`Client::sign`] and [`Client::submit`]. This method returns `Ok`
+    /// even if the transaction did not commit. Use [`Outcome::committed`] to turn such an outcome
+    /// into an error.
     pub async fn execute(&self, operations: &Operations) -> Result<Outcome, ClientError> {
         self.execute_payload(operation::APP, &self.payload_of(operations)?).await
     }
@@ -57,7 +58,7 @@ impl Client {
     /// Like [`Client::execute`], but submits an arbitrary `payload` to the application `app`.
     ///
     /// # Errors
-    /// Those of [`Client::execute`].
+    /// Fails in the same cases as [`Client::execute`].
     pub async fn execute_payload(&self, app: &str, payload: &[u8]) -> Result<Outcome, ClientError> {
         let deadline = deadline_after(self.timeout);
         loop {
@@ -83,7 +84,7 @@ impl Client {
     /// Like [`Client::submit`], but waits up to `timeout`.
     ///
     /// # Errors
-    /// Those of [`Client::submit`].
+    /// Fails in the same cases as [`Client::submit`].
     pub async fn submit_within(
         &self,
         transaction: SignedTransaction,
@@ -92,9 +93,9 @@ impl Client {
         self.submit_until(transaction, deadline_after(timeout), false).await
     }
 
-    /// Submits a signed transaction. If `replaceable` is true, the caller can sign the same payload
-    /// again with a different number. The client then does not send a transaction whose number the
-    /// ledger would refuse.
+    /// Submits a signed transaction. `replaceable` means that the caller can sign the payload again
+    /// with a different number. The client withholds a replaceable transaction if the ledger would
+    /// refuse its number.
     async fn submit_until(
         &self,
         transaction: SignedTransaction,
@@ -147,8 +148,8 @@ impl Client {
 
     /// Finds the final outcome of a transaction that gateways refuse as expired. The proof of
     /// expiry needs a block whose time is after `valid_until`. If there is no such block yet, the
-    /// client submits an empty transaction with the same number. The receipt of whichever
-    /// transaction used the number then settles the outcome.
+    /// client submits an empty transaction with the same number. Only one of the two transactions
+    /// can use that number, and the receipt shows which one did.
     async fn settle_expired(
         &self,
         refused: Outcome,
@@ -179,8 +180,8 @@ impl Client {
         self.trust().genesis().parameters.excludes(valid_until, used_at)
     }
 
-    /// Reads the proof that a transaction expired without being executed, and that it never will be
-    /// executed.
+    /// Fetches a proof that `signed` has expired. The proof shows that the transaction was never
+    /// executed and never will be.
     ///
     /// # Errors
     /// If no gateway has a block whose time is after the transaction's `valid_until`, the
@@ -201,14 +202,15 @@ impl Client {
         self.submit(self.sign_empty(session, number)?).await
     }
 
-    /// Asks for the outcome of a transaction that this or another client submitted earlier. If a
-    /// gateway does not know the outcome yet, it waits for at most `wait`. Any number of these
-    /// calls may wait at the same time.
+    /// Asks for the outcome of a transaction that was submitted earlier, possibly by another
+    /// client. If a gateway does not know the outcome yet, it waits for at most `wait`. Any number
+    /// of these calls may wait at the same time.
     ///
     /// # Errors
     /// If no gateway answers, or no answer verifies.
     pub async fn outcome(&self, id: TransactionId, wait: Duration) -> Result<Outcome, ClientError> {
-        // Ask all gateways concurrently, so that one that lacks the outcome causes no delay.
+        // Ask all gateways concurrently, so that a gateway without the outcome does not delay the
+        // call.
         let mut asked: FuturesUnordered<_> =
             self.pool.in_order().map(|gateway| self.ask_outcome(gateway, id, wait)).collect();
         let mut last = Err(ClientError::Unreachable("no gateway".to_owned()));
@@ -234,9 +236,9 @@ impl Client {
         last
     }
 
-    /// Polls `gateway` until it knows the outcome or `wait` has passed. The number of calls that
-    /// may wait at one gateway is limited, so each request takes a [`Gateway::waiting_place`] and
-    /// holds it only briefly.
+    /// Polls `gateway` until it knows the outcome or `wait` has passed. Only a limited number of
+    /// calls may wait at one gateway. Each request therefore holds a permit from
+    /// [`Gateway::waiting_place`], and releases it after a short time.
     async fn ask_outcome(
         &self,
         gateway: &Gateway,
@@ -254,8 +256,8 @@ impl Client {
             let turn = end.saturating_duration_since(begun).min(place.turn());
             let outcome = self.ask_outcome_once(gateway, id, turn).await;
             let is_known = !matches!(outcome, Ok(Outcome::Unknown { .. }) | Err(ClientError::Unreachable(_)));
-            // If the gateway answered before the requested wait was over, it would do the same next
-            // time, so stop polling it.
+            // Also stop if the gateway answered early without an outcome. It would answer the next
+            // request early too.
             if is_known || begun.elapsed() < turn || Instant::now() >= end {
                 return outcome;
             }
@@ -283,8 +285,8 @@ impl Client {
         self.pool.trust.learn(&mut gateway.api(), epoch_of(&answer)).await;
         let bad = |why| ClientError::BadAnswer { endpoint: endpoint.clone(), why };
         match answer.result {
-            // The client might not have the transaction, so the receipt must also prove the
-            // transaction's signature.
+            // The client may not have a copy of the transaction to compare with. So verify the
+            // sender's signature in the receipt too.
             Some(v1::outcome::Result::Receipt(receipt)) => outcome_of(receipt, &self.pool.trust, id, None)
                 .inspect_err(|_| gateway.record_invalid_answer())
                 .map_err(bad),
@@ -297,8 +299,8 @@ impl Client {
         }
     }
 
-    /// Checks the bytes of a transaction, without asking a gateway. Returns the reason why this
-    /// ledger can never execute the transaction, or `None` if the bytes show no such reason.
+    /// Checks `transaction` locally for a defect that makes it permanently invalid on this ledger.
+    /// Returns the defect's error code, or `None` if there is no such defect.
     pub fn static_fault(&self, transaction: &SignedTransaction) -> Option<ErrorCode> {
         permanent_fault(&self.trust(), transaction)
     }

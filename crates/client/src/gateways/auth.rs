@@ -15,12 +15,13 @@ use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 
-/// The API of one node. Requests that need an access token carry one.
+/// A gRPC client for one node. It adds an access token to requests where needed.
 pub(crate) type Api = LedgerClient<InterceptedService<Channel, Credentials>>;
 
 /// How long a token is valid. The client signs a new token halfway through this lifetime. The
-/// lifetime is short because every gateway sees the token. Until the token expires, a gateway could
-/// read the ledger with it, even if the gateway's node has been removed from the membership.
+/// lifetime is short because every gateway sees the token. A gateway can use the token to read the
+/// ledger until the token expires. Removing the gateway's node from the membership does not prevent
+/// such reads.
 const TOKEN_LIFETIME_MS: u64 = 180_000;
 /// Methods that a private ledger answers without a token.
 const PUBLIC_METHODS: [&str; 5] = ["GetStatus", "GetHandovers", "GetMark", "SubmitStream", "SubmitAndWait"];
@@ -39,7 +40,7 @@ struct Issuer {
     is_needed: AtomicBool,
 }
 
-/// Adds an access token to requests that need one. The default adds none.
+/// Adds an access token to requests that need one. `Credentials::default()` adds no tokens.
 #[derive(Clone, Default)]
 pub(crate) struct Credentials(Option<Arc<Issuer>>);
 
@@ -61,9 +62,8 @@ impl Credentials {
         self.0.as_ref().is_some_and(|issuer| issuer.is_needed.load(Ordering::Relaxed))
     }
 
-    /// Adds an access token to each further request that needs one. The client calls this when it
-    /// finds out that the ledger has become private. Returns false if the client has no key to sign
-    /// the tokens with.
+    /// Enables access tokens for future requests. The client calls this when it finds out that the
+    /// ledger has become private. Returns false if the client has no key to sign the tokens with.
     pub(crate) fn send(&self) -> bool {
         let Some(issuer) = &self.0 else { return false };
         issuer.is_needed.store(true, Ordering::Relaxed);
@@ -89,8 +89,8 @@ impl Issuer {
     fn header(&self) -> MetadataValue<Ascii> {
         let now = wall_ms().saturating_add_signed(self.clock_ahead_ms.load(Ordering::Relaxed));
         let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
-        // If this machine's clock was set back, the old token expires later than a new one would,
-        // and gateways may refuse it. Then the client signs a new token.
+        // Also sign a new token if the local clock was set back. The old token then expires too far
+        // in the future, so gateways may refuse it.
         let lasts = |token: &&mut Token| {
             (TOKEN_LIFETIME_MS / 2..=TOKEN_LIFETIME_MS).contains(&token.until_ms.saturating_sub(now))
         };

@@ -5,14 +5,13 @@ use quorate_types::LedgerTime;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// How far the local clock may deviate from the median of the gateways' clocks before the client
-/// corrects for the difference.
+/// The largest clock offset that the client ignores. The offset is the difference between the local
+/// clock and the median of the gateways' clocks. The client corrects for larger offsets.
 pub(crate) const CLOCK_TOLERANCE_MS: u64 = 60_000;
-/// How far the local clock may deviate from the median of the gateways' clocks before the client
-/// refuses to connect.
+/// The client refuses to connect if the clock offset exceeds this limit.
 const CLOCK_LIMIT_MS: u64 = 600_000;
 
-/// Milliseconds since 1970 by this machine's clock.
+/// The local Unix time in milliseconds.
 pub(crate) fn wall_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
@@ -21,11 +20,11 @@ pub(crate) fn wall_ms() -> u64 {
 /// How this machine's clock compares with the gateways' clocks.
 #[derive(Debug, Default)]
 pub(crate) struct Clock {
-    /// By how much the median of the gateways' clocks is ahead of this machine's clock; 0 if the
-    /// difference is within the tolerance.
+    /// The median of the gateways' clocks minus the local clock, or 0 if the offset is within
+    /// `CLOCK_TOLERANCE_MS`.
     pub(crate) ahead_ms: i64,
     /// Whether at least a quorum of gateways reported their clocks. With fewer reports, lying
-    /// gateways could determine the median.
+    /// gateways could control the median.
     pub(crate) from_quorum: bool,
     /// The latest ledger time that the client knows, in milliseconds. It never decreases.
     ledger_ms: AtomicU64,
@@ -52,11 +51,10 @@ impl Clock {
         Ok(Self { ahead_ms, from_quorum, ledger_ms: AtomicU64::default() })
     }
 
-    /// Records `time`, the ledger time reported by gateways, but only if `time` is ahead of the
-    /// local clock. The ledger can be ahead if, for example, the members' clocks were set back. If
-    /// `time` is ahead of the gateways' clocks but not of the local clock, it is ignored, which may
-    /// cause a transaction to expire. The client then learns the ledger's time from the proof of
-    /// expiry.
+    /// Records the ledger time that gateways report, but only if `time` is ahead of the local
+    /// clock. The ledger can be ahead if, for example, the members' clocks were set back. If the
+    /// gateways' clocks are slow, ignoring `time` may cause a transaction to expire. The client
+    /// then learns the ledger's time from the proof of expiry.
     pub(crate) fn observe_reported(&self, time: LedgerTime) {
         if time.0 > wall_ms() {
             self.observe_ledger(time);
@@ -70,15 +68,16 @@ impl Clock {
 
     /// Returns the start of a new transaction's validity period. This is the corrected local time
     /// or the ledger's time, whichever is later. The ledger's time is later if the clocks of the
-    /// members were set back. Only the validity period depends on the result, so the correction
-    /// applies even if only a few gateways reported their clocks.
+    /// members were set back. The clock correction applies even if fewer than a quorum of gateways
+    /// reported their clocks. A wrong correction affects only the validity period.
     pub(crate) fn signing_ms(&self) -> u64 {
         let ledger_ms = self.ledger_ms.load(Ordering::Relaxed);
         wall_ms().saturating_add_signed(self.ahead_ms).max(ledger_ms)
     }
 
-    /// The time for decisions that must be right even if some gateways lie (N11, X2). This
-    /// machine's clock is corrected only if at least a quorum of gateways reported their clocks.
+    /// Returns the current time, for decisions that lying gateways must not influence (N11, X2).
+    /// This machine's clock is corrected only if at least a quorum of gateways reported their
+    /// clocks.
     pub(crate) fn trusted_ms(&self) -> u64 {
         wall_ms().saturating_add_signed(if self.from_quorum { self.ahead_ms } else { 0 })
     }

@@ -20,15 +20,15 @@ const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// How many calls may wait for outcomes at one gateway at the same time. A node serves up to 200
 /// calls on one connection at a time. Further calls wait until a running call finishes.
 const WAITING_PLACES: usize = 150;
-/// How long a call may wait for an outcome before it gives its place to another call. A call that
-/// took the last free place gets only `SHORT_TURN`.
+/// How long a call may hold its permit while it waits for an outcome. A call that takes the last
+/// free permit may hold it only for `SHORT_TURN`.
 const TURN: Duration = Duration::from_secs(2);
 const SHORT_TURN: Duration = Duration::from_millis(200);
 /// How long the client waits before retrying a request whose connection broke.
 const RECONNECT_DELAY: Duration = Duration::from_millis(400);
 
-/// Whether a request failed because its connection broke. A connection that could not open does not
-/// count: nothing listens at the address, or the machine is off, so repeating the request is
+/// Whether a request failed because its connection broke. Returns `false` if the connection never
+/// opened. In that case, nothing listens at the address or the machine is off, so a retry is
 /// useless.
 fn connection_broke(status: &tonic::Status) -> bool {
     use std::error::Error;
@@ -95,7 +95,7 @@ impl Gateway {
         self.api_on(&self.channel)
     }
 
-    /// The API for calls that wait for an outcome. Each such call needs a
+    /// The API for calls that wait for an outcome. Each such call must hold a permit from
     /// [`Gateway::waiting_place`].
     pub(crate) fn waiting_api(&self) -> Api {
         self.api_on(&self.waiting)
@@ -112,8 +112,7 @@ impl Gateway {
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
 
-    /// Reserves a place among the calls that wait for outcomes at this gateway. If all places are
-    /// taken, waits for one to become free.
+    /// Acquires a permit to wait for an outcome at this gateway. Waits if no permit is free.
     pub(crate) async fn waiting_place(&self) -> Place<'_> {
         let permit = self.places.acquire().await.expect("the semaphore must stay open");
         Place { _permit: permit, is_last: self.places.available_permits() == 0 }
@@ -170,7 +169,7 @@ impl Gateway {
     }
 }
 
-/// A place for one call that waits for an outcome. Dropping this value frees the place.
+/// A permit for one call to wait for an outcome. Dropping this value releases the permit.
 #[derive(Debug)]
 pub(crate) struct Place<'a> {
     _permit: SemaphorePermit<'a>,
@@ -178,7 +177,7 @@ pub(crate) struct Place<'a> {
 }
 
 impl Place<'_> {
-    /// How long the call may keep the place.
+    /// How long the call may hold the permit.
     pub(crate) fn turn(&self) -> Duration {
         if self.is_last { SHORT_TURN } else { TURN }
     }

@@ -54,7 +54,7 @@ impl Handshake {
     }
 }
 
-/// The answer of each gateway, by the index of the gateway.
+/// Maps each gateway's index to its answer.
 type Answers = BTreeMap<usize, Result<v1::Status, String>>;
 
 /// The status in an answer, if the gateway serves `ledger`.
@@ -62,8 +62,8 @@ fn of(ledger: LedgerId, answer: &Result<v1::Status, String>) -> Option<&v1::Stat
     answer.as_ref().ok().filter(|status| status.ledger_id == ledger.0)
 }
 
-/// Asks all gateways at the same time. Once enough have answered, waits for the others only a short
-/// time, so that an offline machine does not hold up commands.
+/// Asks all gateways at the same time. Once enough gateways have answered, the rest get only a
+/// short grace period. An offline machine therefore does not hold up the client.
 async fn ask(gateways: &[Gateway], trust: &TrustRoot) -> Answers {
     let mut asked: FuturesUnordered<_> = gateways
         .iter()
@@ -94,8 +94,8 @@ async fn ask(gateways: &[Gateway], trust: &TrustRoot) -> Answers {
 ///
 /// If f + 1 gateways agree with the local clock, at least one of them is honest, so the local clock
 /// is right. If fewer clocks agree, the client waits for a quorum of answers, and corrects the
-/// local clock using the median of the reported times. A client that knows only a few gateways
-/// needs fewer than f + 1 agreeing clocks, so that it can connect even if f gateways fail.
+/// local clock using the median of the reported times. If the client knows at most 2f gateways, it
+/// requires fewer agreeing clocks, because f of those gateways may be down.
 fn is_enough(clocks: impl Iterator<Item = u64>, gateways: usize, quorums: &Quorums, now_ms: u64) -> bool {
     let clocks: Vec<u64> = clocks.collect();
     let faults = usize::from(quorums.faults());
@@ -123,7 +123,7 @@ fn no_gateway(gateways: &[Gateway], answers: Answers, trust: &TrustRoot) -> Clie
 /// Chooses the gateway to ask first. The first choice is the primary if it is ready, since other
 /// gateways would forward transactions to it. The second choice is the first gateway that is ready.
 /// If none is ready, the choice is the first gateway in `of_ledger`. A gateway may lie about the
-/// primary, but only speed depends on this choice.
+/// primary, but a wrong choice only makes the client slower.
 fn preferred(of_ledger: &[(usize, &v1::Status)]) -> usize {
     let statuses = of_ledger.iter().map(|(_, status)| *status);
     let newest = statuses.filter(|status| status.active).max_by_key(|status| status.view);

@@ -6,14 +6,15 @@ use std::time::Duration;
 
 /// How many response times are remembered.
 const SAMPLE_COUNT: usize = 64;
-/// With fewer samples than this, the initial delay applies.
+/// The client uses `INITIAL_DELAY` until it has this many samples.
 const MIN_SAMPLE_COUNT: usize = 8;
 const INITIAL_DELAY: Duration = Duration::from_millis(200);
 const MIN_DELAY: Duration = Duration::from_millis(5);
 const MAX_DELAY: Duration = Duration::from_secs(1);
 
 /// Determines how long the client waits for stragglers once enough gateways have answered. The
-/// extra wait is this factor times the time already spent, clamped by the two constants below.
+/// client multiplies the elapsed time by this factor. It clamps the result between
+/// `MIN_STRAGGLER_WAIT` and `MAX_STRAGGLER_WAIT`.
 const STRAGGLER_FACTOR: u32 = 4;
 const MIN_STRAGGLER_WAIT: Duration = Duration::from_millis(20);
 const MAX_STRAGGLER_WAIT: Duration = Duration::from_millis(500);

@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 
 /// How long one gateway may take to answer a read.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long each gateway may take to report about itself. If none has answered by then, the client
-/// waits for the first answer, up to [`READ_TIMEOUT`].
+/// How long `ask_all` waits for the gateways. If no gateway answers in time, `ask_all` keeps
+/// waiting for the first answer, up to [`READ_TIMEOUT`].
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The gateways of one ledger, and what is needed to check their answers.
@@ -46,7 +46,7 @@ impl Pool {
         }
     }
 
-    /// The genesis and the members of each epoch up to the last known one.
+    /// Returns the trust root, which holds the genesis and the members of every known epoch.
     pub(crate) fn root(&self) -> Arc<TrustRoot> {
         self.trust.root()
     }
@@ -172,8 +172,8 @@ impl Pool {
 /// Whether the caller learns more from `error` than from `last`.
 fn is_more_useful(error: &ClientError, last: &ClientError) -> bool {
     match (error, last) {
-        // Callers react to `TooOld`, for example with a linearizable read, so no later error may
-        // hide it.
+        // Never replace `TooOld` with a later error. Callers handle `TooOld` specially, for example
+        // by falling back to a linearizable read.
         (_, ClientError::TooOld(_)) => false,
         // Any answer is more informative than no answer.
         (ClientError::Unreachable(_), last) => matches!(last, ClientError::Unreachable(_)),

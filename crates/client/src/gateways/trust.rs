@@ -27,14 +27,14 @@ impl Trust {
         Self { root: RwLock::new(Arc::new(root)), checked: Mutex::default() }
     }
 
-    /// The genesis and the members of each epoch up to the last known one.
+    /// Returns the trust root, which holds the genesis and the members of every known epoch.
     pub(crate) fn root(&self) -> Arc<TrustRoot> {
         self.root.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Learns the members of `epoch` from a gateway. Without them, nothing from that epoch can be
-    /// checked (G4). If the gateway cannot prove who the members are, nothing changes, and the
-    /// client then refuses the gateway's answer.
+    /// Fetches the membership of `epoch` from a gateway. The client needs the membership to verify
+    /// any answer from that epoch (G4). If the gateway cannot prove the membership, the trust root
+    /// stays unchanged. The gateway's answer then fails verification.
     pub(crate) async fn learn(&self, api: &mut Api, epoch: u64) {
         let known = self.root().members().epoch();
         if epoch <= known.get() {
@@ -50,7 +50,7 @@ impl Trust {
             }
         }
         let mut held = self.root.write().unwrap_or_else(PoisonError::into_inner);
-        // A concurrent call may have learnt of a later epoch. The epoch never goes back.
+        // A concurrent call may have stored a later epoch. Never replace it with an earlier one.
         if root.members().epoch() > held.members().epoch() {
             *held = Arc::new(root);
         }
@@ -58,9 +58,8 @@ impl Trust {
 
     /// Like [`Receipt::verify`], but skips the signature checks for a cached certificate. Attaches
     /// all handovers between the genesis and the receipt's epoch, so that the receipt can be
-    /// checked offline. If this client submitted the transaction itself, `sent` is that
-    /// transaction. If the receipt holds exactly `sent`, the transaction's signature is not checked
-    /// again.
+    /// checked offline. `sent` is the transaction that this client submitted, if any. If the
+    /// receipt holds exactly `sent`, the transaction's signature is not checked again.
     pub(crate) fn verify(
         &self,
         receipt: &mut Receipt,

@@ -12,11 +12,12 @@ use futures_util::future::try_join_all;
 use quorate_types::{LedgerTime, Operation, OperationOutput, PublicKey, StateKey, TransactionId};
 use std::collections::VecDeque;
 
-/// How many blocks the client reads in its first run. Whenever a run of blocks contains no write,
-/// the next run is twice as long, up to `LONGEST_RUN`.
+/// The client scans blocks in chunks, and the first chunk has this many blocks. After a chunk
+/// without a write, the chunk size doubles, up to `LONGEST_RUN`.
 const FIRST_RUN: u64 = 16;
 const LONGEST_RUN: u64 = 1_024;
-/// How many blocks come over one stream. The client reads several streams at the same time.
+/// How many blocks the client reads from each stream. The client reads several streams at the same
+/// time.
 const BLOCKS_IN_STREAM: u64 = 256;
 
 /// The writes of one key, newest first, as [`crate::Kv::history`] returns them.
@@ -61,9 +62,8 @@ impl KeyHistory {
         self
     }
 
-    /// Searches for the next older write; `None` if there is none. The search reads every block
-    /// between that write and the previously returned one, so it can be slow. It is safe to retry
-    /// after an error.
+    /// Searches for the next older write; `None` if there is none. The search can be slow, because
+    /// it reads every block between two writes. It is safe to retry after an error.
     ///
     /// # Errors
     /// If no gateway can be reached.
@@ -83,9 +83,9 @@ impl KeyHistory {
         }
     }
 
-    /// The height from which the history is complete: [`KeyHistory::next`] has returned every write
-    /// at this height or above. A value above 1 after `next` has returned `None` means that the
-    /// older blocks were not read. Either no reachable gateway keeps them, or
+    /// Returns the height from which the history is complete. [`KeyHistory::next`] has returned
+    /// every write at this height or above. If the history has ended and this height is above 1,
+    /// the older blocks were not read. Either no reachable gateway keeps them, or
     /// [`KeyHistory::down_to`] excluded them.
     pub fn complete_from(&self) -> u64 {
         let read = self.found.front().map(|next| next.height).or(self.top);
@@ -96,7 +96,8 @@ impl KeyHistory {
     async fn begin(&mut self) -> Result<u64, ClientError> {
         let read = self.client.read_newest(StateKey::Kv(&self.key)).await?;
         let newest = read.state.header.height.get();
-        // If the key is still set, no block after its last write has changed the key.
+        // If the key exists, the state records the height of its last write. The scan can skip all
+        // later blocks.
         let last = read.kv(0).map_or(newest, |stored| stored.height);
         let asked = self
             .before
@@ -147,13 +148,13 @@ struct Step {
     index: u32,
     id: TransactionId,
     sender: PublicKey,
-    /// The last write.
+    /// The transaction's last write to the key.
     write: Option<(WriteKind, Option<Vec<u8>>)>,
     /// The key's time to live, measured from the block's time.
     lasts_ms: Option<u64>,
 }
 
-/// The steps of one block, in order.
+/// How the transactions of one block affected the key, in execution order.
 #[derive(Clone, Debug)]
 struct Steps {
     height: u64,
@@ -161,7 +162,7 @@ struct Steps {
     steps: Vec<Step>,
 }
 
-/// Reads the blocks `begin..=end`, and returns their steps, from the highest block down.
+/// Reads the blocks `begin..=end`, and returns their effects on `key`, newest block first.
 async fn steps_of(client: &Client, key: &[u8], begin: u64, end: u64) -> Result<Vec<Steps>, ClientError> {
     let mut blocks = client.blocks(begin);
     let mut found = Vec::new();
@@ -187,7 +188,7 @@ impl Steps {
 }
 
 impl Step {
-    /// Notes what `operation` did to the key `of`.
+    /// Records the effect of `operation` on one key. The parameter `of` is that key.
     fn take(&mut self, operation: Operation, output: &OperationOutput, of: &[u8]) {
         let existed = *output == (OperationOutput::Done { existed: true });
         let (key, kind, value) = match operation {
@@ -214,7 +215,8 @@ struct Walk {
     /// finds a write, the list restarts at that write's block.
     times: Vec<LedgerTime>,
     highest: u64,
-    /// Whether a later transaction has already decided when the key expires.
+    /// Whether a later transaction set the key's expiry time. If so, the walk ignores earlier
+    /// expiry times for the same value.
     is_decided: bool,
 }
 

@@ -84,8 +84,8 @@ impl TopicHistory {
         }
     }
 
-    /// The index of the last entry that [`TopicHistory::next`] returned. A value above 0 after
-    /// `next` has returned `None` means that no reachable gateway keeps the older entries.
+    /// The index of the last entry that [`TopicHistory::next`] returned. If the history has ended
+    /// and this index is above 0, no reachable gateway keeps the older entries.
     pub fn complete_from(&self) -> u64 {
         let unread = self.found.front().and_then(|next| next.entry).map(|next| next + 1);
         unread.or(self.end).unwrap_or(u64::MAX)
@@ -156,7 +156,7 @@ fn in_order(indexes: Range<u64>, outcomes: Vec<Outcome>, topic: &[u8]) -> Option
     indexes.rev().map(|index| entries.remove(&index)).collect()
 }
 
-/// The entries that a transaction appended to `topic`, by their indexes.
+/// Returns the entries that `transaction` appended to `topic`, each with its index.
 fn appended(transaction: &Transaction, verified: &VerifiedReceipt, topic: &[u8]) -> Vec<(u64, PastWrite)> {
     let TransactionResult::Committed { output } = &verified.result else { return Vec::new() };
     let outputs = OperationOutput::list_from_bytes(output).unwrap_or_default();

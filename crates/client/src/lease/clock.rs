@@ -7,12 +7,11 @@ use std::time::{Duration, Instant};
 /// How often [`suspension`] looks at the clocks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The shortest suspension that the client reacts to. Shorter ones accumulate until they reach this
-/// threshold. The client detects a suspension by comparing two clocks, and the time that passes
-/// between the two readings can look like a short suspension.
+/// threshold. The client detects a suspension by comparing two clocks. The threshold is needed
+/// because the delay between the two readings looks like a short suspension.
 const SHORTEST_SUSPENSION: Duration = Duration::from_millis(50);
 
-/// A point in time, together with the total time that the machine had spent suspended up to that
-/// point.
+/// A point in time that also records how long the machine had been suspended in total.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Moment {
     at: Instant,

@@ -20,7 +20,7 @@ pub struct VerifiedBlock {
     /// The transactions in their order, with their results.
     pub transactions: Vec<(TransactionId, SignedTransaction, TransactionResult)>,
     /// The certificate, and the members that signed it. `None` if the certificate does not exist
-    /// yet, or if [`crate::Blocks`] proved this block by the certificate of a later one.
+    /// yet, or if [`crate::Blocks`] used a later block's certificate to verify this block.
     pub certificate: Option<(BlockCertificate, Vec<ReplicaId>)>,
 }
 
@@ -140,8 +140,8 @@ impl VerifiedBlock {
     }
 }
 
-/// Reads the block at `height` from the first gateway that sends a valid answer. Height 0 asks for
-/// the newest block.
+/// Reads the block at `height` from the first gateway that sends a valid answer. If `height` is 0,
+/// reads the newest block.
 pub(crate) async fn read_block(pool: &Pool, height: u64) -> Result<VerifiedBlock, ClientError> {
     let ask = |mut api: Api| async move {
         api.get_block(v1::GetBlockRequest { height, ..Default::default() }).await

@@ -18,14 +18,14 @@ use tonic::Streaming;
 const SILENCE_LIMIT: Duration = Duration::from_secs(2);
 /// How long a gateway may take to open a stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// If a stream lasted longer than this before it ended, the client asks the same gateway for a new
-/// stream. Nodes end streams when the members change, and when the stream's access token expires.
+/// If a stream ends after running at least this long, the client reconnects to the same gateway.
+/// Nodes end streams when the members change, and when the stream's access token expires.
 const MIN_STREAM_TIME: Duration = Duration::from_secs(10);
 
 /// A stream of blocks without gaps or repetitions, whatever the gateways do.
 ///
-/// Each block names the one before it as its parent, and a quorum of members has signed the block
-/// or a later one. [`crate::Client::blocks`] opens a stream.
+/// The client checks that each block links to the previous one. It also checks that a quorum signed
+/// the block or a later one. [`crate::Client::blocks`] opens a stream.
 #[derive(Debug)]
 pub struct Blocks {
     pool: Arc<Pool>,
@@ -162,8 +162,8 @@ impl Blocks {
         }
     }
 
-    /// Whether f + 1 other gateways, and therefore at least one correct one, claim to have the next
-    /// block. If the client knows fewer than f + 1 other gateways, all of them must make that
+    /// Whether f + 1 other gateways claim to have the next block. At least one of those gateways is
+    /// correct. If the client knows fewer than f + 1 other gateways, all of them must make that
     /// claim.
     async fn others_have_more(&self) -> bool {
         let expected = self.expected().0;

@@ -15,8 +15,8 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// How many blocks before its starting height a watch reads, if that height is in the past. These
-/// blocks reveal keys that have since expired and are therefore missing from the current state.
+/// A watch that starts in the past also reads this many earlier blocks. It needs them to find keys
+/// that have since expired, because the current state lacks those keys.
 const EARLIER_BLOCKS: u64 = 256;
 /// How long the client waits to learn which keys will expire. The limit keeps a gateway from
 /// holding up the watch.
@@ -48,7 +48,7 @@ impl Changes {
     /// restart, begin a new watch at that height. The new watch repeats all changes of that block.
     ///
     /// # Errors
-    /// Those of [`Blocks::next`].
+    /// Fails in the same cases as [`Blocks::next`].
     pub async fn next(&mut self) -> Result<(u64, Change), ClientError> {
         loop {
             if let Some((height, change, sender)) = self.found.pop_front() {
@@ -72,8 +72,8 @@ impl Changes {
                 Err(ClientError::NotFound(_) | ClientError::Unreachable(_))
                     if blocks.height() < self.from =>
                 {
-                    // No gateway that answers has the blocks before `from`. This watch needs them
-                    // only to learn which keys will expire, so it begins at `from`.
+                    // No gateway that answers has the blocks before `from`. The watch uses those
+                    // blocks only to find expiring keys, so it can skip them and start at `from`.
                     *blocks = Blocks::new(self.pool.clone(), self.from);
                     continue;
                 }
@@ -108,8 +108,8 @@ async fn begin(pool: Arc<Pool>, prefix: Vec<u8>, from: u64) -> (Blocks, Expiries
     let mut expiries = Expiries::new(prefix.clone());
     let mut first = from.saturating_sub(EARLIER_BLOCKS).max(1);
     if from > 1 {
-        // If `read_expiring` fails or takes too long, the watch still learns of most keys that will
-        // expire: it reads up to `EARLIER_BLOCKS` blocks before `from`.
+        // A failure or timeout of `read_expiring` is tolerable. The watch still finds most expiring
+        // keys, because it reads up to `EARLIER_BLOCKS` blocks before `from`.
         if let Ok(Ok((height, keys))) = timeout(EXPIRING_TIMEOUT, read_expiring(&pool, &prefix)).await {
             if height < from {
                 first = first.max(from.min(height + 1));

@@ -1,6 +1,6 @@
 //! Tracks expiring keys. No transaction removes an expired key, so a watch must work out in which
-//! block the key disappears. To do so, the watch takes the expiry time from the transaction that
-//! set it, and compares that time with the times of later blocks.
+//! block the key disappears. The watch reads the expiry time from the transaction that set it. It
+//! then compares the expiry time with the time of each later block.
 
 use super::block::{Change, VerifiedBlock};
 use quorate_types::{LedgerTime, Operation, OperationOutput, TransactionId};
@@ -20,7 +20,7 @@ impl Change {
     }
 }
 
-/// The expiry times of the keys with one prefix, as of the last block passed to
+/// The expiry times of the keys that start with `prefix`, as of the last block passed to
 /// [`Expiries::changes`].
 #[derive(Debug, Default)]
 pub(super) struct Expiries {
@@ -45,8 +45,8 @@ impl Expiries {
         }
     }
 
-    /// The changes that `block` made to keys with the watched prefix. Keys that expired come first,
-    /// since the block's first transaction already found them absent.
+    /// The changes that `block` made to keys with the watched prefix. Expiries come first, because
+    /// they take effect before the block's first transaction.
     pub(super) fn changes(&mut self, block: &VerifiedBlock) -> Vec<Change> {
         let time = block.header.time;
         let mut changes = Vec::new();

@@ -22,7 +22,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// How long a member may take to answer which block it executed last.
+/// How long a member may take to report its last executed block.
 const MARK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before the client asks all members again, if too few have answered.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -43,9 +43,9 @@ pub(crate) struct ReadBatcher {
     waiting: Mutex<Vec<Waiting>>,
     /// The caller that holds this lock runs the round for all waiting reads.
     round: tokio::sync::Mutex<()>,
-    /// Set when no gateway has a block as high as the read index. Then a member may have claimed a
-    /// height that does not exist. So later rounds also wait for the members beyond the first
-    /// quorum, since further answers can lower the read index.
+    /// Set when no gateway has reached the read index, which suggests that a member lied about its
+    /// height. Later rounds then wait for more than a quorum of answers, because extra answers can
+    /// lower the read index.
     wait_for_all: AtomicBool,
 }
 
@@ -137,10 +137,10 @@ fn group(waiting: Vec<Waiting>) -> Vec<Vec<Waiting>> {
     requests
 }
 
-/// Asks the members for the read index: a height at which the state includes every write that was
-/// acknowledged before this call (X1). If `wait_for_all` is true, this function also waits for the
-/// members beyond the first quorum. Then a lying member can make the result too high only if
-/// correct members do not answer.
+/// Asks the members for the read index (X1). The state at that height includes every write
+/// acknowledged before this call. If `wait_for_all` is true, keeps collecting answers after a
+/// quorum has answered. A lying member can then inflate the result only if some correct members do
+/// not answer.
 pub(crate) async fn read_index(pool: &Pool, wait_for_all: bool) -> u64 {
     loop {
         let mut nonce = Nonce::default();

@@ -17,15 +17,14 @@ use quorate_types::{PublicKey, StateKey, TopicLeaf, TransactionId, limits};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// The pause before the client asks all gateways again. The client retries if no gateway sent the
-/// list, but at least one failed only because it was behind.
+/// The pause before the client asks all gateways again. The client retries only if no gateway sent
+/// the list and at least one was behind.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// How many entries the client asks for at once.
 #[expect(clippy::cast_possible_truncation, reason = "the limit is 1,000")]
 const LIMIT: u32 = limits::MAX_LIST_ENTRIES as u32;
-/// The maximum number of pages of expiring keys that the client reads. Only a lying gateway sends
-/// more.
+/// The page limit for listing expiring keys. Only a lying gateway sends more pages.
 const MAX_EXPIRING_PAGES: usize = 100_000;
 
 /// A key with its value, from [`crate::Kv::list`].
@@ -38,7 +37,8 @@ pub struct KeyValue {
     pub value: Vec<u8>,
     /// The height of the block that set the value.
     pub height: u64,
-    /// The zero-based position, within block `height`, of the transaction that set the value.
+    /// The zero-based index of the transaction that set the value. That transaction is in block
+    /// `height`.
     pub index: u32,
 }
 

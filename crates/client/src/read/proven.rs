@@ -10,17 +10,17 @@ use std::time::Duration;
 
 /// How long a gateway may wait for a block that is new enough, in milliseconds.
 const BLOCK_WAIT_MS: u32 = 500;
-/// The error text for an answer that does not echo the request's timestamp, `asked_ms` (X4).
+/// The error message for an answer whose `asked_ms` timestamp differs from the request's (X4).
 const OTHER_REQUEST: &str = "it answers another request";
 
 /// What an answer guarantees (X4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Guarantee {
-    /// The answer was true as of the block whose header comes with the answer. Later blocks may
-    /// have changed the values.
+    /// The values were correct as of the block that the answer names. Later blocks may have changed
+    /// the values.
     Proven,
-    /// The answer is linearizable: it includes every transaction that any client knew to be
-    /// committed when the read began.
+    /// The answer is linearizable: if any client saw a transaction commit before the read began,
+    /// the answer includes that transaction.
     Current,
 }
 
@@ -52,8 +52,8 @@ pub struct ProvenRead {
     pub state: ProvenState,
     /// What the answer guarantees.
     pub guarantee: Guarantee,
-    /// The time between the gateway's last contact with a quorum and its answer. The gateway itself
-    /// reports this time, without a proof (X4).
+    /// How long the gateway had been out of contact with a quorum when it answered. The gateway
+    /// reports this time without a proof (X4).
     pub silent: Duration,
 }
 

@@ -11,8 +11,8 @@ const SHOWN_CHARS: usize = 80;
 /// The error returned by [`Outcome::committed`] when a transaction did not commit or its outcome is
 /// not known yet.
 ///
-/// The text of the error says what happened, why, and what to do. `Debug` gives the same text as
-/// `Display`, since a program whose `main` returns an error prints the `Debug` text.
+/// The text of the error says what happened, why, and what to do. `Debug` prints the same text as
+/// `Display`, because Rust uses `Debug` to print an error returned from `main`.
 ///
 /// ```no_run
 /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -34,7 +34,7 @@ impl NotCommitted {
         &self.0
     }
 
-    /// The outcome, for callers that no longer need the error.
+    /// Consumes the error, and returns the outcome.
     pub fn into_outcome(self) -> Outcome {
         *self.0
     }
@@ -88,8 +88,8 @@ impl Outcome {
         }
     }
 
-    /// The id of the transaction whose outcome this is. For [`Outcome::Superseded`] it is the id of
-    /// the other transaction, which was executed.
+    /// Returns the transaction's id. For [`Outcome::Superseded`], returns the id of the transaction
+    /// that was executed instead.
     pub fn id(&self) -> TransactionId {
         match self {
             Self::Committed(proven) | Self::Failed(proven) | Self::Superseded(proven) => proven.verified.id,
@@ -134,7 +134,7 @@ impl ProvenOutcome {
         Outcome::executed(self).committed()
     }
 
-    /// Why the transaction failed, in words.
+    /// Returns a readable explanation of why the transaction failed.
     fn reason(&self, reason: FailReason, index: u32, code: ErrorCode) -> String {
         if let Some(refusal) = self.refusal() {
             return refusal.to_string();

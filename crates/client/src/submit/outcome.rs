@@ -70,8 +70,8 @@ pub enum Outcome {
     Superseded(Box<ProvenOutcome>),
     /// The transaction was not executed before it expired, and never will be.
     Expired(Box<Expiry>),
-    /// The transaction can never be executed. The client found the reason in the bytes of the
-    /// transaction, without trusting a gateway.
+    /// The transaction can never be executed. The client verified the reason locally, without
+    /// trusting a gateway.
     Rejected {
         /// The transaction.
         id: TransactionId,
@@ -86,10 +86,10 @@ pub enum Outcome {
     Refused {
         /// The transaction.
         id: TransactionId,
-        /// The reason that the gateways gave. If they gave different reasons, the last one.
+        /// The reason that the gateways gave. If the reasons differ, this field holds the last one.
         code: ErrorCode,
-        /// The gateways that gave `code` as the reason. Empty if the client did not send the
-        /// transaction, because the ledger would refuse its number.
+        /// The gateways that gave `code` as the reason. The list is empty if the client withheld
+        /// the transaction because the ledger would refuse its number.
         gateways: Vec<String>,
     },
     /// The caller's deadline passed. The transaction may still commit until its `valid_until`.
@@ -97,7 +97,7 @@ pub enum Outcome {
     Unknown {
         /// The transaction.
         id: TransactionId,
-        /// The last problem that the client met.
+        /// The last problem that the client encountered.
         why: String,
     },
 }

@@ -23,7 +23,8 @@ pub(crate) struct Route {
     pub(crate) avoid_until: Instant,
     /// How long to avoid the gateway after the next failure.
     pub(crate) avoidance: Duration,
-    /// How many answers did not verify. The client asks gateways with more such answers last.
+    /// How many of the gateway's answers failed verification. The client prefers gateways with
+    /// fewer invalid answers.
     pub(crate) invalid_answers: u32,
     /// Smoothed time from sending a transaction to its proven outcome.
     pub(crate) latency: Option<Duration>,
@@ -65,9 +66,10 @@ pub(crate) struct Attempts {
     pub(crate) started: Instant,
     /// When the client next sends the transaction to one more gateway.
     pub(crate) next: Instant,
-    /// The time between the next two attempts.
+    /// The current retry delay.
     pub(crate) delay: Duration,
-    /// The last problem with this transaction. A caller whose deadline passes gets this text.
+    /// The last problem with this transaction. The caller receives this text if its deadline
+    /// passes.
     pub(crate) problem: String,
 }
 
@@ -86,9 +88,9 @@ impl Attempts {
         }
     }
 
-    /// Sends the transaction to one more gateway, chosen among those with the fewest attempts. If
-    /// every gateway has either refused or not yet answered, resends the same bytes to the gateway
-    /// whose answer has been outstanding longest.
+    /// Sends the transaction to one more gateway, chosen among those with the fewest attempts.
+    /// Skips gateways that have refused or have not answered yet. If no gateway is left, resends to
+    /// the one that has kept the client waiting longest.
     pub(crate) fn send_to_another(&mut self, routes: &mut [Route], preferred: usize) {
         let now = Instant::now();
         let free = |index: &usize| !self.waiting.contains_key(index) && !self.refused.contains_key(index);
@@ -104,8 +106,8 @@ impl Attempts {
         self.delay = (self.delay * 2).min(MAX_RETRY_DELAY);
         let Some(index) = index else { return };
         if routes[index].avoid_until > now {
-            // At the moment, the client is avoiding every gateway that could get the transaction.
-            // It tries again as soon as the chosen gateway's `avoid_until` has passed.
+            // Every eligible gateway is in backoff. Try again when the chosen gateway's backoff
+            // ends.
             self.next = routes[index].avoid_until;
         }
         match routes[index].transactions.try_send(transaction_to(&self.transaction)) {

@@ -28,7 +28,8 @@ impl Submitter {
         }
     }
 
-    /// Remembers the number of a signed transaction that the caller might not send.
+    /// Records that a signed transaction has taken `nonce`. The caller may never send that
+    /// transaction, which would leave a gap in the session.
     pub(crate) fn take(&self, nonce: TransactionNonce) {
         self.window.take(nonce);
     }
@@ -38,8 +39,8 @@ impl Submitter {
         self.window.forget(nonce);
     }
 
-    /// The lowest number in flight in the session of `nonce`, or the number of `nonce` itself if
-    /// none is lower.
+    /// Returns the lowest in-flight number in `nonce`'s session. `nonce` itself counts as in
+    /// flight.
     pub(crate) fn lowest_in_flight(&self, nonce: TransactionNonce) -> Number {
         self.window.lowest_in_flight(nonce)
     }
@@ -48,8 +49,8 @@ impl Submitter {
     /// it, or the deadline passes. `window` is the width of a session's window.
     ///
     /// `replaceable` means that the caller can sign the same operations again, with another number.
-    /// If `replaceable` is true and the ledger would refuse the transaction's number, this function
-    /// sends nothing, and returns an outcome for which [`Outcome::is_unsent`] is true.
+    /// This function withholds a replaceable transaction if the ledger would refuse its number.
+    /// [`Outcome::is_unsent`] is then true for the result.
     pub(crate) async fn submit(
         &self,
         id: TransactionId,
@@ -59,8 +60,8 @@ impl Submitter {
     ) -> Result<Outcome, ClientError> {
         let entry = self.window.enter(&transaction.transaction);
         let outcome = async {
-            // A transaction that waits for its session's window must not hold a permit, or it would
-            // delay transactions of other sessions.
+            // Wait for room in the session's window before acquiring a permit. Holding a permit
+            // during that wait would delay other sessions.
             entry.fits(window).await;
             if replaceable && self.window.is_blocked(transaction.transaction.nonce(), window) {
                 return Ok(Outcome::unsent(id));

@@ -17,27 +17,26 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-/// How long the first gateway may take before another one gets the transaction too. Until the
+/// How long the client waits for the first gateway before also sending to a second one. Until the
 /// client has measured a latency, the delay is [`MAX_FIRST_DELAY`]. Afterwards it is
 /// [`FIRST_DELAY_LATENCIES`] times the latency of the fastest gateway, but at least
 /// [`MIN_FIRST_DELAY`] and at most [`MAX_FIRST_DELAY`].
 const MAX_FIRST_DELAY: Duration = Duration::from_secs(1);
 const MIN_FIRST_DELAY: Duration = Duration::from_millis(200);
 const FIRST_DELAY_LATENCIES: u32 = 8;
-/// The client samples one in this many transactions by sending it first to a gateway other than the
-/// preferred one. The latencies then show whether the preferred gateway delays transactions. If the
-/// preferred gateway is the primary, sampling also shows the transaction to a backup, which
-/// suspects the primary if the transaction is not ordered (V12).
+/// One in this many transactions is a sample, which goes to a non-preferred gateway first.
+/// Comparing latencies then shows whether the preferred gateway delays transactions. If the
+/// preferred gateway is the primary, each sample reaches a backup. That backup suspects the primary
+/// if the sample is not ordered (V12).
 const SAMPLING_RATIO: u64 = 16;
 /// The shortest time between two samples. A sample is a transaction that goes first to a gateway
 /// other than the preferred one. Samples cost more than other transactions, since the other gateway
 /// has to forward them to the primary.
 const SAMPLING_INTERVAL: Duration = Duration::from_millis(50);
-/// If a gateway refuses a transaction and asks the client to pause, the client pauses for at most
-/// this long.
+/// The longest pause that a gateway can request when it refuses a transaction.
 const MAX_REFUSAL_PAUSE: Duration = Duration::from_secs(1);
-/// How long to treat `NumberOutsideWindow` as temporary. A gateway that is behind may refuse a
-/// number only because it does not know yet that lower numbers were used.
+/// How long to treat `NumberOutsideWindow` as temporary. A lagging gateway may refuse a valid
+/// number because it has not executed the lower numbers yet.
 const WINDOW_RETRY_LIMIT: Duration = Duration::from_secs(2);
 /// How long the client avoids a gateway that is not ready.
 const NOT_READY_AVOIDANCE: Duration = Duration::from_millis(500);
@@ -57,23 +56,21 @@ pub(crate) enum Command {
     },
 }
 
-/// A transaction without an outcome, and its caller.
+/// A pending transaction, and the channel that delivers its outcome to the caller.
 struct Submission {
     attempts: Attempts,
     reply: oneshot::Sender<Outcome>,
 }
 
-/// The state of the task.
 pub(crate) struct SubmitTask {
     trust: Arc<Trust>,
     routes: Vec<Route>,
-    /// The submissions of each transaction. There can be several, since several callers may submit
-    /// the same one.
+    /// The submissions of each transaction. Several callers may submit the same transaction.
     submissions: HashMap<TransactionId, Vec<Submission>>,
     preferred: usize,
     /// How many transactions were submitted so far.
     submitted: u64,
-    /// How many transactions went first to a gateway other than the preferred one, and the earliest
+    /// How many transactions went to a non-preferred gateway first. `next_sample` is the earliest
     /// time for the next such transaction.
     samples: u64,
     next_sample: Instant,
@@ -210,7 +207,8 @@ impl SubmitTask {
         match outcome_from(receipt, &self.trust, &first.attempts.transaction, id, supersedes) {
             Ok(outcome) => {
                 let now = Instant::now();
-                // A gateway that has not answered yet has a latency of at least `sample`.
+                // For a gateway that has not answered yet, the time waited so far is a lower bound
+                // on its latency.
                 for (asked, since) in first.attempts.waiting.clone() {
                     let route = &mut self.routes[asked];
                     let sample = now - since;
@@ -233,8 +231,8 @@ impl SubmitTask {
         }
     }
 
-    /// A refusal proves nothing. It ends the submission only if the client finds the same reason in
-    /// the transaction's bytes, or if enough gateways refuse.
+    /// Handles a refusal from gateway `index`. One refusal proves nothing. The submission ends only
+    /// if the client can verify the reason locally, or if enough gateways refuse.
     fn on_refused(&mut self, index: usize, id: TransactionId, refused: &v1::Refused) {
         let Ok(code) = refused.code.parse::<ErrorCode>() else { return self.on_invalid_answer(index) };
         let Some(list) = self.submissions.get_mut(&id) else { return };
@@ -291,7 +289,7 @@ impl SubmitTask {
         }
     }
 
-    /// How long the first gateway may take before another one gets the transaction too.
+    /// How long the client waits for the first gateway before also sending to a second one.
     fn first_delay(&self) -> Duration {
         let fastest = self.routes.iter().filter_map(|route| route.latency).min();
         let delay =
@@ -314,8 +312,7 @@ impl SubmitTask {
         (self.preferred + usize::try_from(step).unwrap_or(0)) % self.routes.len()
     }
 
-    /// Makes the fastest gateway the preferred one, if its latency is less than half that of the
-    /// currently preferred gateway.
+    /// Switches to the fastest gateway if it is more than twice as fast as the preferred one.
     fn prefer_the_fastest(&mut self) {
         let latency = |route: &Route| route.latency.unwrap_or(Duration::MAX);
         let honest = self.routes.iter().enumerate().filter(|(_, route)| route.invalid_answers == 0);

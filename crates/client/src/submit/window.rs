@@ -1,12 +1,12 @@
 //! The window of a session: the ledger accepts only numbers close to the lowest unused one (C1).
 //!
-//! Gateways refuse a transaction whose number is too far above that of a transaction still in
-//! flight. Such transactions wait in the client instead.
+//! Gateways refuse a transaction whose number is too far ahead of the lowest number in flight. The
+//! client therefore holds such a transaction back until it fits in the window.
 //!
-//! A number that was taken and never used blocks the session for good, for example if its
-//! transaction was signed and never sent. Then the client needs a new session. The client must
-//! notice the blocked session before it sends a transaction: only an unsent transaction can safely
-//! be signed again with another number.
+//! A number stays unused if, for example, its transaction is signed but never sent. Such a gap
+//! blocks the session permanently. Then the client needs a new session. The client must notice the
+//! blocked session before it sends a transaction: only an unsent transaction can safely be signed
+//! again with another number.
 
 use quorate_types::{Number, Transaction, TransactionNonce};
 use std::collections::BTreeSet;
@@ -15,18 +15,17 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
 /// How many idle numbers the client remembers. A number is idle if it is taken and its transaction
-/// is not in flight. Above this limit, the client forgets all idle numbers, and finds out about a
-/// blocked session from the ledger.
+/// is not in flight. If the limit is exceeded, the client forgets all idle numbers. It then has to
+/// ask the ledger whether a session is blocked.
 const MAX_IDLE: usize = 4_096;
 
-/// The numbers that this client has taken, and that the ledger has not used yet as far as the
-/// client knows.
+/// The numbers that this client has taken but has not yet seen the ledger use.
 #[derive(Debug, Default)]
 struct Taken {
     /// The transactions that are being submitted.
     in_flight: BTreeSet<TransactionNonce>,
-    /// The numbers of transactions that are not in flight, and that either were never sent or have
-    /// no known outcome.
+    /// The taken numbers that are not in flight. Their transactions were never sent, or have no
+    /// known outcome.
     idle: BTreeSet<TransactionNonce>,
 }
 
@@ -50,8 +49,8 @@ pub(crate) struct InFlight<'a> {
     used: AtomicBool,
 }
 
-/// Returns the lowest number among `nonce` and the entries of `numbers` that belong to the same
-/// session.
+/// Returns the lowest number that `numbers` holds for `nonce`'s session, or `nonce.number` if that
+/// is lower.
 fn lowest(numbers: &BTreeSet<TransactionNonce>, nonce: TransactionNonce) -> Number {
     let first = TransactionNonce { number: Number::ZERO, ..nonce };
     numbers.range(first..nonce).next().map_or(nonce.number, |lowest| lowest.number)
@@ -71,7 +70,8 @@ impl SessionWindow {
         InFlight { window: self, nonce: is_first.then_some(nonce), used: AtomicBool::new(false) }
     }
 
-    /// Remembers the number of a signed transaction that the caller might not send.
+    /// Records that a signed transaction has taken `nonce`. The caller may never send that
+    /// transaction, which would leave a gap in the session.
     pub(crate) fn take(&self, nonce: TransactionNonce) {
         self.lock().set_idle(nonce);
     }
@@ -81,14 +81,14 @@ impl SessionWindow {
         self.lock().idle.remove(nonce);
     }
 
-    /// The lowest number in flight in the session of `nonce`, or the number of `nonce` itself if
-    /// none is lower.
+    /// Returns the lowest in-flight number in `nonce`'s session. `nonce` itself counts as in
+    /// flight.
     pub(crate) fn lowest_in_flight(&self, nonce: TransactionNonce) -> Number {
         lowest(&self.lock().in_flight, nonce)
     }
 
     /// Whether the ledger would refuse `nonce` because of a gap in the session. A gap is an unused
-    /// number that is not in flight and is at least `width` below the number of `nonce`.
+    /// number that is not in flight. It blocks every number that is at least `width` higher.
     pub(crate) fn is_blocked(&self, nonce: TransactionNonce, width: u32) -> bool {
         nonce.number.above(lowest(&self.lock().idle, nonce)) >= u64::from(width)
     }
@@ -118,7 +118,8 @@ impl InFlight<'_> {
         }
     }
 
-    /// Marks the transaction's number as used. Call this once a receipt proves the use.
+    /// Marks the transaction's number as used. Call this method only after verifying a receipt for
+    /// that number.
     pub(crate) fn set_used(&self) {
         self.used.store(true, Ordering::Relaxed);
     }

@@ -13,8 +13,8 @@ use quorate_types::{
 };
 use std::time::{Duration, Instant};
 
-/// How long the client waits for a quorum of members to report the heights that they have executed.
-/// Without their answers, a list can lack the latest changes.
+/// How long the client waits for a quorum of members to report their heights. Without their
+/// answers, a list can lack the latest changes.
 const HEIGHT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the client waits before asking all gateways again. It retries if at least one gateway's
 /// state was too old.
@@ -26,8 +26,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 pub struct AccessSettings {
     /// The height of the last block that the gateway has executed.
     pub height: u64,
-    /// The version of the rules that the ledger follows. Clients, operators and settings can change
-    /// from version 3 on.
+    /// The version of the rules that the ledger follows. Changing clients, operators or settings
+    /// requires version 3 or later.
     pub rules: u32,
     /// Who may send transactions and read the ledger.
     pub registry: RegistryMode,
@@ -45,7 +45,7 @@ pub struct ClientKey {
     pub key: PublicKey,
     /// The client's name.
     pub name: String,
-    /// What happened to the key after its registration; `None` if nothing did.
+    /// The record of changes to the key since its registration, or `None` if there were none.
     pub record: Option<KeyRecord>,
 }
 
@@ -57,8 +57,8 @@ pub struct OperatorKey {
     pub key: PublicKey,
     /// The operator's name.
     pub name: String,
-    /// Identifies the person who owns `key`, by that person's first key. If a person approves with
-    /// several keys, only one approval counts.
+    /// The operator's first key, which identifies the person who owns `key`. If a person approves
+    /// with several keys, only one approval counts.
     pub person: PublicKey,
 }
 
@@ -76,12 +76,12 @@ impl Access<'_> {
     /// The settings of the ledger.
     ///
     /// # Errors
-    /// Those of [`Access::clients`].
+    /// Fails in the same cases as [`Access::clients`].
     pub async fn settings(&self) -> Result<AccessSettings, ClientError> {
         read_settings(&self.whole(|_| None).await?)
     }
 
-    /// Returns the client keys that either may send transactions or are frozen, in key order.
+    /// Returns all current client keys, including frozen ones, sorted by key.
     ///
     /// The list includes every change that was acknowledged before this call, on two conditions: a
     /// quorum of members answers within 2 seconds, and the gateway that sends the list is honest.
@@ -95,16 +95,16 @@ impl Access<'_> {
     /// The keys of the clients called `name`. Several clients can have the same name.
     ///
     /// # Errors
-    /// Those of [`Access::clients`].
+    /// Fails in the same cases as [`Access::clients`].
     pub async fn clients_named(&self, name: &str) -> Result<Vec<ClientKey>, ClientError> {
         client_keys(self.whole(|after| Some(List::Clients(page(after, name)))).await?)
     }
 
-    /// The former keys of clients called `name`: keys of removed clients, and keys that their
-    /// clients have replaced. An empty `name` matches all clients.
+    /// Returns the former keys of the clients called `name`. A former key is one that was replaced,
+    /// or whose client was removed. An empty `name` matches all clients.
     ///
     /// # Errors
-    /// Those of [`Access::clients`].
+    /// Fails in the same cases as [`Access::clients`].
     pub async fn former_clients(&self, name: &str) -> Result<Vec<ClientKey>, ClientError> {
         client_keys(self.whole(|after| Some(List::FormerClients(page(after, name)))).await?)
     }
@@ -112,7 +112,7 @@ impl Access<'_> {
     /// All keys of operators.
     ///
     /// # Errors
-    /// Those of [`Access::clients`].
+    /// Fails in the same cases as [`Access::clients`].
     pub async fn operators(&self) -> Result<Vec<OperatorKey>, ClientError> {
         let found = self.whole(|after| Some(List::Operators(page(after, "")))).await?;
         let operator = |wire: v1::AccessOperator| {
@@ -125,7 +125,7 @@ impl Access<'_> {
     /// members, see [`crate::Client::members`].
     ///
     /// # Errors
-    /// Those of [`Access::clients`].
+    /// Fails in the same cases as [`Access::clients`].
     pub async fn proposals(&self) -> Result<Vec<AccessProposal>, ClientError> {
         let found = self.whole(|after| Some(List::Proposals(page(after, "")))).await?;
         let proposal = |wire: v1::Proposal| {
@@ -233,8 +233,8 @@ async fn pages(
     }
 }
 
-/// Builds `list` from the genesis, for a ledger whose gateways know only the first two versions of
-/// the rules. On such a ledger, the clients and operators are those of the genesis.
+/// Builds `list` from the genesis. This is the fallback for gateways that support only versions 1
+/// and 2 of the rules. Under those rules, clients and operators never change.
 fn of_genesis(genesis: &Genesis, list: Option<List>) -> v1::Access {
     let timeouts = genesis.parameters.view_timeouts();
     let answer = v1::Access {

@@ -1,8 +1,8 @@
 use super::*;
 use std::io::{Error, ErrorKind};
 
-/// If a machine is off, a second attempt would fail like the first, and cost the caller one more
-/// second.
+/// The client must not retry if the gateway's machine is off. The retry would fail too, and would
+/// waste another second.
 #[test]
 fn a_request_is_repeated_only_if_its_connection_was_open() {
     let broke = |kind: ErrorKind| connection_broke(&tonic::Status::from_error(Box::new(Error::from(kind))));

@@ -16,8 +16,8 @@ fn a_client_does_not_wait_for_a_machine_that_is_off() {
     assert!(enough(&[NOW_MS], 2) && enough(&[NOW_MS], 1));
 }
 
-/// The median of a quorum's clocks corrects this machine's clock. With fewer answers, a liar could
-/// determine the median.
+/// The client corrects its clock using the median of the reported times. With fewer answers than a
+/// quorum, a lying gateway could control the median.
 #[test]
 fn a_client_whose_clock_may_be_wrong_waits_for_a_quorum() {
     let apart = NOW_MS + 300_000;

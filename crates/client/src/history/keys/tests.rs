@@ -12,7 +12,7 @@ struct Ledger {
     blocks: Vec<VerifiedBlock>,
     /// Whether the key is set, and when it expires.
     held: Option<Option<u64>>,
-    /// The transaction that chose the time of the expiry.
+    /// The transaction that set the key's expiry time.
     expires_by: u8,
     /// All writes so far: kind, height, index, and the first byte of the transaction's id.
     writes: Vec<(WriteKind, u64, Option<u32>, u8)>,

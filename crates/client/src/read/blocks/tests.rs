@@ -24,8 +24,8 @@ pub(crate) fn trust_root() -> TrustRoot {
     TrustRoot::from_genesis(genesis).expect("a legal genesis")
 }
 
-/// Makes blocks from height 1 on, each with one transaction and the signatures of three members.
-/// `blocks` has the operations of each transaction, with their outputs.
+/// Builds a chain that starts at height 1. Each block has one transaction and is signed by three
+/// members. `blocks` lists the operations and outputs of each transaction.
 fn ledger(trust: &TrustRoot, blocks: Vec<Vec<(Operation, OperationOutput)>>) -> Vec<v1::Block> {
     let mut parent = Digest::ZERO;
     let block = |(height, applied): (u64, Vec<(Operation, OperationOutput)>)| {
@@ -128,8 +128,8 @@ async fn a_missing_repeated_or_changed_block_is_refused() {
     }
 }
 
-/// If unproven blocks were kept, a block that one gateway invented would make the correct blocks of
-/// the next gateway look wrong.
+/// A gateway may invent an unproven block. If the client kept that block, it would reject the next
+/// gateway's correct blocks.
 #[tokio::test]
 async fn unproven_blocks_are_dropped_with_the_gateway_that_sent_them() {
     let trust = trust_root();
@@ -164,7 +164,8 @@ async fn changes_are_those_that_took_effect() {
     assert_eq!((&appended.topic[..], appended.place, &appended.entry[..]), (&b"log"[..], 7, &b"entry"[..]));
 }
 
-/// The payload and output of another application may happen to look like those of `kv`.
+/// Another application's payload and output may happen to look like those of `kv`. The client must
+/// still ignore them.
 #[tokio::test]
 async fn transactions_of_other_applications_change_no_keys_and_topics() {
     let trust = trust_root();

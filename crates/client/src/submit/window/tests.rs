@@ -52,7 +52,7 @@ fn a_transaction_submitted_twice_stays_until_the_first_submission_ends() {
 }
 
 /// The ledger refuses numbers that are far above an unused one. The client must notice the gap
-/// before it sends the transaction, while it can still sign the operations again in a new session.
+/// before sending. Only an unsent transaction can safely be signed again in a new session.
 #[test]
 fn a_number_that_was_never_sent_blocks_its_session() {
     let window = SessionWindow::default();
