@@ -31,13 +31,13 @@ pub enum AccessError {
     /// The token expires more than [`AccessToken::LONGEST_MS`] from now.
     #[error("the access token is valid for longer than {} hours", AccessToken::LONGEST_MS / 3_600_000)]
     TooLong,
-    /// The signature is by another key, or for another ledger.
+    /// The token was signed with another key or for another ledger.
     #[error("the access token was not signed by its key for this ledger")]
     BadSignature,
 }
 
 impl AccessToken {
-    /// The domain tag.
+    /// The domain separation tag.
     pub const TAG: &'static str = "quorate/access/v1";
     /// The authentication scheme, which precedes the token in an `authorization` header.
     pub const SCHEME: &'static str = "Quorate";
@@ -76,7 +76,7 @@ impl AccessToken {
     /// The caller must check that the key may read the ledger.
     ///
     /// # Errors
-    /// The first check that fails.
+    /// Returns the error from the first check that fails.
     pub fn verify(&self, ledger: &LedgerId, now_ms: u64) -> Result<(), AccessError> {
         if self.until_ms <= now_ms {
             return Err(AccessError::Ended);

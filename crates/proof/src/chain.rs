@@ -69,8 +69,8 @@ pub enum Fault {
     /// The transaction at this position is for another ledger.
     #[error("transaction {0} is for another ledger")]
     TransactionOfAnotherLedger(usize),
-    /// The transaction at this position lacks a valid signature by its sender, or by the member
-    /// that it adds.
+    /// The transaction at this position lacks a valid signature. The sender must sign every
+    /// transaction. If the transaction adds a member, that member must sign too.
     #[error("transaction {0} has no valid signature by its sender, or by the member that it adds")]
     Signature(usize),
     /// The transaction was executed in an earlier block.
@@ -87,8 +87,8 @@ pub enum Fault {
     OtherCertified,
 }
 
-/// A block whose hashes, roots and signatures are valid. Whether it follows the block below it is
-/// not checked yet.
+/// A block whose hashes, roots and signatures are valid. Its link to the previous block has not
+/// been checked yet.
 #[derive(Clone, Debug)]
 pub struct CheckedContents {
     header: Header,
@@ -113,18 +113,18 @@ impl CheckedContents {
 }
 
 /// Checks each of `blocks` in isolation. The checks cover the ledger id, the members, the digest of
-/// the batch, both roots, and the signatures of clients and of joining members (M5 to M7, G5).
-/// Returns one result for each block, in order.
+/// the batch, the transaction and result roots, and the signatures of clients and of joining
+/// members (M5 to M7, G5). Returns one result for each block, in order.
 ///
-/// All signatures are verified in one call. In a batch of hundreds, verifying a signature takes
-/// less than half as long as verifying it alone.
+/// All signatures are verified in one call. With hundreds of signatures, batch verification is more
+/// than twice as fast as verifying them one by one.
 pub fn check_contents(
     trust: &TrustRoot,
     blocks: &[(&Block, &[TransactionResult])],
 ) -> Vec<Result<CheckedContents, ChainError>> {
     let mut claims = Vec::new();
-    // A claim is a signature to verify. For each claim, `places` holds the position of the claim's
-    // transaction in its block.
+    // A claim is a signature to verify. `places[i]` says which transaction `claims[i]` came from,
+    // as an index into the block.
     let mut places = Vec::new();
     let checked: Vec<_> = blocks
         .iter()
@@ -193,7 +193,7 @@ fn contents_fault(
 /// neither the header itself nor any signature.
 ///
 /// # Errors
-/// The first part that does not match the header.
+/// Returns the first mismatch between the header and the block's contents.
 pub fn match_header(block: &Block, results: &[TransactionResult]) -> Result<(), Fault> {
     let batch = block.batch.clone().map(HashedBatch::new);
     mismatch(&block.header, batch.as_ref(), results).map_or(Ok(()), Err)
@@ -222,8 +222,8 @@ fn mismatch(header: &Header, batch: Option<&HashedBatch>, results: &[Transaction
     (header.results_root != merkle_root(leaves)).then_some(Fault::ResultsRoot)
 }
 
-/// A certificate with enough valid signatures (M8). It has not yet been compared with the chain's
-/// block at that height.
+/// A certificate with enough valid signatures (M8). It has not yet been compared with the block in
+/// the chain.
 #[derive(Clone, Debug)]
 pub struct CheckedCertificate {
     epoch: Epoch,
@@ -273,11 +273,11 @@ pub struct Totals {
     pub fewest: usize,
 }
 
-/// A chain of checked blocks, from the genesis or from a later certified block.
+/// A chain of checked blocks that starts at the genesis or at a later certified block.
 ///
-/// Its memory grows by 32 bytes for each block. It also keeps the id of each executed transaction
-/// until the transaction expires, to detect a second execution. C1 forbids executing a transaction
-/// twice, or after it has expired.
+/// The chain's memory use grows by 32 bytes for each block. It also keeps the id of each executed
+/// transaction until the transaction expires, to detect a second execution. C1 forbids executing a
+/// transaction twice, or after it has expired.
 #[derive(Clone, Debug)]
 pub struct Chain {
     time: LedgerTime,
@@ -296,7 +296,7 @@ pub struct Chain {
 }
 
 impl Chain {
-    /// A chain with only block 0, whose header follows from the genesis.
+    /// Creates a chain that contains only block 0. `genesis` is that block's header.
     pub fn new(genesis: &Header) -> Self {
         Self::after(genesis)
     }
@@ -365,8 +365,7 @@ impl Chain {
         self.hashes.get(usize::try_from(height.get().checked_sub(self.hashes_from.get())?).ok()?).copied()
     }
 
-    /// The height up to which every block is proven, by its own certificate or by that of a later
-    /// block.
+    /// The height of the last certified block. Its certificate also proves all earlier blocks.
     pub fn certified(&self) -> Seq {
         self.certified
     }
@@ -392,8 +391,9 @@ impl Chain {
     /// Appends the next block.
     ///
     /// # Errors
-    /// If the block does not follow from the last one, executes a transaction again or too late, or
-    /// does not match a certificate that [`Chain::certify`] received earlier for the same height.
+    /// If `block` does not follow the last block, or executes a duplicate or expired transaction.
+    /// Also fails if `block` contradicts a certificate that was passed to [`Chain::certify`]
+    /// earlier.
     pub fn link(&mut self, block: &CheckedContents) -> Result<(), ChainError> {
         let header = &block.header;
         let fault = |fault| ChainError { height: header.height, fault };
@@ -437,11 +437,12 @@ impl Chain {
         self.certify_with(certificate, None)
     }
 
-    /// Like [`Chain::certify`]. `taken` is the hash at the certificate's height, if
-    /// [`Chain::take_old_hashes`] has returned that hash.
+    /// Like [`Chain::certify`], but also works after [`Chain::take_old_hashes`] has removed the
+    /// certified block's hash. In that case, pass the removed hash as `taken`.
     ///
     /// # Errors
-    /// As [`Chain::certify`]. Also if `taken` is needed and missing.
+    /// Fails in the same cases as [`Chain::certify`]. Also fails if the block's hash was removed
+    /// and `taken` is `None`.
     pub fn certify_with(
         &mut self,
         certificate: CheckedCertificate,

@@ -1,5 +1,5 @@
-//! Proofs of expiry (C3). Such a proof shows that a transaction's number is still unused at a block
-//! later than the transaction's `valid_until`.
+//! Proofs of expiry (C3). Such a proof shows that a transaction's number was still unused after its
+//! `valid_until` had passed.
 
 use crate::receipt::{ReceiptError, check_ledger, following, is_signed};
 use crate::state::{ProvenState, StateError};
@@ -16,9 +16,10 @@ use quorate_types::{
 pub struct Expiry {
     /// The transaction.
     pub transaction: SignedTransaction,
-    /// Proves the sender's session leaf, or its absence, as of a block later than `valid_until`.
+    /// The sender's session leaf with its proof, or a proof that the leaf is absent. The state
+    /// comes from a block whose time is after `valid_until`.
     pub state: ProvenState,
-    /// The handovers from the first epoch to that of the block (G4).
+    /// The handovers from the first epoch to the block's epoch (G4).
     pub handovers: Vec<Handover>,
 }
 
@@ -28,10 +29,11 @@ pub enum ExpiryError {
     /// The state is not proven.
     #[error("{0}")]
     State(#[from] StateError),
-    /// The block is not later than `valid_until`.
+    /// The block's time is not after `valid_until`, so the transaction had not expired yet.
     #[error("at the time of the proof's block, the transaction was still valid")]
     StillValid,
-    /// The block is so late that the session may have been evicted.
+    /// The block is too long after `valid_until`. By then, the ledger may have evicted the session
+    /// and forgotten which numbers were used.
     #[error(
         "the proof's block is too late: the ledger may have removed the session, and with it the record that \
          the transaction was executed"
@@ -110,7 +112,7 @@ impl Expiry {
     /// Verifies the proof against the genesis.
     ///
     /// # Errors
-    /// The first check that fails.
+    /// Returns the error from the first check that fails.
     pub fn verify(&self, trust: &TrustRoot) -> Result<VerifiedExpiry, ExpiryError> {
         let followed = following(trust, &self.handovers)?;
         let trust = followed.as_ref().unwrap_or(trust);
@@ -126,7 +128,7 @@ impl Expiry {
     /// share a certificate.
     ///
     /// # Errors
-    /// The first check that fails.
+    /// Returns the error from the first check that fails.
     pub fn verify_without_certificate(&self, trust: &TrustRoot) -> Result<(), ExpiryError> {
         let transaction = &self.transaction.transaction;
         check_ledger(trust, &transaction.ledger)?;

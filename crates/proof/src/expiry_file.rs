@@ -17,14 +17,14 @@ struct File {
     /// The leaf of the sender's session; null if the session does not exist.
     session: Option<String>,
     session_path: Vec<String>,
-    /// The leaf at which the path ends; null if it ends in an empty subtree.
+    /// The leaf at which the path ends; null if the path ends in an empty subtree.
     path_end: Option<PathEndFile>,
     #[serde(flatten)]
     proof: BlockProofFile,
 }
 
 impl Expiry {
-    /// The schema that the file names.
+    /// The value of the file's `schema` field.
     pub const SCHEMA: &'static str = "quorate.expiry.v1";
 
     /// Writes the proof as a file that `quorate receipt verify` checks.

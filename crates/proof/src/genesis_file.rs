@@ -210,7 +210,7 @@ pub fn time_text(time: LedgerTime) -> String {
     parsed.map_or_else(|| format!("{} ms", time.0), |time| format!("{time:.3}"))
 }
 
-/// Reads a genesis file. This does not check the rules of a genesis;
+/// Reads a genesis file. This function does not validate the genesis;
 /// [`TrustRoot::from_genesis`](crate::TrustRoot::from_genesis) does.
 ///
 /// # Errors

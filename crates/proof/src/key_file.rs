@@ -52,7 +52,8 @@ impl KeyRights {
     /// operators change it.
     ///
     /// # Errors
-    /// If the number of leaves is wrong, or a leaf is malformed. No quorum signs such a state.
+    /// If the number of leaves is wrong, or a leaf is malformed. Neither happens with a state that
+    /// a quorum has signed.
     pub fn read(key: PublicKey, state: &ProvenState, genesis: RegistryMode) -> Result<Self, ReceiptError> {
         let values: Vec<Option<&[u8]>> = state.leaves.iter().map(|leaf| leaf.value.as_deref()).collect();
         let [client, operator, record, operator_record, registry] = values[..] else {
@@ -109,7 +110,7 @@ pub struct KeyProof {
     pub key: PublicKey,
     /// The proven state at the block, with the leaves of [`KeyRights::leaves_of`].
     pub state: ProvenState,
-    /// The handovers from the first epoch to that of the block (G4).
+    /// The handovers from the first epoch to the block's epoch (G4).
     pub handovers: Vec<Handover>,
 }
 
@@ -144,14 +145,14 @@ impl LeafFile {
 }
 
 impl KeyProof {
-    /// The schema that the file names.
+    /// The value of the file's `schema` field.
     pub const SCHEMA: &'static str = "quorate.rights.v1";
 
     /// Verifies the proof against the genesis. Returns what the key may do, and the members that
     /// signed the block.
     ///
     /// # Errors
-    /// The first check that fails.
+    /// Returns the error from the first check that fails.
     pub fn verify(&self, trust: &TrustRoot) -> Result<(KeyRights, Vec<ReplicaId>), StateError> {
         let followed = following(trust, &self.handovers)?;
         let trust = followed.as_ref().unwrap_or(trust);

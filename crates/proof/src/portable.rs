@@ -1,5 +1,5 @@
-//! What all proof files have in common: their trailing fields, and the rule that each proof has
-//! exactly one valid representation.
+//! Code shared by all proof files. It defines their trailing fields, and ensures that each proof
+//! has exactly one valid representation.
 //!
 //! After reading a file, [`from_text`] serializes the proof again, and refuses the file if the two
 //! texts differ. Only white space and the order of fields may differ, since editors and JSON tools
@@ -17,7 +17,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The maximum length of a path in the state tree, since a key's hash has 256 bits.
+/// The maximum length of a path in the state tree. A path has at most one step for each bit of the
+/// key's hash.
 const MAX_STATE_PATH: usize = 256;
 
 /// The fields that end every proof file. They link the block's header to the signatures of a
@@ -176,8 +177,8 @@ impl CertificateFile {
         }
     }
 
-    /// Reads the certificate for `header`. The file does not repeat the header's epoch, height and
-    /// hash.
+    /// Reads the certificate for `header`. The file's certificate omits the epoch, height and hash,
+    /// so they come from `header`.
     fn read(&self, header: &Header) -> Result<BlockCertificate, ReceiptError> {
         let kind = match self.kind.as_str() {
             "attest" => CertificateKind::Attest,
@@ -205,8 +206,8 @@ pub(crate) struct PathEndFile {
     value_hash: String,
 }
 
-/// Converts the state tree path `path` to its file form: the sibling hashes from the root down, and
-/// the terminal leaf, if any.
+/// Converts `path` to its file form. Returns the sibling hashes from the root down, and the
+/// terminal leaf, if any.
 pub(crate) fn path_to_file(path: &SparsePath) -> (Vec<String>, Option<PathEndFile>) {
     let end = match &path.terminal {
         Terminal::Empty => None,
@@ -261,8 +262,8 @@ pub(crate) fn from_text<File: DeserializeOwned, T>(
             "the proof is inside a JSON string; save only the text of the string, for example with jq -r",
         ));
     }
-    // Parsing into `File` refuses a file that repeats a field. `Value` would keep the last of the
-    // repeated fields.
+    // Parse into `File` first, to reject duplicate fields. `Value` would silently keep the last
+    // duplicate.
     let file = serde_json::from_str(text).map_err(|error| malformed(&error.to_string()))?;
     let found = read(&file)?;
     let written = write(&found);

@@ -1,13 +1,13 @@
-//! The read index (X1): a height at which the state contains every write that was acknowledged
-//! before a read began.
+//! Computes the read index (X1). The state at that height contains every write acknowledged before
+//! the read began.
 
 use crate::trust::TrustRoot;
 use quorate_crypto::{Claim, Ed25519Verifier, Rule, Verifier};
 use quorate_types::{Epoch, LedgerId, ReplicaId, Seq, Signature, layout::Writer};
 use std::collections::BTreeMap;
 
-/// Random bytes, new for each read. If the signature of a [`ReadMark`] covers them, the member made
-/// the mark after the read began.
+/// Random bytes that the client generates for each read. A [`ReadMark`]'s signature covers the
+/// nonce, which proves that the member signed after the read began.
 pub type Nonce = [u8; 32];
 
 /// A member's signed statement that it has executed every block up to a height. A correct member
@@ -25,7 +25,7 @@ pub struct ReadMark {
 }
 
 impl ReadMark {
-    /// The domain tag.
+    /// The domain separation tag.
     pub const TAG: &'static str = "quorate/read-mark/v1";
 
     /// The bytes that the member signs: tag ‖ ledger ‖ epoch ‖ nonce ‖ executed.
@@ -46,7 +46,8 @@ impl ReadMark {
     }
 }
 
-/// Collects the marks for one nonce until a quorum of one epoch has answered.
+/// Collects the read marks for one nonce until a quorum has answered. All marks must come from the
+/// same epoch.
 #[derive(Clone, Debug)]
 pub struct ReadIndex {
     nonce: Nonce,
@@ -84,8 +85,8 @@ impl ReadIndex {
     /// one, contains every write that was acknowledged before the nonce was generated.
     ///
     /// Any quorum is enough, so this function picks the quorum of members with the lowest marks.
-    /// The index is the highest of their marks. A lying member that claims too great a height can
-    /// raise the index only until enough other members have answered.
+    /// The index is the highest of their marks. A lying member can inflate the index, but only
+    /// until a quorum of other members has answered.
     pub fn height(&self, trust: &TrustRoot) -> Option<Seq> {
         let members = trust.members();
         let mut marks: Vec<Seq> = self.marks.values().copied().collect();

@@ -14,21 +14,22 @@ use quorate_types::{
 pub struct Receipt {
     /// The transaction.
     pub transaction: SignedTransaction,
-    /// The path of the leaf `id ‖ signature` under the header's transaction root.
+    /// The Merkle path that links the leaf `id ‖ signature` to the header's transaction root.
     pub transaction_path: MerklePath,
     /// The result of the transaction.
     pub result: TransactionResult,
-    /// The path of the result's leaf under the header's result root.
+    /// The Merkle path that links the result to the header's result root.
     pub result_path: MerklePath,
     /// The header of the transaction's block.
     pub header: Header,
     /// The headers of the blocks after `header`, up to the header that the certificate proves.
     /// Empty if the certificate is for `header` itself (M8).
     pub links: Vec<Header>,
-    /// The handovers from the first epoch to that of the block, for a reader that has only the
-    /// genesis (G4).
+    /// The handovers from the first epoch to the block's epoch. They let a verifier derive that
+    /// epoch's members from the genesis (G4).
     pub handovers: Vec<Handover>,
-    /// The signatures of a quorum on the hash of the last header: ATTESTs or CHECKPOINTs.
+    /// A quorum's ATTEST or CHECKPOINT signatures. They cover the last header in `links`, or
+    /// `header` if `links` is empty.
     pub certificate: BlockCertificate,
 }
 
@@ -141,7 +142,8 @@ pub struct VerifiedReceipt {
     pub time: LedgerTime,
     /// The result: committed or failed, never void.
     pub result: TransactionResult,
-    /// The members whose signatures are in the certificate, which is for this block or a later one.
+    /// The members that signed the certificate. The certificate is for the transaction's block or a
+    /// later one.
     pub signers: Vec<ReplicaId>,
 }
 
@@ -149,7 +151,7 @@ impl Receipt {
     /// Verifies the receipt against the genesis.
     ///
     /// # Errors
-    /// The first check that fails.
+    /// Returns the error from the first check that fails.
     pub fn verify(&self, trust: &TrustRoot) -> Result<VerifiedReceipt, ReceiptError> {
         let followed = following(trust, &self.handovers)?;
         let trust = followed.as_ref().unwrap_or(trust);
@@ -166,7 +168,7 @@ impl Receipt {
     /// transaction equals `sent`, the sender's signature is not checked.
     ///
     /// # Errors
-    /// The first check that fails.
+    /// Returns the error from the first check that fails.
     pub fn verify_without_certificate(
         &self,
         trust: &TrustRoot,

@@ -8,7 +8,8 @@ use quorate_crypto::MerklePath;
 use quorate_types::{Digest, TransactionResult};
 use serde::{Deserialize, Serialize};
 
-/// The maximum length of a Merkle path in a block, since a block has fewer than 2^32 transactions.
+/// The maximum length of a Merkle path in a block. A block has fewer than 2^32 transactions, so 32
+/// levels are enough.
 const MAX_MERKLE_PATH: usize = 32;
 
 #[derive(Serialize, Deserialize)]
@@ -25,7 +26,7 @@ struct File {
 }
 
 impl Receipt {
-    /// The schema that the file names.
+    /// The value of the file's `schema` field.
     pub const SCHEMA: &'static str = "quorate.receipt.v1";
 
     /// Writes the receipt as a file that `quorate receipt verify` checks.

@@ -5,7 +5,7 @@ use crate::trust::TrustRoot;
 use quorate_crypto::SparsePath;
 use quorate_types::{BlockCertificate, Header};
 
-/// The value of a key under a state root, or its absence.
+/// A key's value or absence, with a Merkle proof against the state root.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProvenLeaf {
     /// The value in the application's encoding; `None` if the key is absent.
@@ -22,7 +22,8 @@ pub struct ProvenState {
     /// The headers of the blocks after `header`, up to the header that the certificate proves.
     /// Empty if the certificate is for `header` itself (M8).
     pub links: Vec<Header>,
-    /// The signatures of a quorum on the hash of the last header: ATTESTs or CHECKPOINTs.
+    /// A quorum's ATTEST or CHECKPOINT signatures. They cover the last header in `links`, or
+    /// `header` if `links` is empty.
     pub certificate: BlockCertificate,
     /// One leaf for each requested key, in the order of the request.
     pub leaves: Vec<ProvenLeaf>,
@@ -42,8 +43,8 @@ pub enum StateError {
         /// The number of keys in the answer.
         found: usize,
     },
-    /// The state root does not prove the value that the answer gives for a key. The number is the
-    /// key's zero-based position in the request.
+    /// A key's value does not match the state root. The field is the key's zero-based position in
+    /// the request.
     #[error("key {0} of the request has another value under the state root")]
     OtherValue(usize),
 }
@@ -54,7 +55,7 @@ impl ProvenState {
     /// share a certificate.
     ///
     /// # Errors
-    /// The first check that fails.
+    /// Returns the error from the first check that fails.
     pub fn verify_without_certificate(&self, trust: &TrustRoot, keys: &[Vec<u8>]) -> Result<(), StateError> {
         check_header(trust, &self.header, &self.links, &self.certificate)?;
         if self.leaves.len() != keys.len() {
@@ -73,7 +74,7 @@ impl ProvenState {
     /// signatures.
     ///
     /// # Errors
-    /// The first check that fails.
+    /// Returns the error from the first check that fails.
     pub fn verify(&self, trust: &TrustRoot, keys: &[Vec<u8>]) -> Result<(), StateError> {
         self.verify_without_certificate(trust, keys)?;
         trust.check_certificate(&self.certificate).map_err(ReceiptError::Certificate)?;

@@ -17,7 +17,7 @@ pub struct StateProof {
     pub key: Vec<u8>,
     /// The proven state at the block. Its only leaf is the one for `key`.
     pub state: ProvenState,
-    /// The handovers from the first epoch to that of the block (G4).
+    /// The handovers from the first epoch to the block's epoch (G4).
     pub handovers: Vec<Handover>,
 }
 
@@ -28,14 +28,14 @@ struct File {
     /// The leaf; null if the key was absent.
     value: Option<String>,
     path: Vec<String>,
-    /// The leaf at which the path ends; null if it ends in an empty subtree.
+    /// The leaf at which the path ends; null if the path ends in an empty subtree.
     path_end: Option<PathEndFile>,
     #[serde(flatten)]
     proof: BlockProofFile,
 }
 
 impl StateProof {
-    /// The schema that the file names.
+    /// The value of the file's `schema` field.
     pub const SCHEMA: &'static str = "quorate.state.v1";
 
     /// The value of the key, in the application's encoding; `None` if the key was absent.
@@ -46,7 +46,7 @@ impl StateProof {
     /// Verifies the proof against the genesis, and returns the members that signed the block.
     ///
     /// # Errors
-    /// The first check that fails.
+    /// Returns the error from the first check that fails.
     pub fn verify(&self, trust: &TrustRoot) -> Result<Vec<ReplicaId>, StateError> {
         let followed = following(trust, &self.handovers)?;
         let trust = followed.as_ref().unwrap_or(trust);

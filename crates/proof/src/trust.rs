@@ -1,5 +1,5 @@
-//! The trust root: a checked genesis, and the members of the later epochs that handovers have
-//! proven.
+//! The trust root, which holds a validated genesis and the members of later epochs. A handover
+//! proves each change of members.
 
 use quorate_crypto::{
     Claim, Ed25519Verifier, KeyError, Rule, Verifier, check_public_key, genesis_ledger_id, header_hash,
@@ -21,7 +21,7 @@ pub struct TrustRoot {
     /// Shared between clones, because a genesis that lists many clients is large.
     genesis: Arc<Named>,
     ledger: LedgerId,
-    /// The members of each epoch, from the first on, without a gap.
+    /// The members of each known epoch, indexed by epoch number.
     sets: Vec<KnownMembers>,
 }
 
@@ -29,8 +29,8 @@ pub struct TrustRoot {
 #[derive(Debug)]
 struct Named {
     genesis: Genesis,
-    /// Maps each client's key to the client's position in the genesis. This index is made when it
-    /// is first needed.
+    /// Maps each client's key to the client's position in the genesis. The index is built on first
+    /// use.
     places: OnceLock<BTreeMap<PublicKey, usize>>,
 }
 
@@ -146,10 +146,10 @@ fn owners(genesis: &Genesis, key: &PublicKey) -> String {
 }
 
 impl TrustRoot {
-    /// Checks the rules of a genesis, and every key in it (G5).
+    /// Creates a trust root after validating `genesis` and every key in it (G5).
     ///
     /// # Errors
-    /// The first check that fails.
+    /// Returns the error from the first check that fails.
     pub fn from_genesis(genesis: Genesis) -> Result<Self, TrustError> {
         genesis.check().map_err(|error| match error {
             GenesisError::DuplicateKey(twice) => {
@@ -218,8 +218,8 @@ impl TrustRoot {
         &self.sets.last().expect("the members of the genesis must be known").members
     }
 
-    /// The members of the last known epoch, with the addresses that were proposed for them.
-    /// Addresses are hints, and no signature covers them.
+    /// The members of the last known epoch, with their proposed addresses. Addresses are hints, and
+    /// no signature covers them.
     pub fn seats(&self) -> &MemberSet {
         &self.sets.last().expect("the members of the genesis must be known").seats
     }
@@ -257,9 +257,9 @@ impl TrustRoot {
     }
 
     /// Whether `header` names the members that decide the next block, as M7 requires. The last
-    /// header of an epoch names the members of the next epoch. As long as the next epoch's members
-    /// are unknown, the header of a checkpoint may name any members, since that checkpoint could
-    /// end the epoch.
+    /// header of an epoch names the members of the next epoch. Any checkpoint could end the last
+    /// known epoch, and the next members are not known yet. A checkpoint header in that epoch may
+    /// therefore name any members.
     pub fn names_members(&self, header: &Header) -> bool {
         let Some(own) = self.known(header.epoch).filter(|_| self.belongs(header.height, header.epoch)) else {
             return false;

@@ -21,9 +21,9 @@ pub enum TrustFileError {
 }
 
 impl TrustRoot {
-    /// Reads a genesis file, and checks its rules. The ledger id is the hash of the genesis. If
-    /// somebody else sent you the file, ask them for the ledger id, and compare it with the result
-    /// of `TrustRoot::ledger`.
+    /// Reads and validates a genesis file. The ledger id is the hash of the genesis. If somebody
+    /// else sent you the file, ask them for the ledger id, and compare it with the result of
+    /// `TrustRoot::ledger`.
     ///
     /// # Errors
     /// If the file cannot be read, is malformed, or its genesis breaks a rule.

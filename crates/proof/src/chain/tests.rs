@@ -333,7 +333,8 @@ fn g5_a_new_member_must_sign_with_both_of_its_keys() {
     assert_eq!(refused, Fault::Signature(1));
 }
 
-/// The transaction is valid until 900.
+/// The transaction is valid until time 900. The chain refuses it as a duplicate at 900, and as
+/// expired at 901.
 #[test]
 fn c1_a_chain_forgets_an_expired_transaction_but_still_refuses_it() {
     let trust = trust();

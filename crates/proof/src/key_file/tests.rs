@@ -6,7 +6,8 @@ use quorate_types::TransactionResult;
 
 const KEY: PublicKey = PublicKey([9; 32]);
 
-/// What [`KEY`] may do, proven from a state that has only one leaf: `key` with `value`.
+/// Builds a proof of the rights of [`KEY`]. The state has a single leaf, which maps `key` to
+/// `value`.
 fn proof(trust: &TrustRoot, key: &StateKey<'_>, value: &[u8]) -> KeyProof {
     let key = key.to_bytes();
     let (key_hash, value_hash) = (key_hash(&key), sha256(value));

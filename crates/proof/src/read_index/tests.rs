@@ -22,8 +22,8 @@ fn x1_the_index_is_the_highest_mark_of_a_quorum() {
     assert_eq!(index.height(&trust), Some(Seq::new(9)));
 }
 
-/// A member that claims too great a height must not raise the index after a quorum of others has
-/// answered.
+/// One member lies about its height. The lie must stop affecting the index once a quorum of other
+/// members has answered.
 #[test]
 fn x1_the_quorum_with_the_lowest_marks_counts() {
     let trust = trust();

@@ -156,8 +156,8 @@ fn a_receipt_reads_as_editors_and_json_tools_save_it() {
     }
 }
 
-/// A program that reads the file without this library could mistake an added field for a part of
-/// the proof.
+/// The parser must refuse extra fields. Another program that reads the file could mistake them for
+/// proven data.
 #[test]
 fn a_field_that_no_signature_covers_is_refused() {
     let text = receipt(&trust()).to_json();

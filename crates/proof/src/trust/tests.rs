@@ -15,8 +15,8 @@ fn newcomer(epoch: u64) -> Ed25519Signer {
     Ed25519Signer::from_seed(&[100 + u8::try_from(epoch).expect("few"); 32])
 }
 
-/// The vote keys of the members of an epoch. Each new epoch replaces one more member of the
-/// genesis.
+/// The vote keys of the members in `epoch`. In each new epoch, a newcomer replaces one more genesis
+/// member.
 fn keys(epoch: u64) -> Vec<Ed25519Signer> {
     let key = |place: u64| {
         if place < epoch { newcomer(place + 1) } else { member(u16::try_from(place).expect("few")) }
@@ -104,8 +104,8 @@ fn g4_members_are_followed_from_the_genesis_epoch_by_epoch() {
     assert_eq!(gap, Err(HandoverError::Gap { found: 1, known: 0 }));
 }
 
-/// A client may learn of the next epoch while it collects marks. Then the marks that it already has
-/// no longer count.
+/// A client may learn of the next epoch while it collects marks. The client must then discard the
+/// marks from the old epoch.
 #[test]
 fn x1_marks_of_two_epochs_make_no_quorum() {
     let mut trust = trust();
@@ -220,7 +220,7 @@ fn g4_a_receipt_of_a_later_epoch_holds_the_handovers_to_it() {
     }
     let silent = Receipt { handovers: Vec::new(), ..good.clone() };
     assert_eq!(silent.verify(&trust).unwrap_err(), ReceiptError::UnknownEpoch(2));
-    // A reader that has already followed the handovers does not need them in the receipt.
+    // A verifier that already knows the handovers does not need them in the receipt.
     let mut followed = trust.clone();
     good.handovers.iter().for_each(|handover| assert_eq!(followed.follow(handover), Ok(true)));
     assert!(silent.verify(&followed).is_ok());
@@ -232,7 +232,7 @@ fn g4_members_cannot_certify_blocks_outside_their_epoch() {
     let mut trust = genesis.clone();
     trust.follow(&handover(&genesis, 0)).expect("good");
     // First, members of epoch 0 certify a block after the end of their epoch. Then, members of
-    // epoch 1 certify a block before the beginning of theirs.
+    // epoch 1 certify a block before epoch 1 begins.
     let late = receipt(&genesis, last(&genesis, 0).next(), 0);
     assert!(late.verify(&genesis).is_ok(), "without the handover, the genesis members look current");
     assert_eq!(late.verify(&trust).unwrap_err(), ReceiptError::OtherMembers);

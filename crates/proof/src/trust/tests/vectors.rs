@@ -36,7 +36,7 @@ fn good(trust: &TrustRoot) -> Vec<(&'static str, Receipt)> {
 }
 
 /// Invalid receipts, each of which breaks one rule. Their signatures are valid unless the rule is
-/// about signatures, so a verifier refuses each receipt only if it checks the broken rule.
+/// about signatures. A verifier that skips a rule therefore accepts the corresponding receipt.
 fn bad(trust: &TrustRoot) -> Vec<(&'static str, Receipt)> {
     let good = receipt_with(trust, TransactionResult::Committed { output: vec![1] });
     let later = receipt(trust, last(trust, 1).next(), 2);
@@ -110,8 +110,8 @@ fn changes(holds: &dyn Fn(&str) -> bool, (kind, place): (&str, usize), text: &st
     found
 }
 
-/// Checks that `holds` accepts the valid files and refuses the invalid ones. `holds` must also
-/// refuse every valid file after one line was changed or removed. Then compares all files with
+/// Checks that `holds` accepts the valid files and refuses the invalid ones. Changing or removing a
+/// line of a valid file must make `holds` refuse it. Finally, this function compares all files with
 /// `docs/vectors`. In `texts`, the valid files come first.
 fn keep(
     (file, kind, kinds): (&str, &str, &str),
