@@ -1,4 +1,4 @@
-//! The `quorate` command with the example applications in it.
+//! The `quorate` command with the example applications built in.
 
 use quorate_examples::{Poker, Seats, Tokens};
 use std::sync::Arc;

@@ -1,16 +1,17 @@
-//! A hand of poker without a dealer. Each player commits to a secret and later reveals it, and all
-//! secrets together shuffle the deck. No player can know or choose the cards as long as one secret
-//! is random and stays hidden until the table is closed.
+//! A hand of poker without a dealer. Each player commits to a secret and later reveals it. The
+//! combined secrets seed the shuffle. No player can predict or choose the cards if at least one
+//! secret is random. That secret must stay hidden until `deal` closes the table to new players.
 //!
-//! The game has two limits. All cards become visible at the same time, so there is no betting. And
-//! the last player to reveal a secret can compute the cards before the others. That player can then
-//! stay silent, but loses the hand.
+//! The game has two limitations. All cards become visible at the same time, so there is no betting.
+//! And the last player to reveal a secret can compute the cards before the others. That player can
+//! then stay silent, but loses the hand.
 
 use quorate::{Application, Execution, Namespace, PublicKey, TransactionContext};
 use quorate_crypto::sha256;
 use serde::{Deserialize, Serialize};
 
-/// The time after `deal` during which `settle` cannot end the hand, in milliseconds of ledger time.
+/// How long players have to reveal their secrets after `deal`, in milliseconds of ledger time. Only
+/// then can `settle` end the hand.
 const REVEAL_LIMIT_MS: u64 = 60_000;
 const PLAYER_LIMIT: usize = 8;
 
@@ -37,7 +38,8 @@ struct Player {
 #[derive(Default, Serialize, Deserialize)]
 struct Table {
     players: Vec<Player>,
-    /// After this ledger time `settle` can end the hand. `None` while players can still join.
+    /// The deadline for revealing secrets, in ledger time. `settle` can end the hand after this
+    /// deadline. `None` while players can still join.
     until: Option<u64>,
     winners: Vec<String>,
 }
@@ -83,8 +85,8 @@ impl Table {
         if self.until.is_some() || self.players.len() == PLAYER_LIMIT {
             return Err("the table is closed");
         }
-        // Each hash may appear only once. Otherwise a player could copy another player's hash, and
-        // later the secret, which would add nothing to the shuffle.
+        // Each hash may appear only once. Without this rule, a player could copy another player's
+        // hash and later reveal the same secret. The copy would add no randomness to the shuffle.
         if self.players.iter().any(|player| player.key == key || player.commitment == commitment) {
             return Err("this player or this hash is already at the table");
         }
@@ -170,8 +172,8 @@ impl Card {
     }
 }
 
-/// A Fisher-Yates shuffle with numbers from hashes of the seed. Each number has 64 bits, so the
-/// chances of two cards differ by less than one part in 2^58.
+/// Shuffles the deck with the Fisher-Yates algorithm, drawing random numbers from hashes of `seed`.
+/// Each number has 64 bits, so the modulo bias is below one part in 2^58.
 fn shuffled(seed: &[u8]) -> Vec<Card> {
     let mut deck: Vec<Card> =
         (0..4).flat_map(|suit| (2..=14).map(move |value| Card { value, suit })).collect();

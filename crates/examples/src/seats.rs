@@ -6,8 +6,8 @@ use quorate::{Application, Execution, Namespace, TransactionContext};
 /// How long a reservation lasts, in milliseconds of ledger time.
 const RESERVED_MS: u64 = 10 * 60_000;
 
-/// Payloads are text: `reserve SEAT` or `buy SEAT`. For each seat, the state has the customer's key
-/// in hex, followed by `sold` or by the time at which the reservation ends.
+/// Payloads are text: `reserve SEAT` or `buy SEAT`. A seat's state entry begins with the customer's
+/// key in hex. The rest is either `sold` or the reservation's end time.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Seats;
 

@@ -10,8 +10,8 @@ const ISSUER: &[u8] = b"issuer";
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tokens;
 
-/// The key under which the state has an owner's balance, as eight bytes, big-endian. An owner
-/// without an entry has the balance 0.
+/// Returns the state key for the balance of `owner`. The balance is stored as a big-endian `u64`. A
+/// missing entry means a balance of 0.
 pub fn balance_key(owner: &PublicKey) -> Vec<u8> {
     [b"balance/", &owner.0[..]].concat()
 }
@@ -70,7 +70,7 @@ fn pay(sender: &PublicKey, to: &str, amount: &str, state: &mut Namespace<'_>) ->
     let to = to.ok_or("the receiver is not a public key in hex")?;
     let left = balance(state, sender).checked_sub(amount).ok_or("the balance is too small")?;
     set_balance(state, sender, left);
-    // If the sender pays itself, `theirs` is computed from the balance that was just reduced.
+    // Read the receiver's balance after the debit, so that paying oneself creates no tokens.
     let theirs = balance(state, &to).checked_add(amount).ok_or("the balance would be too large")?;
     set_balance(state, &to, theirs);
     Ok(())

@@ -1,8 +1,8 @@
 //! Runs an application that panics. On every replica the transaction must fail, and the replica
 //! must go on.
 //!
-//! This file is both the test and a `quorate` program with that application. The test runs its own
-//! executable, with `AS_PROGRAM` in the environment, as that program.
+//! This file is both the test and a `quorate` program that includes the application. To start the
+//! program, the test runs its own executable with `AS_PROGRAM` set in the environment.
 
 use quorate::{Application, Execution, Namespace, TransactionContext};
 use serde_json::Value;
@@ -17,7 +17,7 @@ static ALLOCATOR: std::alloc::System = std::alloc::System;
 
 const AS_PROGRAM: &str = "CARELESS_IS_THE_PROGRAM";
 
-/// Counts the payloads that begin with the same byte. Panics if a payload is empty.
+/// Counts payloads, with a separate counter for each first byte. Panics if a payload is empty.
 struct Careless;
 
 impl Application for Careless {
@@ -64,8 +64,8 @@ fn until_all_vote(net: &Path) {
     }
 }
 
-/// Stops the replicas, and checks that their ledgers are equal. Also executes the blocks of one
-/// replica again, which must give the same headers.
+/// Stops the replicas, and checks that their ledgers are equal. Also replays one replica's blocks,
+/// and checks that the replay produces the same headers.
 fn check_ledgers(net: &Path) {
     succeed(net, &["testnet", "down"]);
     for other in ["node1", "node2", "node3"] {
@@ -101,8 +101,8 @@ fn a_panic_fails_one_transaction_on_every_replica() {
     assert!(log.contains("application_panicked"), "{log}");
 }
 
-/// An older version of Quorate, which did not catch panics, wrote this ledger. All replicas of the
-/// ledger crashed at the same transaction, and again after every start.
+/// The archived ledger comes from a version of Quorate that did not catch panics. All its replicas
+/// crashed on the same transaction, and crashed again on every restart.
 fn a_ledger_that_a_panic_stopped_starts_again() {
     let place = tempfile::tempdir().unwrap();
     let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/ledgers/format-1/panicked.tar.gz");

@@ -72,7 +72,7 @@ async fn balance(client: &Client, owner: &PublicKey) -> u64 {
     read.state.leaves[0].value.as_deref().map_or(0, |value| u64::from_be_bytes(value.try_into().unwrap()))
 }
 
-/// Of two payments of the whole balance at the same moment, only one takes effect.
+/// Two concurrent payments each spend the whole balance. Only one may take effect.
 #[tokio::test]
 async fn tokens_cannot_be_spent_twice() {
     let net = Net::new("tokens");

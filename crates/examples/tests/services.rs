@@ -1,5 +1,4 @@
-//! Runs the job queue and the audit log with a ledger, as the comments at the top of their files
-//! describe.
+//! Runs the job queue and audit log examples against a ledger, using their documented commands.
 
 use quorate::DevLedger;
 use std::path::Path;
@@ -37,8 +36,8 @@ impl Place {
 const JOBS: &str = env!("CARGO_BIN_EXE_jobs");
 const AUDIT: &str = env!("CARGO_BIN_EXE_audit");
 
-/// Writes a program for workers. It appends the text of each job to `done.txt`, then runs
-/// `last_line`.
+/// Writes the shell script that workers run. The script appends the text of each job to `done.txt`,
+/// then runs `last_line`.
 fn write_program(directory: &Path, name: &str, last_line: &str) -> String {
     use std::os::unix::fs::PermissionsExt;
     let path = directory.join(name);

@@ -1,4 +1,4 @@
-//! An audit log. Whoever has the genesis can check the proof of an entry, without a connection.
+//! An audit log. Anyone who has the genesis can verify an entry's proof offline.
 //!
 //! ```text
 //! audit add TEXT FILE      append an entry, and write its proof to FILE

@@ -13,7 +13,7 @@ use std::error::Error;
 use std::time::Duration;
 use tokio::process::Command;
 
-/// If a worker dies, other workers can take its job after at most this time.
+/// The lease duration. If a worker dies, its job becomes available again within this time.
 const LEASE: Duration = Duration::from_secs(10);
 
 #[tokio::main]
@@ -39,7 +39,8 @@ async fn work(client: &Client, program: &str) -> Result<(), Box<dyn Error>> {
         let candidate = client.candidate(job.key.clone(), LEASE, "a worker")?;
         let Taken::Held(held) = candidate.take().await? else { continue };
         let mut lease = candidate.keep(held);
-        // Another worker may have done the job after this worker read the list.
+        // Read the job again. Another worker may have finished it since this worker listed the
+        // jobs.
         if let Some(text) = client.kv().value(&job.key).await? {
             let text = String::from_utf8(text)?;
             let mut running = Command::new(program).arg(text).kill_on_drop(true).spawn()?;
