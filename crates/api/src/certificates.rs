@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// Parses `file`, which holds either PEM certificates or a single DER certificate.
 ///
 /// # Errors
-/// Says why there is no certificate, without naming the file.
+/// If `file` contains no certificate. The message gives the reason but not the file name.
 pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     // Every DER certificate begins with these bytes, and no text file does.
     if let [0x30, 0x81 | 0x82, ..] = file {
@@ -34,7 +34,7 @@ pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String>
 /// Reads the private key of a PEM file.
 ///
 /// # Errors
-/// Says why there is no private key, without naming the file.
+/// If `file` contains no usable private key. The message gives the reason but not the file name.
 pub fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
     let text = pem(file)?;
     PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| match error {
@@ -49,13 +49,13 @@ pub fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
 /// mark.
 fn pem(file: &[u8]) -> Result<String, String> {
     match text_file::from_bytes(file.to_vec()) {
-        // The comments beside the PEM blocks may have any encoding.
+        // Text outside the PEM blocks may have any encoding, so tolerate invalid UTF-8.
         Err(TextFileError::Encoding { .. }) => Ok(String::from_utf8_lossy(file).into_owned()),
         text => text.map_err(|error| error.to_string()),
     }
 }
 
-/// Lists the labels of the parts of a PEM file, such as `PRIVATE KEY`.
+/// Lists the labels of the PEM blocks in `text`, such as `PRIVATE KEY`.
 fn contents(text: &str) -> String {
     let label = |line: &str| Some(line.trim().strip_prefix("-----BEGIN ")?.strip_suffix("-----")?.to_owned());
     let mut labels: Vec<String> = text.lines().filter_map(label).collect();
@@ -66,7 +66,7 @@ fn contents(text: &str) -> String {
 /// Checks that a client or a server can use a certificate.
 ///
 /// # Errors
-/// Says why TLS libraries refuse the certificate.
+/// If TLS libraries would refuse `certificate`. The message gives the reason.
 pub fn usable(certificate: &CertificateDer<'_>) -> Result<(), String> {
     match ParsedCertificate::try_from(certificate) {
         Ok(_) => Ok(()),
@@ -79,19 +79,21 @@ pub fn usable(certificate: &CertificateDer<'_>) -> Result<(), String> {
     }
 }
 
-/// Checks a PEM file that has the certificate and the private key of a client. Returns the text of
-/// the file.
+/// Checks that the PEM data in `file` contains a client certificate and a private key. Returns
+/// `file` as text.
 ///
 /// # Errors
-/// Says why servers refuse the certificate or the key, without naming the file.
+/// If the certificate or the key is missing or unusable. The message gives the reason but not the
+/// file name.
 pub fn identity(file: &[u8]) -> Result<String, String> {
     usable(&certificates(file)?[0])?;
     private_key(file)?;
     pem(file)
 }
 
-/// Returns why clients that connect to `host` would refuse the first certificate in `chain`, no
-/// matter which authorities they trust. Does not check whether the certificate has expired.
+/// Checks the first certificate in `chain` as a client connecting to `host` would. Returns the
+/// reason if the client would refuse the certificate. Ignores an unknown issuer and an expired
+/// certificate.
 pub fn refusal(chain: &[CertificateDer<'_>], host: Option<&str>, now: UnixTime) -> Option<String> {
     use CertificateError::{Expired, ExpiredContext, UnknownIssuer};
     let own = chain.first()?;
@@ -119,7 +121,7 @@ pub fn refusal(chain: &[CertificateDer<'_>], host: Option<&str>, now: UnixTime) 
     rustls::client::verify_server_name(&parsed, &host).err().map(|error| reason(&error))
 }
 
-/// What is wrong with a certificate, in words.
+/// Turns a certificate error into a readable message.
 fn reason(error: &Error) -> String {
     let text = error.to_string();
     if text.contains("CaUsedAsEndEntity") {
@@ -128,8 +130,8 @@ fn reason(error: &Error) -> String {
     text.strip_prefix("invalid peer certificate: ").unwrap_or(&text).to_owned()
 }
 
-/// Accepts one known certificate for every host, even if it has expired. Accepts any other
-/// certificate only if a trusted authority issued it for the host.
+/// A certificate verifier with one pinned certificate, `known`. It accepts `known` for every host,
+/// even after expiry. Any other certificate must come from a trusted authority and match the host.
 #[derive(Debug)]
 pub(crate) struct KnownOrTrusted {
     known: CertificateDer<'static>,
@@ -141,7 +143,7 @@ impl KnownOrTrusted {
     pub(crate) fn new(known: CertificateDer<'static>, roots: RootCertStore) -> Self {
         let provider = Arc::new(ring::default_provider());
         let algorithms = provider.signature_verification_algorithms;
-        // Without a usable authority, `build` fails, and only the known certificate is accepted.
+        // `build` fails if `roots` has no usable authority. The verifier then accepts only `known`.
         let others = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().ok();
         Self { known, others, algorithms }
     }

@@ -24,7 +24,7 @@ fn digest(bytes: &[u8], what: &'static str) -> Result<Digest, Malformed> {
     array(bytes, what).map(Digest)
 }
 
-/// Converts a transaction for gRPC.
+/// Converts a transaction to its gRPC message.
 pub fn transaction_to(signed: &SignedTransaction) -> v1::Transaction {
     let transaction = &signed.transaction;
     v1::Transaction {
@@ -39,7 +39,7 @@ pub fn transaction_to(signed: &SignedTransaction) -> v1::Transaction {
     }
 }
 
-/// Converts a transaction from gRPC.
+/// Converts a gRPC message to a transaction.
 ///
 /// # Errors
 /// If a field has the wrong length.
@@ -59,7 +59,7 @@ pub fn transaction_from(wire: v1::Transaction) -> Result<SignedTransaction, Malf
     Ok(SignedTransaction { transaction, signature: Signature(array(&wire.signature, "signature")?) })
 }
 
-/// Converts a header for gRPC.
+/// Converts a header to its gRPC message.
 pub fn header_to(header: &Header) -> v1::Header {
     v1::Header {
         ledger_id: header.ledger.0.to_vec(),
@@ -76,7 +76,7 @@ pub fn header_to(header: &Header) -> v1::Header {
     }
 }
 
-/// Converts a header from gRPC.
+/// Converts a gRPC message to a header.
 ///
 /// # Errors
 /// If a field has the wrong length.
@@ -96,7 +96,7 @@ pub fn header_from(wire: &v1::Header) -> Result<Header, Malformed> {
     })
 }
 
-/// Converts a certificate for gRPC.
+/// Converts a certificate to its gRPC message.
 pub fn certificate_to(certificate: &BlockCertificate) -> v1::Certificate {
     v1::Certificate {
         height: certificate.height.get(),
@@ -117,7 +117,7 @@ pub fn certificate_to(certificate: &BlockCertificate) -> v1::Certificate {
     }
 }
 
-/// Converts a certificate from gRPC, without verifying it.
+/// Converts a gRPC message to a certificate, without verifying it.
 ///
 /// # Errors
 /// If a field has the wrong length or an unknown value.
@@ -142,7 +142,7 @@ pub fn certificate_from(wire: &v1::Certificate) -> Result<BlockCertificate, Malf
     })
 }
 
-/// Converts a handover for gRPC.
+/// Converts a handover to its gRPC message.
 pub fn handover_to(handover: &Handover) -> v1::Handover {
     v1::Handover {
         header: Some(header_to(&handover.header)),
@@ -151,7 +151,7 @@ pub fn handover_to(handover: &Handover) -> v1::Handover {
     }
 }
 
-/// Converts a handover from gRPC, without verifying it.
+/// Converts a gRPC message to a handover, without verifying it.
 ///
 /// # Errors
 /// If a field is missing or malformed.
@@ -210,8 +210,8 @@ fn leaf_from(wire: v1::ProvenLeaf) -> Result<ProvenLeaf, Malformed> {
     Ok(ProvenLeaf { value: wire.value, path: SparsePath { siblings, terminal } })
 }
 
-/// Converts proven entries of the state for gRPC. Leaves `silent_ms` and `asked_ms` at zero. These
-/// two fields are not part of the proof, and the node sets them.
+/// Converts `state` to its gRPC message. Leaves `silent_ms` and `asked_ms` at zero for the node to
+/// fill in, since they are not part of the proof.
 pub fn proven_state_to(state: &ProvenState) -> v1::ProvenState {
     v1::ProvenState {
         header: Some(header_to(&state.header)),
@@ -223,7 +223,7 @@ pub fn proven_state_to(state: &ProvenState) -> v1::ProvenState {
     }
 }
 
-/// Converts proven entries of the state from gRPC, without verifying them.
+/// Converts a gRPC message to a `ProvenState`, without verifying the proof.
 ///
 /// # Errors
 /// If a field is missing or has the wrong length.
@@ -236,7 +236,7 @@ pub fn proven_state_from(wire: v1::ProvenState) -> Result<ProvenState, Malformed
     })
 }
 
-/// Converts a receipt for gRPC.
+/// Converts a receipt to its gRPC message.
 pub fn receipt_to(receipt: &Receipt) -> v1::Receipt {
     let id = quorate_crypto::transaction_id(&receipt.transaction.transaction);
     v1::Receipt {
@@ -250,7 +250,7 @@ pub fn receipt_to(receipt: &Receipt) -> v1::Receipt {
     }
 }
 
-/// Converts a receipt from gRPC, without verifying it.
+/// Converts a gRPC message to a receipt, without verifying it.
 ///
 /// # Errors
 /// If a part is missing or malformed.

@@ -6,20 +6,21 @@ use std::net::Ipv6Addr;
 use std::sync::Arc;
 use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
 
-/// The port of the client API if an address names no port.
+/// The default port of the client API.
 const DEFAULT_PORT: u16 = 7238;
 
 /// The contents of a client's certificate files. Only `https` connections use them.
 #[derive(Clone, Debug, Default)]
 pub struct Tls {
-    /// The CA or node certificates that the client trusts: any number in PEM, or one in DER.
+    /// The CA or node certificates that the client trusts. The bytes hold either PEM certificates
+    /// or a single DER certificate.
     pub trusted: Option<Vec<u8>>,
     /// The client's own certificate and private key, in PEM. The client shows the certificate to
     /// nodes that ask for one.
     pub identity: Option<Vec<u8>>,
-    /// The certificate of a node whose files are on this machine, with its chain. The client
-    /// accepts this certificate for every host. It also trusts the authorities of the chain, so it
-    /// accepts certificates that those authorities issued to other nodes.
+    /// The certificate chain of a local node. The client accepts the node's certificate for every
+    /// host. It also trusts the authorities in the chain, so it accepts their certificates for
+    /// other nodes.
     pub known: Option<Vec<u8>>,
 }
 
@@ -38,8 +39,8 @@ pub enum EndpointError {
     File(String, String),
 }
 
-/// Parses `HOST:PORT`, `http://HOST:PORT` or `https://HOST:PORT`. Without a scheme, the port may be
-/// missing too. Returns the URL and the endpoint to connect to.
+/// Parses `HOST:PORT`, `http://HOST:PORT` or `https://HOST:PORT`. If `address` has no scheme, the
+/// port is optional. Returns the URL and the endpoint to connect to.
 ///
 /// # Errors
 /// If the address has another form, or its certificates are missing or unusable.
