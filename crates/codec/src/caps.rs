@@ -23,7 +23,7 @@ pub struct Caps {
 
 /// The maximum size of an encoded header, or of a signed statement without its lists.
 const STATEMENT_BYTES: usize = 256;
-/// A signer's id has 2 bytes, and its signature 64.
+/// The size of one signature entry: 2 bytes for the signer's id and 64 for the signature.
 const SIGNATURE_BYTES: usize = 66;
 /// An encoded list begins with its entry count, which takes 8 bytes.
 const LENGTH_BYTES: usize = 8;
@@ -66,7 +66,8 @@ impl Caps {
         self.frame - 16 - LENGTH_BYTES
     }
 
-    /// How many bytes of encoded leaves fit into a [`Message::StateSlice`] with the longest proof.
+    /// How many bytes of encoded leaves fit into a [`Message::StateSlice`] whose proof has the
+    /// maximum length.
     pub fn slice_bytes(&self) -> usize {
         self.part_bytes() - 32 - LENGTH_BYTES - 32 * StateSlice::MAX_DEPTH
     }

@@ -1,8 +1,8 @@
 //! Encodes and decodes peer messages and log records. Only this crate calls the serialisation
 //! library.
 //!
-//! Bytes that are signed or hashed have other layouts, which `quorate-types` defines (M1). Decoding
-//! checks only sizes (M4); `quorate_crypto::verify_all` checks signatures later.
+//! Signing and hashing use separate encodings, which `quorate-types` defines (M1). Decoding checks
+//! only sizes (M4); `quorate_crypto::verify_all` checks signatures later.
 
 mod caps;
 
@@ -82,10 +82,10 @@ pub fn decode<T: bincode::Decode<()>>(bytes: &[u8]) -> Result<T, DecodeError> {
     if read == bytes.len() { Ok(value) } else { Err(DecodeError::Trailing(bytes.len() - read)) }
 }
 
-/// Decodes a value with a limit on memory: at most about 256 bytes for each encoded byte, or 64 KiB
-/// if the encoding is short. A valid value needs about four bytes of memory for each encoded byte.
-/// `bincode` checks the claimed length of a list against this limit before it allocates the list.
-/// So a short message that claims a long list is refused at once. `bincode` needs the limit as a
+/// Decodes a value under a memory limit. The limit is at most about 256 bytes per encoded byte, or
+/// 64 KiB for a short input. A valid value needs about four bytes of memory for each encoded byte.
+/// `bincode` checks the claimed length of a list against the limit before it allocates the list. So
+/// a short message that claims a long list is refused at once. `bincode` needs the limit as a
 /// compile-time constant, so this function picks one of a few fixed limits.
 fn read_within_memory<T: bincode::Decode<()>>(
     bytes: &[u8],

@@ -165,8 +165,8 @@ fn m4_trailing_bytes_long_frames_and_long_lists_are_refused() {
     assert_eq!(decode_message(&bytes, &caps), Err(DecodeError::ListTooLong));
 }
 
-/// `docs/known-failures.md`, E4: a list that claims more entries than the message holds is refused
-/// before memory is allocated for it.
+/// A list may claim more entries than the message holds. The decoder must refuse such a list before
+/// allocating memory (E4 in `docs/known-failures.md`).
 #[test]
 fn a_false_length_allocates_nothing() {
     let caps = Caps::new(&members(4), &Parameters::default());

@@ -1,6 +1,6 @@
 //! Compares the encoding of messages and records with `golden.txt`. A difference means that
 //! replicas could not read the messages and logs of the previous version. After a deliberate
-//! change, QUORATE_REWRITE=1 makes the test write the file again.
+//! change, run the test with QUORATE_REWRITE=1 to regenerate the file.
 
 use super::*;
 use quorate_types::{
