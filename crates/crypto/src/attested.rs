@@ -1,5 +1,5 @@
-//! The checks of each kind of message and log record. They recompute every digest (M3), and collect
-//! the signatures, so that one call of the verifier can verify all the signatures.
+//! Checks each kind of message and log record. A check recomputes every digest (M3) but only
+//! collects the signatures. The verifier can then verify all signatures in one call.
 
 use crate::checked::{CheckedBlock, CheckedMessage, CheckedRecord};
 use crate::claim::{Claim, Rule};
@@ -18,9 +18,9 @@ use quorate_types::{
 };
 use std::sync::Arc;
 
-/// Adds the signatures of a transaction to `claims`: the sender's signature and, if the transaction
-/// changes the members, the signatures inside its payload (G5). If such a payload is malformed,
-/// this function adds only the sender's signature, and the transaction later fails in execution.
+/// Adds the sender's signature on the transaction `signed` to `claims`. For a membership change,
+/// also adds the signatures in the payload (G5). If that payload is malformed, only the sender's
+/// signature is added, and the transaction later fails in execution.
 ///
 /// Returns the transaction's id, which is the hash of the bytes that the sender signed (M6). A
 /// caller that already knows the id can pass it as `id` to avoid hashing the transaction again.
@@ -259,8 +259,8 @@ impl Claims<'_> {
         if certificate.header != header_hash(header) || certificate.height != header.height {
             return Err(Malformed::DigestMismatch);
         }
-        // This check may compute thousands of hashes even if the certificate is forged, because the
-        // certificate's signatures are verified later, in one batch with those of other items.
+        // Even a forged certificate can make this check compute thousands of hashes. The forgery is
+        // detected only later, when the signatures of many items are verified in one batch.
         if root_of(parts) != Some(header.state_root) {
             return Err(Malformed::DigestMismatch);
         }
@@ -346,8 +346,8 @@ impl Attested for Message {
             Message::StateParts(mut state) => {
                 claims.state_parts(&state)?;
                 // If the state belongs to the previous epoch's last block, `state_parts` does not
-                // verify the peer's certificate. This replica will store the certificate with the
-                // state, so replace the peer's certificate with the verified one from the handover.
+                // verify the peer's certificate. An unverified certificate must not be stored with
+                // the state, so use the verified one from the handover instead.
                 if let Some(closing) =
                     members.closing().filter(|known| known.header == state.certificate.header)
                 {
@@ -370,8 +370,8 @@ impl Attested for Record {
             Record::Anchor { epoch, view, active, stable_checkpoint, local_checkpoint } => {
                 claims.base_proof(&stable_checkpoint)?;
                 if let BaseProof::Checkpoint(certificate) = &local_checkpoint {
-                    // While a replica catches up, its local checkpoint can be any certified block,
-                    // and not only one at a multiple of `checkpoint-every` (K2).
+                    // While a replica catches up, its local checkpoint can be any certified block.
+                    // The height need not be a multiple of `checkpoint-every` (K2).
                     claims.block_certificate(certificate)?;
                 }
                 CheckedRecord::Anchor { epoch, view, active, stable_checkpoint, local_checkpoint }

@@ -64,8 +64,8 @@ impl Cache {
             Rule::Zip215 => 0,
             Rule::Strict => 1,
         };
-        // A message can be long. So if the message's hash is already known, the cache key is
-        // computed from that hash instead of the message.
+        // A message can be long, so derive the cache key from the message's hash if that hash is
+        // already known.
         let (kind, message) = match &claim.digest {
             Some(digest) => (2, &digest.0[..]),
             None => (0, &claim.message[..]),

@@ -14,7 +14,7 @@ use std::sync::Arc;
 pub enum CheckedMessage {
     /// A PRE-PREPARE with its batch.
     Proposal {
-        /// The primary's statement, whose digest is that of the batch.
+        /// The primary's PRE-PREPARE, which contains the digest of `batch`.
         pre_prepare: SignedStatement,
         /// The proposed batch.
         batch: Arc<HashedBatch>,
@@ -40,18 +40,19 @@ pub enum CheckedMessage {
     Evidence(Box<(SignedStatement, SignedStatement)>),
     /// A notice, which needs no signature.
     Notice(Notice),
-    /// A list of the parts that make up a state. The certificate in this message proves the header,
-    /// and the hashes of the parts lead to the state root in the header.
+    /// A list of the parts that make up a state. The certificate in this message proves the header.
+    /// The hashes of the parts combine to give the header's state root.
     StateParts(Box<StateParts>),
     /// The keys and values of one part of a state. They are not checked yet: the check needs the
     /// list of the state's parts.
     StateLeaves(Box<StateLeaves>),
-    /// A slice of a part of a state. Its check needs the list of the state's parts too.
+    /// A slice of one state part. The slice is not checked yet: the check needs the list of the
+    /// state's parts.
     StateSlice(Box<StateSlice>),
 }
 
 impl CheckedMessage {
-    /// The message in the form in which replicas send it.
+    /// Converts `self` back into a `Message` that can be sent to a peer.
     pub fn to_message(&self) -> Message {
         match self {
             Self::Proposal { pre_prepare, batch } => {
@@ -110,8 +111,8 @@ pub struct CheckedBlock {
     pub header_hash: Digest,
     /// The block's batch; `None` for the null batch.
     pub batch: Option<Arc<HashedBatch>>,
-    /// The headers above this block, up to and including the header that the certificate proves
-    /// (M8).
+    /// The headers of the following blocks, up to and including the header that `certificate`
+    /// proves (M8).
     pub links: Vec<Header>,
     /// The certificate of the last header in `links`, or of this block if `links` is empty.
     pub certificate: BlockCertificate,
@@ -124,7 +125,7 @@ impl CheckedBlock {
         Some(&self.certificate).filter(|certificate| certificate.height == self.header.height)
     }
 
-    /// The block in the form in which replicas send it.
+    /// Converts `self` back into a `CertifiedBlock` that can be sent to a peer.
     pub fn to_certified_block(&self) -> CertifiedBlock {
         CertifiedBlock {
             block: Block {
@@ -156,7 +157,7 @@ pub enum CheckedRecord {
     },
     /// An accepted proposal with its batch.
     Proposal {
-        /// The primary's statement, whose digest is that of the batch.
+        /// The primary's PRE-PREPARE, which contains the digest of `batch`.
         pre_prepare: SignedStatement,
         /// The proposed batch.
         batch: Arc<HashedBatch>,

@@ -42,9 +42,8 @@ pub trait Verifier {
     /// Returns for each claim, in order, whether its signature is valid.
     fn verify(&self, claims: &[Claim]) -> Vec<bool>;
 
-    /// Whether `key` is safe to use: a signature under a weak key proves nothing. The ledger
-    /// refuses a key for which this method returns `false`, so the verifiers of all replicas must
-    /// give the same answer.
+    /// Whether `key` is safe to use. A weak key is unsafe because its signatures prove nothing. The
+    /// ledger refuses unsafe keys, so this method must give the same answer on every replica.
     fn accepts_key(&self, key: &PublicKey) -> bool {
         check_public_key(key).is_ok()
     }

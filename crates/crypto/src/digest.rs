@@ -24,11 +24,11 @@ pub fn sha256_of(parts: &[&[u8]]) -> Digest {
 const INITIAL: [u32; 8] =
     [0x6a09_e667, 0xbb67_ae85, 0x3c6e_f372, 0xa54f_f53a, 0x510e_527f, 0x9b05_688c, 0x1f83_d9ab, 0x5be0_cd19];
 
-/// The SHA-256 of the concatenation of `parts`, which together may have at most 119 bytes. That is
-/// the longest input that fits, with its padding, into two 64-byte blocks of SHA-256.
+/// Computes the SHA-256 of the concatenation of `parts`. Their total length must not exceed 119
+/// bytes. A longer input and its padding would not fit into two 64-byte SHA-256 blocks.
 ///
-/// Most of the inputs that get hashed are tree nodes, which are within this limit. For so few
-/// bytes, a general hasher would spend as much time on its buffer as on the hash itself.
+/// Most hashed inputs are tree nodes, which fit within this limit. On such short inputs, a
+/// general-purpose hasher spends as much time on buffering as on hashing.
 ///
 /// # Panics
 /// If the parts have 120 bytes or more.

@@ -4,8 +4,8 @@ use crate::digest::{sha256, transaction_id};
 use quorate_types::{Batch, Digest, LedgerTime, SignedTransaction, TransactionId};
 use std::sync::Arc;
 
-/// A transaction with its id. The id always matches the transaction, since only this crate can
-/// combine the two.
+/// A transaction with its id. The id always matches the transaction, since only this crate can set
+/// the id.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct HashedTransaction {
     id: TransactionId,
@@ -35,7 +35,7 @@ impl HashedTransaction {
 }
 
 /// A batch with its digest and the ids of its transactions. The digest and the ids always match the
-/// batch, since only this crate can combine them.
+/// batch, since only this crate can set them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct HashedBatch {
     batch: Arc<Batch>,
@@ -57,8 +57,7 @@ impl HashedBatch {
         Self::with_ids(Arc::new(Batch { time, transactions }), ids)
     }
 
-    /// Computes the digest of a batch. `ids` are the ids of its transactions, which the caller has
-    /// computed.
+    /// Computes the digest of `batch`, reusing the transaction ids that the caller passes in `ids`.
     pub(crate) fn with_ids(batch: Arc<Batch>, ids: Vec<TransactionId>) -> Self {
         let digest = sha256(&batch.digest_bytes(&ids));
         Self { batch, digest, ids }

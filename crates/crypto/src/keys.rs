@@ -22,8 +22,8 @@ mod pem;
 /// The prefix of public keys in text form.
 const HRP: Hrp = Hrp::parse_unchecked("qpk");
 
-/// The cost parameters of scrypt. With these parameters, scrypt needs 16 MiB of memory and some
-/// hundredths of a second. OpenSSL refuses parameters that need more than 32 MiB.
+/// The cost parameters of scrypt. With these parameters, scrypt needs 16 MiB of memory and runs for
+/// tens of milliseconds. OpenSSL refuses parameters that need more than 32 MiB.
 const SCRYPT_LOG_N: u8 = 14;
 const SCRYPT_R: u32 = 8;
 const SCRYPT_P: u32 = 1;
@@ -36,7 +36,7 @@ pub enum KeyError {
     /// The operating system refused to read or write the file.
     #[error("{0}: {1}")]
     Io(String, std::io::Error),
-    /// Users other than the owner may read the file. The number is the file's mode.
+    /// Users other than the owner may read the file. The second field is the file's mode.
     #[error("{0} can be read by users other than its owner (mode {1:o})")]
     Permissions(String, u32),
     /// The file to be created already exists.
@@ -197,8 +197,8 @@ fn has_private_key(path: &Path) -> bool {
 }
 
 /// Whether a file with `mode` and `owner` is private enough for a secret. Normally only the owner
-/// may have access. But Kubernetes and systemd mount secrets as files that root owns and that the
-/// process reads through its group. So a root-owned file may also be group-readable. The mode of
+/// may have access. But Kubernetes and systemd mount secrets as root-owned files, which the process
+/// reads through group permissions. So a root-owned file may also be group-readable. The mode of
 /// such a file must grant no write or execute permission.
 fn is_private(mode: u32, owner: u32) -> bool {
     const ROOT: u32 = 0;
@@ -261,7 +261,7 @@ pub fn public_key_from_text(text: &str) -> Result<PublicKey, KeyError> {
 }
 
 /// Checks that `key` is not weak, since a signature under a weak key proves nothing. Also checks
-/// that all libraries decode `key` to the same point (G5).
+/// that the encoding is canonical, so that all libraries decode `key` to the same point (G5).
 ///
 /// # Errors
 /// If the key is malformed, not canonical, or of small order.

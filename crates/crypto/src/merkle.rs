@@ -89,8 +89,8 @@ pub fn merkle_root<L: AsRef<[u8]>>(leaves: impl IntoIterator<Item = L>) -> Diges
 }
 
 impl MerklePath {
-    /// Whether this path proves that the tree with the root `root` has `count` leaves, and that
-    /// `leaf` is the one at `index`.
+    /// Whether this path proves that `leaf` is at `self.index` in a tree of `self.count` leaves
+    /// whose root is `root`.
     pub fn verify(&self, leaf: &[u8], root: &Digest) -> bool {
         if self.index >= self.count {
             return false;

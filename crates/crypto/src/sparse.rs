@@ -1,7 +1,6 @@
-//! The hashes of the state tree, and proofs that a key is present in the state or absent (X5). The
-//! tree is a sparse binary Merkle tree, in which the hash of a key determines the place of its
-//! leaf. A subtree with only one leaf is represented by the leaf itself. `quorate-ledger` builds
-//! the tree.
+//! Hash functions for the state tree, and proofs of a key's presence or absence (X5). The tree is a
+//! sparse binary Merkle tree, in which the hash of a key determines the place of its leaf. A
+//! subtree with only one leaf is represented by the leaf itself. `quorate-ledger` builds the tree.
 
 pub mod parts;
 

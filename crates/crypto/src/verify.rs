@@ -46,11 +46,11 @@ impl std::error::Error for Malformed {}
 
 /// An item that is signed by members or clients.
 pub trait Attested: Sized {
-    /// The type that the item has once its digests have been recomputed and found to match (M3).
+    /// The type that `check` returns after it has confirmed the item's digests (M3).
     type Checked;
 
-    /// Recomputes the digests, checks everything but the signatures, and adds the signatures to
-    /// `claims`, so that the caller can verify them.
+    /// Recomputes the digests and checks everything except the signatures. Adds the signatures to
+    /// `claims` for the caller to verify.
     ///
     /// # Errors
     /// If the item is invalid for a reason other than a bad signature.
@@ -83,9 +83,9 @@ impl<T> Deref for Verified<T> {
     }
 }
 
-/// Verifies all `items` with one call of the verifier. `members` are the members of the epoch to
-/// which the items must belong. Signatures found in `cache` are not verified again (M3). Returns
-/// one result for each item, in order.
+/// Verifies all `items` with one call of the verifier. The items must belong to the same epoch as
+/// `members`. Signatures found in `cache` are not verified again (M3). Returns one result for each
+/// item, in order.
 pub fn verify_all<T: Attested>(
     members: &Members,
     verifier: &dyn Verifier,
@@ -128,8 +128,8 @@ pub fn verify_one<T: Attested>(
     verify_all(members, verifier, cache, vec![item]).pop().expect("there must be one result for the item")
 }
 
-/// A checked item and the index range that its signatures occupy in the list of all claims. The
-/// error says why the item is refused.
+/// Either a checked item with the range of its signatures in the list of claims, or the reason why
+/// the item is invalid.
 type CheckedWithClaims<T> = Result<(T, Range<usize>), Malformed>;
 
 fn check_all<T: Attested>(

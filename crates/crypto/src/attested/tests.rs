@@ -117,7 +117,7 @@ fn commit(view: u64, seq: u64, digest: Digest) -> Statement {
     Statement::Commit { view: View::new(view), seq: Seq::new(seq), digest }
 }
 
-/// The id of member `by`, and that member's signature on `statement`.
+/// Signs `statement` as member `by`. Returns the member's id and the signature.
 fn signature_of(by: u16, statement: Statement) -> (ReplicaId, Signature) {
     (ReplicaId::new(by), signed_by(by, statement).signature)
 }
@@ -167,7 +167,7 @@ fn m3_a_commit_certificate_of_votes_that_differ_proves_nothing() {
     assert!(!accepted(of(vec![good(1), good(0), good(2)])), "not sorted");
 }
 
-/// The certificate that slot 7 is prepared in view 1, whose primary is member 1.
+/// Returns a prepared certificate for slot 7 in view 1. Member 1 is the primary of that view.
 fn prepared() -> PreparedCertificate {
     PreparedCertificate {
         epoch: Epoch::ZERO,

@@ -198,8 +198,8 @@ fn g5_weak_and_non_canonical_keys_are_refused() {
     }
 }
 
-/// The text form of a key has 52 symbols of five bits, that is, four bits more than the key. These
-/// four bits must be zero, so that each key has only one text form.
+/// The text form of a key has 52 five-bit symbols, which leaves four padding bits. The padding bits
+/// must be zero, so that each key has only one text form.
 #[test]
 fn a_public_key_has_one_text() {
     use bech32::primitives::iter::Fe32IterExt;

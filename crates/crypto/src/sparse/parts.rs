@@ -28,11 +28,11 @@ fn joined(left: Part, right: Part) -> Part {
 }
 
 /// The root of the tree that consists of `parts`. The number of parts must be 2^depth, for a depth
-/// of at most [`MAX_DEPTH`]. A part with one leaf must be at the index to which the leaf's key
-/// belongs. Returns `None` if either condition fails.
+/// of at most [`MAX_DEPTH`]. A single-leaf part must be at the index that `part_of_key` gives for
+/// its key. Returns `None` if either condition fails.
 ///
-/// If the result is the root of a known tree, then each of `parts` has the hash that the known tree
-/// has at the same index.
+/// If the result matches a known root, every part has the same hash as the corresponding subtree
+/// under that root.
 pub fn root_of(parts: &[Part]) -> Option<Digest> {
     if !parts.len().is_power_of_two() || parts.len() > 1 << MAX_DEPTH {
         return None;
