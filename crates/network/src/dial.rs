@@ -61,9 +61,10 @@ struct Failures {
 }
 
 impl Failures {
-    /// Records a failed attempt. Returns `reason` for the node to report if two conditions hold:
-    /// the member has been unreachable for at least [`HANDSHAKE_TIMEOUT`], and the last report had
-    /// a different reason. So members that start a little later than this node cause no report.
+    /// Records a failed attempt, and returns `reason` if the node should report it. A report is due
+    /// only once the member has been unreachable for [`HANDSHAKE_TIMEOUT`]. So a member that starts
+    /// slightly later than this node causes no report. The same reason is not reported twice in a
+    /// row.
     fn add(&mut self, reason: String, began: Instant, now: Instant) -> Option<String> {
         let since = *self.since.get_or_insert(began);
         if now.duration_since(since) < HANDSHAKE_TIMEOUT || self.reported.as_ref() == Some(&reason) {
@@ -109,8 +110,8 @@ pub(crate) async fn connect(
 }
 
 /// Sorts the addresses that a host name resolves to. Addresses of the same IP version as the node's
-/// own socket come first, since an IPv4 socket cannot reach IPv6 addresses, and an IPv6 socket may
-/// be unable to reach IPv4 addresses.
+/// own socket come first. An IPv4 socket cannot reach IPv6 addresses, and an IPv6 socket may be
+/// unable to reach IPv4 addresses.
 fn in_order(found: impl Iterator<Item = SocketAddr>, own: SocketAddr) -> Vec<SocketAddr> {
     let mut addresses: Vec<SocketAddr> = Vec::new();
     for address in found {

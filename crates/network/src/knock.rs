@@ -2,9 +2,9 @@
 //!
 //! Members with lower indices dial this node. If another node has the same keys, these members may
 //! dial the other node and never notice this one. So if such a member stays disconnected, this node
-//! *knocks*: it opens a probe connection, which the member closes at once. If the member is
-//! connected to the other node, the knock shows the member that two nodes use the same keys. The
-//! member then closes the connection with an error code that says so.
+//! *knocks*: it opens a probe connection, which the member closes at once. A member that is already
+//! connected to the other node then sees the same keys twice. It reports the conflict in the error
+//! code with which it closes the probe connection.
 
 use crate::dial::connect;
 use crate::link::HANDSHAKE_TIMEOUT;
@@ -19,14 +19,14 @@ use tokio::time::Instant;
 /// How often this node checks whether a member is connected.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// This node knocks after this many checks in a row have found no connection. Together, those
-/// checks take longer than the idle timeout, so by then the member has dropped any connection to an
+/// checks take longer than the idle timeout. By then, the member has dropped any connection to an
 /// earlier process of this node.
 const LOOKS_BEFORE_KNOCK: u32 = 15;
 /// After a knock, this node waits for this many further checks before it knocks again.
 const LOOKS_BETWEEN_KNOCKS: u32 = 10;
-/// A node knocks only after it has been disconnected for longer than `MIN_AGE`. So if the member
-/// that gets the knock has a connection that uses the same keys and is older than `MIN_AGE`, that
-/// connection belongs to another node.
+/// A node knocks only after it has been disconnected for longer than `MIN_AGE`. The member that
+/// receives the knock may still have a connection with the same keys. If that connection is older
+/// than `MIN_AGE`, it must belong to another node.
 const MIN_AGE: Duration = Duration::from_secs(10);
 
 /// Knocks at `peer`, a member with a lower index, whenever `peer` has been disconnected for some
@@ -54,8 +54,8 @@ pub(crate) async fn knock(endpoint: Endpoint, shared: Arc<Shared>, peer: Replica
     }
 }
 
-/// Whether the node that knocks from address `new` differs from the node that connected from
-/// address `old` at time `since`.
+/// Whether a knock and an existing connection come from different nodes. The knock comes from the
+/// address `new`. The connection comes from `old` and was opened at `since`.
 pub(crate) fn is_rival((old, since): (SocketAddr, Instant), new: SocketAddr, now: Instant) -> bool {
     old != new && now.duration_since(since) >= MIN_AGE
 }

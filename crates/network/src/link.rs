@@ -179,8 +179,8 @@ async fn read(shared: &Shared, peer: ReplicaId, mut receive: RecvStream) -> Stri
         let counts = &shared.peers[peer.index()];
         counts.frames_in.fetch_add(1, Ordering::Relaxed);
         counts.bytes_in.fetch_add(length as u64 + 4, Ordering::Relaxed);
-        // If too many frames of this peer are unhandled, this task waits and reads nothing more.
-        // The peer's flow-control window then fills, which slows the peer down.
+        // Stop reading while the node has too many unhandled frames from this peer. The peer's
+        // flow-control window then fills, which slows the peer down.
         let Ok(permit) = counts.frame_permits.clone().acquire_owned().await else {
             return "stopping".to_owned();
         };

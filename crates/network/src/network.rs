@@ -34,8 +34,8 @@ const EVENT_QUEUE_LEN: usize = 1_024;
 /// or another node with the peer's keys is connected.
 pub(crate) const REPLACED: u8 = 2;
 
-/// The maximum number of unhandled frames per peer. This limit keeps a peer that floods the node
-/// from delaying the frames of others.
+/// The maximum number of unhandled frames per peer. With this limit, a flood from one peer does not
+/// delay the frames of other peers.
 const MAX_FRAMES_PER_PEER: usize = 32;
 /// The longest time that reading from a peer can be paused.
 const MAX_READ_PAUSE: Duration = Duration::from_secs(2);
@@ -67,8 +67,8 @@ pub struct Config {
     pub refuses: Refuses,
 }
 
-/// A callback that returns a member's candidate addresses as `host:port`, in the order in which to
-/// try them. The endpoint calls it before each connection attempt, so the addresses can change. A
+/// A callback that returns a member's candidate addresses as `host:port`. The endpoint tries them
+/// in order. It runs the callback before each connection attempt, so the addresses can change. A
 /// wrong address is harmless, because the member must prove its identity.
 pub type Addresses = Arc<dyn Fn(ReplicaId) -> Vec<String> + Send + Sync>;
 
@@ -155,8 +155,8 @@ pub(crate) struct Peer {
     pub(crate) frame_permits: Arc<Semaphore>,
     /// Do not read from the peer until this time.
     paused_until: Mutex<Option<Instant>>,
-    /// How many connections to this peer there have been, and the current connection with its start
-    /// time.
+    /// The number of connections to this peer so far, followed by the current connection and its
+    /// start time.
     connection: Mutex<(u64, Option<(Connection, Instant)>)>,
     rivals: Mutex<Rivals>,
 }
@@ -181,7 +181,7 @@ impl Peer {
         self.paused_until.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until the pause in reading from this peer is over.
+    /// If reading from this peer is paused, waits until the pause ends.
     pub(crate) async fn wait_for_pause(&self) {
         loop {
             let until = *self.paused_until();
@@ -216,8 +216,8 @@ impl Shared {
         self.connection(peer).1.is_some()
     }
 
-    /// Checks a knock that came from the address `new` with the keys of `peer`. If a different node
-    /// is connected with the same keys, returns the address of that node.
+    /// Checks a probe connection (a knock) that uses the keys of `peer` and comes from the address
+    /// `new`. If a different node is connected with the same keys, returns that node's address.
     fn rival_of(&self, peer: ReplicaId, new: SocketAddr) -> Option<SocketAddr> {
         let current = self.connection(peer);
         let (connection, since) = current.1.as_ref()?;
@@ -311,8 +311,8 @@ impl Network {
         Ok((network, receiver))
     }
 
-    /// The address of the endpoint's UDP socket. If the configuration has port 0, the address has
-    /// the port that the system chose.
+    /// The address of the endpoint's UDP socket. If port 0 was configured, the result contains the
+    /// port that the operating system assigned.
     ///
     /// # Panics
     /// If the system does not know the address of the socket.
@@ -412,8 +412,8 @@ pub(crate) fn transport(caps: &[usize; 3]) -> Arc<TransportConfig> {
     let largest = caps.iter().max().copied().unwrap_or(1 << 20);
     let window = u32::try_from(largest.clamp(2 << 20, 64 << 20)).unwrap_or(64 << 20);
     let mut transport = TransportConfig::default();
-    // With jumbo frames a proposal needs only a sixth of the packets. Probing finds out whether the
-    // network supports such frames.
+    // With jumbo frames a proposal needs only a sixth as many packets. MTU discovery finds out
+    // whether the network supports such frames.
     let mut probing = quinn::MtuDiscoveryConfig::default();
     probing.upper_bound(JUMBO_PAYLOAD_BYTES);
     transport
@@ -441,8 +441,8 @@ async fn accept(endpoint: Endpoint, shared: Arc<Shared>) {
     while let Some(incoming) = endpoint.accept().await {
         let is_busy = handshakes.available_permits() < MAX_HANDSHAKES - HANDSHAKES_BEFORE_RETRY;
         if is_busy && incoming.may_retry() && !incoming.remote_address_validated() {
-            // The peer proves its address by returning a token, so this node need not remember the
-            // peer.
+            // The peer proves its address by returning a token, so this node keeps no state for the
+            // peer in the meantime.
             let _ = incoming.retry();
             continue;
         }

@@ -65,7 +65,8 @@ impl Preface {
         Ok(preface)
     }
 
-    /// Why this node refuses the peer that sent the preface `self`. `None` if the peer is accepted.
+    /// Compares a peer's preface, `self`, with this node's preface, `own`. Returns the reason to
+    /// refuse the peer, if there is one.
     pub(crate) fn refusal(&self, own: &Preface) -> Option<String> {
         if self.format > own.format {
             return Some(format!(

@@ -19,10 +19,10 @@ struct World {
     wrong_addresses: Vec<Option<SocketAddr>>,
     /// The member whose program the others refuse.
     outdated: Option<u16>,
-    /// The member whose address, as given to the other members, lacks a port.
+    /// The other members get an address without a port for this member.
     unnamed: Option<u16>,
-    /// If the string is set, it is the only address that the other members have for member 1. The
-    /// number counts their lookups of member 1's address.
+    /// An optional address that replaces all addresses of member 1, and a count of how often the
+    /// others have looked up member 1.
     moved: Arc<Mutex<(Option<String>, usize)>>,
 }
 
@@ -117,8 +117,8 @@ fn up(of: u16) -> impl Fn(&Event) -> Option<()> {
     move |event| matches!(event, Event::PeerUp { peer, .. } if peer.get() == of).then_some(())
 }
 
-/// Matches the event that reports the end of the connection to member `of`. The matcher returns
-/// whether that member stopped.
+/// Returns a matcher for the `PeerDown` event of member `of`. The matcher yields the event's
+/// `stopped` flag.
 fn down(of: u16) -> impl Fn(&Event) -> Option<bool> {
     move |event| match event {
         Event::PeerDown { peer, stopped, .. } if peer.get() == of => Some(*stopped),
@@ -322,8 +322,8 @@ async fn strangers_and_members_of_another_ledger_are_refused() {
 }
 
 /// A killed process does not close its connections. The next process with the same key answers
-/// packets on those connections with a stateless reset, so the peer dials again at once instead of
-/// waiting for the idle timeout.
+/// packets on those connections with a stateless reset. The peer then dials again at once instead
+/// of waiting for the idle timeout.
 #[test]
 fn a_restarted_member_is_dialled_again_at_once() {
     let runtime = || tokio::runtime::Runtime::new().unwrap();
