@@ -1,7 +1,7 @@
 //! The client API: gRPC, and HTTP with JSON on the same port.
 //!
-//! `service` lists the gRPC methods, and `http` the HTTP routes. Most other files implement some of
-//! these methods.
+//! `service` lists the gRPC methods, and `http` lists the HTTP routes. Most of the other modules
+//! implement those methods.
 
 pub(crate) mod access;
 pub(crate) mod access_log;

@@ -1,5 +1,5 @@
-//! The configuration of a node, merged key by key: a flag overrides the environment, which
-//! overrides the file, which overrides the default. Unknown keys are errors.
+//! The configuration of a node. Each key takes its value from the first source that sets it:
+//! command-line flags, the environment, the file, or the defaults. Unknown keys are errors.
 //!
 //! Parameters that replicas must agree on are in the genesis rather than in the configuration.
 
@@ -114,16 +114,16 @@ pub struct PeerSection {
     pub listen: SocketAddr,
     /// Addresses of members by name. They override the addresses in the genesis and the member set.
     pub addresses: BTreeMap<String, String>,
-    /// Client APIs of other nodes, `HOST:PORT`. If members changed while this node was stopped, it
-    /// learns the new members from these APIs. By default it asks the client APIs that the genesis
-    /// and the member set name.
+    /// The client APIs of other nodes, each as `HOST:PORT`. This node asks them about membership
+    /// changes that it missed while it was stopped. The default is the client APIs listed in the
+    /// genesis and the member set.
     pub gateways: Vec<String>,
     /// The certificates in PEM that this node trusts when it connects to `gateways` over TLS. If
     /// such a gateway asks for a certificate, this node presents `gateways-cert`.
     pub gateways_trust: Option<PathBuf>,
     /// The client certificate that this node presents to gateways, in PEM format, and the matching
-    /// key. The default is the certificate of the node's own client API, which must then be valid
-    /// for both server and client authentication.
+    /// key. The default is the certificate of the node's own client API. That certificate must then
+    /// be valid for both server and client authentication.
     pub gateways_cert: Option<PathBuf>,
     pub gateways_key: Option<PathBuf>,
 }
@@ -186,7 +186,8 @@ pub struct StorageSection {
     /// The node warns the operator when the data directory exceeds this size in MiB. Exceeding this
     /// limit never makes the node remove data.
     pub max_disk_mib: Option<u64>,
-    /// The memory for pages of the state, in MiB. The rest of the state stays on disk.
+    /// The size of the in-memory cache for state pages, in MiB. The rest of the state stays on
+    /// disk.
     pub cache_mib: NonZeroU16,
 }
 
@@ -215,11 +216,12 @@ impl StorageSection {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct TestnetSection {
-    /// Allows the faults below. Configuring a fault without enabling `fault-injection` is an error.
+    /// Enables the other settings of this section, which inject faults. Configuring a fault without
+    /// enabling `fault-injection` is an error.
     pub fault_injection: bool,
-    /// How much longer every sync of the log takes, in milliseconds.
+    /// An extra delay for every sync of the log, in milliseconds.
     pub slow_log_sync_ms: u64,
-    /// After this many successful syncs of the log the next one fails.
+    /// Makes a sync of the log fail after this many syncs have succeeded.
     pub fail_log_sync_after: Option<u64>,
     /// Flips a bit of this key's value in memory, once the key exists. The replica's ledger then
     /// differs from the ledgers of the other replicas.
@@ -355,7 +357,7 @@ impl FileConfig {
 /// # Errors
 /// If the value of such a variable is not UTF-8.
 pub fn environment() -> Result<Vec<(String, String)>, ConfigError> {
-    // Leaves out names that are not UTF-8, since they belong to other programs.
+    // Skip variables whose names are not UTF-8, since those belong to other programs.
     let own = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
     own.filter(|(name, _)| name.starts_with("QUORATE_"))
         .map(|(name, value)| match value.into_string() {

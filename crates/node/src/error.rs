@@ -1,4 +1,4 @@
-//! The errors of a node, and the code under which `quorate explain` describes each.
+//! The errors of a node. Each error has a code that users can look up with `quorate explain`.
 
 use crate::config::ConfigError;
 use quorate_crypto::KeyError;
@@ -106,7 +106,8 @@ impl NodeError {
 mod tests {
     use super::*;
 
-    /// Recovery also writes to the log, so a failed disk can also surface as a recovery error.
+    /// Recovery writes to the log, so a failed disk can surface as a recovery error. The error code
+    /// must be the same as for other disk failures.
     #[test]
     fn d3_a_failed_disk_has_one_code_wherever_it_fails() {
         let failed = || std::io::Error::other("the sync failed");

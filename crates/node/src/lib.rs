@@ -9,9 +9,9 @@
 //! | `api/` | the client API: gRPC, and HTTP with JSON |
 //! | `diagnostics/` | metrics, recordings, log lines about a stall, injected faults |
 //!
-//! The order of the folders is `api`, `startup`, `pipeline`, `diagnostics`. Each imports only from
-//! folders that come later in this order. The protocol itself is in `quorate-pbft`; the simulator
-//! runs the same code.
+//! The folders form layers, from top to bottom: `api`, `startup`, `pipeline`, `diagnostics`. A
+//! layer imports only from the layers below it. The protocol itself is in `quorate-pbft`; the
+//! simulator runs the same code.
 
 // `println!` and `eprintln!` panic if they cannot write, so this crate must not use them.
 #![deny(clippy::print_stderr, clippy::print_stdout)]

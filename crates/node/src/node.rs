@@ -1,4 +1,4 @@
-//! Runs a node: one epoch of the ledger after the other, until the operator stops it.
+//! Runs a node, epoch by epoch, until the operator stops the process.
 
 use crate::api::access_log::AccessLog;
 use crate::api::certificate::{self, RenewedTls};
@@ -48,7 +48,6 @@ pub struct RunningNode {
     handles: Handles,
 }
 
-/// The socket of the client API.
 struct ApiSocket {
     listener: std::net::TcpListener,
     tls: Option<Arc<RenewedTls>>,
@@ -68,8 +67,8 @@ pub async fn run(
     run_with(config, None, ready, stop).await
 }
 
-/// Like [`run`]. If `outgoing` is set, the node passes all peer messages to `outgoing` instead of
-/// sending them.
+/// Like [`run`]. If `outgoing` is set, the node passes its messages for peers to `outgoing` instead
+/// of sending them.
 ///
 /// # Errors
 /// As [`run`].
@@ -135,9 +134,9 @@ pub async fn run_with(
         } else {
             tracing::info!(event = "epoch_over", "the epoch is over; the next one begins");
         }
-        // Ending the run closes the clients' streams, which makes the clients reconnect. The
-        // listener stays open, so clients that connect between two epochs wait until the next epoch
-        // serves them.
+        // `end_run` closes the clients' streams, which makes the clients reconnect. The listener
+        // stays open, so clients that connect between two epochs wait until the next epoch serves
+        // them.
         shared.end_run();
         server.abort();
         if stopped {
@@ -292,9 +291,9 @@ async fn start_network(
 }
 
 /// The addresses to try for each member. An address in the configuration overrides all others. If
-/// no address is configured, the node tries the address in the state, then the one in the proven
-/// member set, then the one in the genesis. Operators can change the address in the state (A9). A
-/// wrong address is harmless, since peers prove their identity with their keys.
+/// no address is configured, the node tries three sources in order: the state, the proven member
+/// set and the genesis. Operators can change the address in the state (A9). A wrong address is
+/// harmless, since peers prove their identity with their keys.
 fn addresses(config: &FileConfig, member: &Member, state: SharedState) -> Addresses {
     let overrides: &BTreeMap<String, String> = &config.peer.addresses;
     let genesis = &member.trust.genesis().members;

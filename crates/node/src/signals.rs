@@ -8,8 +8,8 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// Resolves when the node must stop, which is on SIGTERM or SIGINT. If `on_terminal` is true,
 /// SIGHUP also stops the node, since it means that the terminal was closed. Without a terminal, the
-/// node ignores SIGHUP. Many daemons reload their files on SIGHUP, but a node needs no such signal:
-/// it regularly looks for renewed certificates.
+/// node ignores SIGHUP. Unlike many daemons, the node does not use SIGHUP to reload files. It polls
+/// for renewed certificates instead.
 ///
 /// # Errors
 /// If a signal handler cannot be installed.

@@ -1,5 +1,5 @@
-//! Four nodes in one process, each with its own threads, sockets and data directory. They commit,
-//! stop, and start again.
+//! Runs four nodes in one process, each with its own threads, sockets and data directory. The tests
+//! commit transactions, and stop and restart the nodes.
 
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::{receipt_from, transaction_to, v1};
@@ -206,8 +206,9 @@ async fn a_node_starts_with_an_address_for_a_member_that_has_yet_to_join() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peers_notice_that_two_nodes_use_the_keys_of_one_member() {
     let mut cluster = Cluster::new(3).await;
-    // Start duplicates of node0 and node3. Node0 dials all other members. Node3 dials no member.
-    // The other members dial only the original node3's address.
+    // Start duplicates of node0 and node3 to cover both dialling roles. Node0 dials all other
+    // members, whereas node3 dials none. No member dials the duplicate of node3, because they know
+    // only the original's address.
     for member in [0, 3] {
         let mut copy = cluster.config(member);
         copy.node.dir = cluster.directory.path().join(format!("copy{member}"));

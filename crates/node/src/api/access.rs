@@ -87,9 +87,8 @@ fn access(state: &State, list: Option<&List>) -> v1::Access {
     access
 }
 
-/// Passes the leaves of one page to `take`, which returns `None` for a leaf that does not belong to
-/// the list. Returns the key after which the next page starts, or an empty key if this page is the
-/// last.
+/// Calls `take` for each leaf in `page`. `take` returns `None` if the leaf does not belong in the
+/// list. The result is the cursor for the next page, or an empty key after the last page.
 fn each(
     state: &State,
     kind: &'static [u8; 2],

@@ -41,7 +41,7 @@ pub(crate) struct Caller {
     from: SocketAddr,
 }
 
-/// A call, and what the API knows about it so far.
+/// An API call and the details collected so far for its log line.
 struct Call {
     caller: Caller,
     noted: Mutex<Noted>,
@@ -80,7 +80,8 @@ impl AccessLog {
 }
 
 impl Caller {
-    /// Writes one line. All lines begin with the same fields, and the fields of `line` follow.
+    /// Writes one line. The line begins with the fields `time`, `event` and `from`, followed by the
+    /// fields of `line`.
     fn write(&self, event: &str, line: Value) {
         let time = time_text(LedgerTime(wall_millis()));
         let mut whole = json!({ "time": time, "event": event, "from": self.from.to_string() });
@@ -153,8 +154,8 @@ pub(crate) fn refused_sender(sender: &PublicKey, name: impl FnOnce() -> Option<S
     });
 }
 
-/// Runs `task` as part of the current call, so that any details that `task` records appear in the
-/// call's log line.
+/// Runs `task` as part of the current call. Any details that `task` records appear in the call's
+/// log line.
 pub(crate) fn in_call<T>(task: impl Future<Output = T>) -> impl Future<Output = T> {
     let call = CALL.try_with(Arc::clone).ok();
     async move {

@@ -91,8 +91,8 @@ fn is_private(shared: &Shared) -> bool {
     shared.state.read().registry_mode() == RegistryMode::Private
 }
 
-/// Completes shortly after the ledger becomes private. Returns the reason to give when ending a
-/// stream that was opened without an access token.
+/// Completes shortly after the ledger becomes private. Streams without an access token must then
+/// end. Returns the error message for their clients.
 async fn became_private(shared: Arc<Shared>) -> &'static str {
     while !is_private(&shared) {
         tokio::time::sleep(REGISTRY_CHECK).await;
@@ -139,8 +139,7 @@ fn may_read(shared: &Shared, headers: &HeaderMap) -> Result<(PublicKey, Duration
     let token = AccessToken::from_header(value).map_err(|error| error.to_string())?;
     let now = wall_millis();
     token.verify(&shared.trust.ledger(), now).map_err(|error| error.to_string())?;
-    // The check uses the registry as of the last executed block, so a removed key loses its access
-    // at once.
+    // Look up the key in the latest executed state, so that a removed key loses its access at once.
     if !shared.state.read().is_registered(&token.key) {
         return Err(format!(
             "the ledger has not registered the key {}",

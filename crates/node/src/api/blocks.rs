@@ -124,7 +124,6 @@ fn stored(shared: &Shared, height: Seq, without_outputs: bool) -> Result<Option<
     }))
 }
 
-/// Returns `result` with its output cleared.
 fn without_output(mut result: TransactionResult) -> TransactionResult {
     if let TransactionResult::Committed { output } | TransactionResult::Failed { output, .. } = &mut result {
         output.clear();

@@ -18,7 +18,7 @@ use tokio_rustls::TlsAcceptor;
 /// How often the node checks whether the TLS files have changed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
-/// The node warns when its certificate expires within this many days.
+/// The node starts to warn this many days before its certificate expires.
 const WARNING_DAYS: u64 = 30;
 
 /// A certificate with its key, ready for connections.
@@ -98,8 +98,8 @@ impl RenewedTls {
     }
 
     /// Logs the expiry time of the certificate. If clients that connect to `api` would refuse the
-    /// certificate, also logs why. The lines are logged only once, unless one of them is a warning,
-    /// in which case they repeat daily.
+    /// certificate, also logs why. Logs once a day if there is something to warn about, and
+    /// otherwise only once.
     fn log_state(&self, now_ms: u64, api: &str) {
         let mut state = self.state();
         let Some(expires_ms) = state.served.expires_ms else { return };
@@ -182,7 +182,7 @@ pub(crate) fn expiry_ms(certificate: &[u8]) -> Option<u64> {
     Some(u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000))
 }
 
-/// The warning for the operator, if the certificate of a client API has expired or expires within
+/// Returns a warning for the operator if the client API's certificate has expired or expires within
 /// 30 days. `expires_ms` and `now_ms` are in milliseconds since 1970.
 pub fn certificate_warning(expires_ms: u64, now_ms: u64) -> Option<String> {
     let expires = time_text(LedgerTime(expires_ms));

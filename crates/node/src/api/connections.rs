@@ -1,5 +1,5 @@
-//! Limits how many connections to the client API are open, so that clients cannot use up the file
-//! descriptors that the node needs for the ledger's files.
+//! Limits the number of open connections to the client API. Without a limit, clients could use up
+//! the file descriptors that the node needs for the ledger's files.
 
 use crate::api::access_log::{AccessLog, Caller};
 use axum::serve::Listener;
@@ -46,7 +46,7 @@ pub(crate) fn max_connections() -> usize {
 /// Sets the options of a client's connection. The connection works without them, so errors are
 /// ignored.
 pub(crate) fn set_options(tcp: &TcpStream) {
-    // Answers are small, and clients wait for them. Without this option TCP could hold an answer
+    // Answers are small, and clients wait for them. Without `TCP_NODELAY`, TCP could hold an answer
     // back until the client acknowledges the previous one.
     let _ = tcp.set_nodelay(true);
     let keep_alive = TcpKeepalive::new()
@@ -65,8 +65,7 @@ pub(crate) struct Limited<L> {
     probes: Arc<Semaphore>,
     silence_limit: Duration,
     log: Option<AccessLog>,
-    /// Whether the limit on client connections had been reached when the most recent client
-    /// connected.
+    /// Whether the latest client found the connection limit already reached.
     is_full: bool,
 }
 

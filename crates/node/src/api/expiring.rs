@@ -1,4 +1,4 @@
-//! Finds the keys that will expire, for clients that report expiries.
+//! Lists the keys that have an expiry time. Clients use the list to report when a key expires.
 
 use quorate_api::v1::{KvEntry, read_local_request::KvExpiring};
 use quorate_ledger::Snapshot;
@@ -26,7 +26,7 @@ pub(crate) fn expiring(
 ) -> io::Result<(Vec<KvEntry>, Vec<u8>)> {
     let kind = StateKey::Of(operation::APP, &[KV_EXPIRY]).to_bytes();
     // The zero byte makes the range begin just after `asked.after`. If `asked.after` is empty, the
-    // range leaves out the leaf whose key is only `kind`, since that leaf is not an expiry record.
+    // range skips the leaf whose key equals `kind`. That leaf is not an expiry record.
     let from = [&kind[..], &asked.after, &[0]].concat();
     let mut entries = Vec::new();
     for (examined, key) in (1..).zip(state.tree.keys(&kind, &from)) {

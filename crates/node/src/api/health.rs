@@ -1,5 +1,5 @@
-//! Finds out whether this node can accept transactions. `grpc.health.v1`, `/readyz` and the status
-//! report the result.
+//! Finds out whether this node can accept transactions. `grpc.health.v1`, `/readyz` and the node's
+//! status all show the result.
 
 use crate::diagnostics::stall::results_text;
 use crate::pipeline::shared::Shared;
@@ -52,9 +52,9 @@ pub(crate) fn why_not_ready(shared: &Shared) -> Option<String> {
     }
 }
 
-/// Why this member cannot reach a quorum. A link to a frozen machine stays open for 10 s, so
-/// counting links is not enough. The check also uses `silence_ms`, the time since this member last
-/// heard from a quorum.
+/// Returns the reason if this member cannot reach a quorum. A link to a frozen machine stays open
+/// for 10 s, so counting links is not enough. The check also uses `silence_ms`, the time since this
+/// member last heard from a quorum.
 fn why_no_quorum(reachable: usize, needed: usize, silence_ms: u64) -> Option<String> {
     if needed == 1 {
         None

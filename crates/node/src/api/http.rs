@@ -115,7 +115,7 @@ async fn metrics(State(probed): State<Probed>, headers: HeaderMap) -> impl IntoR
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], in_older_format(&text))
 }
 
-/// Whether this node works. If it does not, a restart may help.
+/// Whether this node is alive. If it is not, a restart may help.
 #[utoipa::path(
     get,
     path = "/livez",

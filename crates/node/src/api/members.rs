@@ -81,7 +81,7 @@ impl Service {
         named.then(|| next.after.next())
     }
 
-    /// X1: serves a linearizable read by signing the height of this member's last executed block.
+    /// X1: supports linearizable reads by signing the height of this member's last executed block.
     pub(crate) fn read_index(&self, nonce: &[u8]) -> Result<v1::Mark, Status> {
         let nonce: Nonce = nonce.try_into().map_err(|_| Status::invalid_argument("a nonce has 32 bytes"))?;
         let members = self.shared.trust.members();

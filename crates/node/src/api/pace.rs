@@ -6,12 +6,12 @@ use quorate_types::{ErrorCode, limits};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long the node stops reading after a refusal. The pause applies if the transaction was
-/// refused before verification, with `Busy`, or for an invalid signature.
+/// How long the node stops reading after a refusal. The pause follows a `Busy` refusal, an invalid
+/// signature, or any refusal that comes before verification.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(50);
 /// How long the node stops reading for each useless transaction. A transaction is useless if it is
-/// validly signed but refused for a reason that its sender could have foreseen. The pause is about
-/// a hundred times as long as verifying the signature.
+/// validly signed but refused for a reason that its sender could have foreseen. The pause lasts
+/// about a hundred times as long as one signature check.
 const USELESS_PAUSE: Duration = Duration::from_millis(5);
 /// How many transactions a new stream may have in flight. Each executed transaction raises the
 /// limit by one.
@@ -43,7 +43,6 @@ impl Pace {
         self.paused_until
     }
 
-    /// Ends the pause.
     pub(crate) fn resume(&mut self) {
         self.paused_until = None;
     }
@@ -73,8 +72,8 @@ impl Pace {
         }
     }
 
-    /// The number of invalid signatures, once there are enough to end the stream. `None` until
-    /// then.
+    /// Returns the count of invalid signatures if it has reached `MAX_INVALID`. The stream must
+    /// then end.
     pub(crate) fn too_many_invalid(&self) -> Option<u32> {
         (self.invalid >= MAX_INVALID).then_some(self.invalid)
     }

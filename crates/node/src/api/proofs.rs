@@ -15,7 +15,7 @@ const MAX_KEYS: usize = 64;
 /// How long a call waits for the certificate of an executed block.
 const CERTIFICATE_WAIT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// The longest time that a client may ask to wait for a newer block.
+/// The maximum time that a call waits for a newer block, even if the client asks for longer.
 const MAX_WAIT: Duration = Duration::from_secs(30);
 
 impl Service {

@@ -1,4 +1,5 @@
-//! Reads from this replica's own state. The answers may be out of date, and have no proof.
+//! Answers read requests from this replica's own state. The answers may be out of date, and have no
+//! proof.
 
 use crate::api::access_log;
 use crate::api::expiring::expiring;
@@ -16,8 +17,8 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 use tonic::Status;
 
-/// A list reads many pages from disk. This many lists at a time get threads of their own, so that
-/// the tasks of the network do not wait for them.
+/// Limits how many list queries run on threads of their own at once. A list query reads many pages
+/// from disk, so on a shared thread it would delay network tasks.
 static LONG_READS: Semaphore = Semaphore::const_new(16);
 
 /// The maximum number of entries in an answer, given the request's `limit`. A `limit` of zero asks
@@ -112,7 +113,8 @@ impl Service {
         Ok(response)
     }
 
-    /// Fails if this replica must not answer from its state.
+    /// Fails if this replica's state is unfit for reads: the replica has halted or is replacing a
+    /// damaged state.
     pub(crate) fn check_readable(&self) -> Result<(), Status> {
         if self.shared.status().phase == Phase::Halted {
             return Err(Status::unavailable(QUARANTINED));

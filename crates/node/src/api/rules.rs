@@ -72,8 +72,8 @@ impl Service {
             )));
         }
         // The deadline of a raise may be at most a day away. Ledger time stands still while no
-        // blocks are executed, so the day starts at the ledger time or the wall-clock time,
-        // whichever is later.
+        // blocks are executed. So measure that day from the later of ledger time and wall-clock
+        // time.
         let now = time.max(LedgerTime(wall_millis()));
         if target.until <= time || target.until > now.plus_millis(raise::LONGEST_MS) {
             return Err(refused(
@@ -112,8 +112,8 @@ impl Service {
         })
     }
 
-    /// Checks that enough operators approve. On a ledger without operators, the approval must be
-    /// signed with this member's vote key.
+    /// Checks that enough operators have approved `target`. On a ledger without operators, the
+    /// approval must be signed with this member's vote key.
     fn check_approvals(
         &self,
         target: &RaiseTarget,

@@ -42,7 +42,8 @@ pub(crate) fn start(
 const REQUEST_OVERHEAD: usize = 64 * 1024;
 
 fn routes(service: Service, local: bool, network: Statistics) -> axum::Router {
-    // No request is larger than one that submits a transaction.
+    // The largest requests are those that submit a transaction, so the transaction size determines
+    // the request limit.
     let largest = service.shared.trust.genesis().parameters.max_transaction_bytes as usize;
     let ledger = LedgerServer::new(service.clone())
         .max_decoding_message_size(2 * largest + REQUEST_OVERHEAD)
@@ -56,7 +57,7 @@ fn routes(service: Service, local: bool, network: Statistics) -> axum::Router {
     let grpc = tonic::service::Routes::new(ledger)
         .add_service(health::service(service.shared.clone()))
         .add_service(reflection().build_v1().expect(READABLE))
-        // Many tools know only this older version of reflection.
+        // Also serve the older `v1alpha` reflection protocol, because many tools support no other.
         .add_service(reflection().build_v1alpha().expect(READABLE));
     http::routes(grpc.into_axum_router(), service, local, network)
 }

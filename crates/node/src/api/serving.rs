@@ -86,8 +86,8 @@ where
     let _ = serving.await;
 }
 
-/// Lets health probes through. Answers all other requests with an error, because their connection
-/// exceeds the limit for clients.
+/// Lets only health probes through on a spare connection. The node accepts such connections after
+/// clients have reached the connection limit. Any other request gets an error.
 async fn refuse_others(request: Request, next: Next) -> Response {
     if PROBES.contains(&request.uri().path()) {
         return next.run(request).await;

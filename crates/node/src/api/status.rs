@@ -206,13 +206,13 @@ fn timer_name(timer: WaitTimer) -> &'static str {
     }
 }
 
-/// K4: the reason that a replica gives for refusing reads once its ledger has contradicted a
+/// K4: the error message with which a replica refuses reads after its ledger has contradicted a
 /// certificate.
 pub(crate) const QUARANTINED: &str =
     "its ledger contradicts a certificate, so it answers no reads: see its log";
 
-/// Once the next member set names a learner's store, the learner's status contains this text and
-/// the height of the first block for which the learner votes.
+/// This text appears in a learner's status once the next member set names the learner's store. The
+/// text is followed by the height at which the learner starts to vote.
 pub const VOTES_FROM: &str = "votes with this store from block";
 
 /// Returns a one-word name for the node's state and, if the node is not voting, what it is waiting

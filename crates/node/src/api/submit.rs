@@ -20,10 +20,10 @@ use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-/// Streams take turns to have their signatures verified. All unary calls together count as one
-/// stream, which has this id.
+/// The stream id that all unary calls share. Streams take turns in the verification queue, where
+/// all unary calls together count as one stream.
 const UNARY_CALLS: u64 = 0;
-/// The longest time that a client may ask a call to wait.
+/// The maximum wait time that a client may request for a call.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(300);
 
 pub(crate) type OutcomeStream = Pin<Box<dyn Stream<Item = Result<v1::Outcome, Status>> + Send>>;
@@ -69,8 +69,9 @@ impl Service {
         Ok((submitted, token))
     }
 
-    /// Whether a removed block may have executed a transaction that the core refuses with `code`.
-    /// If the client took that refusal as final, it might repeat the transaction's effect.
+    /// Whether a refused transaction may already have executed in a block that has since been
+    /// pruned. `code` is the core's reason for the refusal. A client that trusted such a refusal
+    /// might perform the same operation twice.
     fn may_be_pruned(&self, Submitted { nonce, valid_until, .. }: &Submitted, code: ErrorCode) -> bool {
         if !matches!(code, ErrorCode::NumberUsed | ErrorCode::Expired | ErrorCode::Unregistered) {
             return false;
@@ -90,8 +91,8 @@ impl Service {
     }
 
     /// Turns the core's `answer` into an outcome for the client. The core knows only recent blocks.
-    /// So before a client gets a refusal, this function looks in the store for an older block that
-    /// used the transaction's number.
+    /// So before passing on a refusal, this function checks whether an older block used the
+    /// transaction's number within its session.
     fn settle(&self, submitted: &Submitted, answer: &Answer) -> v1::Outcome {
         let Submitted { id, nonce: TransactionNonce { sender, session, number }, .. } = *submitted;
         let Answer::Refused(refusal) = answer else { return answered(id, answer) };
@@ -234,8 +235,8 @@ struct Call<'a> {
 }
 
 impl Call<'_> {
-    /// Marks the call as answered, and returns `outcome`. The core forgot the call's token when it
-    /// answered, so dropping `self` sends the core no message.
+    /// Marks the call as answered, and returns `outcome`. The core has already discarded the call's
+    /// token, so `drop` need not notify the core.
     fn answered(mut self, outcome: v1::Outcome) -> v1::Outcome {
         self.waits = false;
         outcome

@@ -27,7 +27,6 @@ const MAX_HANDSHAKES: usize = 1_024;
 /// How long to pause after `accept` fails, for example because too many files are open.
 const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Reads the file at `path` and parses its contents with `parse`.
 fn read<T>(path: &Path, parse: impl Fn(&[u8]) -> Result<T, String>) -> Result<T, TlsError> {
     let file = std::fs::read(path).map_err(|error| error.to_string());
     file.and_then(|file| parse(&file)).map_err(|why| TlsError::File(path.to_owned(), why))

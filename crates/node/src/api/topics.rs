@@ -63,9 +63,8 @@ impl Service {
                 break;
             }
         }
-        // A new entry appears in the state shortly before it appears in the index. If the index
-        // lacks the entry only for this reason, the client gets an empty answer instead of an
-        // error.
+        // A new entry appears in the state shortly before it appears in the index. During that gap,
+        // the client gets an empty answer instead of an error.
         let is_indexed = self.shared.status().executed >= height;
         if entries.is_empty() && read.from < length && is_indexed {
             let held = first_held(read.from, length, |index| Ok::<_, Status>(place(index)?.is_some()))?;
@@ -124,8 +123,8 @@ fn first_held<E>(
     length: u64,
     mut is_held: impl FnMut(u64) -> Result<bool, E>,
 ) -> Result<Option<u64>, E> {
-    // Searches backwards from the newest entry in growing steps, past the entries that are not
-    // indexed yet.
+    // Search backwards from the newest entry, doubling the step each time, to skip the entries that
+    // are not indexed yet.
     let mut step = 1_u64;
     let mut held = loop {
         let Some(index) = length.checked_sub(step).filter(|index| *index > from) else { return Ok(None) };

@@ -27,7 +27,7 @@ pub fn nearest<'n>(name: &str, known: impl Iterator<Item = &'n str>) -> Option<&
     let plain = |name: &str| name.replace(['_', '-', '.'], "").to_lowercase();
     let name = plain(name);
     let distance = |known: &&str| strsim::damerau_levenshtein(&name, &plain(known));
-    // Changing one letter can turn a short name into a different word, so a short name must match
+    // Changing one letter can turn a short name into a different word. So a short name must match
     // exactly, apart from case and separators.
     let most = if name.len() < 6 { 0 } else { 2 };
     known.map(|known| (distance(&known), known)).filter(|(far, _)| *far <= most).min().map(|(_, known)| known)

@@ -26,8 +26,9 @@ pub(crate) struct AccessFile {
 }
 
 impl AccessFile {
-    /// Opens the file at `path`. Before a write would grow the file beyond `max_bytes`, the writer
-    /// appends `.1` to the file's name and starts a new file. Any existing `.1` file is replaced.
+    /// Opens the file at `path`. If a write would grow the file beyond `max_bytes`, the writer
+    /// first appends `.1` to the file's name and starts a new file. Any existing `.1` file is
+    /// replaced.
     ///
     /// # Errors
     /// If the file cannot be opened.
@@ -80,13 +81,12 @@ fn run(mut writer: Writer, lines: &Receiver<String>, lost: &AtomicU64) {
     }
 }
 
-/// The open file.
 struct Writer {
     path: PathBuf,
     max_bytes: u64,
     file: File,
     len: u64,
-    /// When the writer last checked whether the path still leads to this file.
+    /// When the writer last checked whether `path` still refers to `file`.
     checked: Instant,
 }
 

@@ -40,8 +40,8 @@ impl<W: Write> Write for Lossy<'_, W> {
 const PATIENCE_MS: u8 = 50;
 /// If `poll` reports that a pipe is ready, the pipe accepts this many bytes without blocking.
 const PIPE_BYTES: usize = 4_096;
-/// Whether the last line was lost because nothing was being read from stderr. If so, the logger
-/// does not wait for the reader when it writes the next line.
+/// Whether the last line was lost because the reader of stderr had stalled. If so, the logger does
+/// not wait for that reader before the next line.
 static IS_STUCK: AtomicBool = AtomicBool::new(false);
 
 /// Writes log lines to stderr without blocking indefinitely. A stalled reader, such as a terminal
@@ -113,7 +113,7 @@ fn directives(text: &str) -> Result<String, String> {
     Ok(found.join(","))
 }
 
-/// Sets up log lines on stderr as the configuration asks.
+/// Sets up logging to stderr according to `config`.
 ///
 /// # Errors
 /// If `log.level` is malformed, or logging is set up already.

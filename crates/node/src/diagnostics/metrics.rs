@@ -317,7 +317,8 @@ impl Metrics {
         self.verify_seconds.observe(took.as_secs_f64());
     }
 
-    /// Sets the size of the data directory by kind of file, and the free space of its disk.
+    /// Sets the gauges for disk space. `used` holds the bytes that each kind of file occupies in
+    /// the data directory. `free` is the free space on the disk.
     pub(crate) fn disk_space(&self, used: [(&'static str, u64); 4], free: u64) {
         let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
         for (kind, bytes) in used {
@@ -330,7 +331,8 @@ impl Metrics {
         self.state_written_bytes.inc_by(bytes);
     }
 
-    /// Sets whether `quorate status` and `quorate why` warn the operator about disk space.
+    /// Sets the gauge that shows whether the disk space alarm is on. `quorate status` and
+    /// `quorate why` show the same alarm.
     pub(crate) fn disk_alarm(&self, is_on: bool) {
         self.storage_alarm.set(i64::from(is_on));
     }
@@ -361,7 +363,8 @@ impl Metrics {
         self.block_bytes.observe(number(bytes));
     }
 
-    /// Adds the transactions of an executed block, by outcome.
+    /// Counts the transactions of an executed block. `outcomes` says how many transactions had each
+    /// outcome.
     pub fn outcomes(&self, outcomes: [(&'static str, u64); 3]) {
         for (outcome, count) in outcomes.into_iter().filter(|(_, count)| *count > 0) {
             self.transactions.get_or_create(&OutcomeLabel { outcome }).inc_by(count);

@@ -45,7 +45,7 @@ type StartFrame = (
     (u32, String, (Epoch, MemberSet), (ReplicaId, bool), [u8; 32], (u64, u64)),
     (Vec<Record>, (Seq, Digest, LedgerTime), Vec<(Seq, Digest)>, Seq, Vec<(Seq, Digest)>, (PendingWork, Seq)),
 );
-/// Clocks, kind and payload of the input.
+/// One recorded input: the clock readings, the kind of input, and its payload.
 type InputFrame = ((u64, u64), u8, Vec<u8>);
 /// The signatures that the replica made for an input, and the digest of the resulting verdict,
 /// records and effects.
@@ -64,7 +64,7 @@ const INSTALLED: u8 = 9;
 const SENDERS_REMOVED: u8 = 10;
 const VIEW_TIMEOUTS: u8 = 11;
 
-/// A signer that also keeps its signatures in `made` if the node makes a recording.
+/// Wraps a signer. While the node is recording, the wrapper also saves each signature in `made`.
 #[derive(Clone, Debug)]
 pub(crate) struct RecordingSigner<S> {
     pub(crate) signer: S,
@@ -85,8 +85,7 @@ impl<S: Signer> Signer for RecordingSigner<S> {
     }
 }
 
-/// Collects the bytes that a value writes into a hasher, so that [`digest_of`] can hash them with
-/// SHA-256.
+/// A `Hasher` that only collects its input, so that [`digest_of`] can hash the bytes with SHA-256.
 struct Sha256Hasher(Vec<u8>);
 
 impl Hasher for Sha256Hasher {

@@ -9,7 +9,7 @@ pub const SLOW_DISK: &str = "the disk is slow";
 /// A sync is slow if it takes longer than this. If half of the last [`SYNCS`] syncs were slow, the
 /// node raises an alarm.
 const LIMIT: Duration = Duration::from_millis(100);
-/// How many of the last syncs the alarm considers.
+/// How many recent syncs are checked for slowness.
 const SYNCS: usize = 32;
 
 /// Whether each of the last syncs of the log was slow.
@@ -25,7 +25,7 @@ impl LastSyncs {
         }
     }
 
-    /// The warning for the operator, if the disk is slow.
+    /// Returns a warning for the operator if the disk is slow.
     pub(crate) fn alarm(&self) -> Option<String> {
         let last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let slow = last.iter().filter(|slow| **slow).count();

@@ -1,4 +1,5 @@
-//! Notices when requests wait but no block is executed, and explains in one sentence why.
+//! Detects stalls, in which requests are waiting but no block is executed. Explains the cause of a
+//! stall in one sentence.
 
 use quorate_pbft::{SlotStep, Waits};
 use quorate_types::{ReplicaId, Seq};
@@ -39,7 +40,8 @@ impl StallWatch {
     }
 }
 
-/// Formats the members in groups by the result that they computed, for example `a, c | b, d`.
+/// Formats groups of member names, for example as `a, c | b, d`. The members in each group computed
+/// the same result.
 pub(crate) fn sides_text(sides: &[Vec<&str>]) -> String {
     sides.iter().map(|side| side.join(", ")).collect::<Vec<_>>().join(" | ")
 }

@@ -2,8 +2,8 @@
 //!
 //! A receiver sleeps while its channel is empty, and does not spin. A sender notifies the receiver
 //! only if the receiver is asleep. Spinning would gain little, since the threads exchange messages
-//! only a few hundred times a second. It would also take CPU time from other replicas on the same
-//! machine.
+//! only a few hundred times a second. Spinning would also take CPU time from other replicas on the
+//! same machine.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::RecvTimeoutError;

@@ -18,7 +18,8 @@ enum Work {
     SyncPages,
     /// Make the blocks up to `seq` durable, and tell the core.
     Sync { seq: Seq },
-    /// Store `state`. `certificate` proves the local checkpoint, which may be later than `state`.
+    /// Store `state`. `certificate` proves the local checkpoint, which may be at a greater height
+    /// than `state`.
     Store { state: StoredState, certificate: Option<BlockCertificate> },
     /// Replace the stored state with a fetched one, and answer as soon as the fetched state is
     /// durable.
@@ -85,7 +86,7 @@ impl Drop for Checkpoints {
     }
 }
 
-/// Removes or seals old block files, once the state after block `durable` is stored.
+/// Removes or seals old block files. Call this after the state at height `durable` has been stored.
 fn retire_blocks(shared: &Shared, durable: Seq, retain: Option<u64>) {
     let (status, held) = (shared.status(), lock(&shared.block_holds).lowest(Instant::now()));
     let pruned = shared.with_blocks(|blocks| {

@@ -38,7 +38,6 @@ impl Clocks {
     }
 }
 
-/// What the core thread owns.
 pub(crate) struct CoreThread<S> {
     pub(crate) host: Host<S>,
     pub(crate) clocks: Clocks,
@@ -113,7 +112,7 @@ impl<S: Signer> CoreThread<S> {
                 }
                 CoreInput::Event(event) => self.event(event),
                 CoreInput::Explain(to) => {
-                    // If the client has disconnected, sending fails, which does not matter.
+                    // Ignore a failed send, which only means that the client has disconnected.
                     let _ = to.send(self.explain());
                 }
                 CoreInput::Stop => return true,
@@ -178,8 +177,8 @@ impl<S: Signer> CoreThread<S> {
         Explanation { waits: self.host.waits(now), links }
     }
 
-    /// How long ago this member last heard from a quorum (X4). This member belongs to the quorum
-    /// itself, so q − 1 others are enough.
+    /// How long ago this member last heard from a quorum (X4). This member counts towards the
+    /// quorum, so q − 1 others are enough.
     fn silence(&self) -> Duration {
         let shared = &self.dispatcher.shared;
         let now = self.clocks.now();

@@ -1,5 +1,6 @@
-//! What a running node does when it finds damage on its disk (D4). A start reads only a small part
-//! of the stores, so the node leaves a mark that tells the next start what to repair.
+//! Handles damage that a running node finds on its disk (D4). At startup, a node reads only a small
+//! part of its stores and could miss the damage. So the running node marks the damaged store for
+//! repair at the next startup.
 
 use crate::diagnostics::fatal::{disk_failed, state_is_damaged};
 use crate::pipeline::shared::{Closed, Shared};
@@ -8,15 +9,16 @@ use quorate_storage::{BlockStore, RealDisk};
 use std::io;
 
 impl Shared {
-    /// Returns the result of an operation on the state or the index. Ends the process if the
-    /// operation has failed.
+    /// Unwraps `result`, which comes from an operation on the state or the index. Ends the process
+    /// if `result` is an error.
     pub(crate) fn or_stop<T>(&self, result: io::Result<T>) -> T {
         let error = match result {
             Ok(found) => return found,
             Err(error) if is_damage(&error) => error,
             Err(error) => disk_failed("state", &error),
         };
-        // If the epoch has just ended, there is no mark, and a later read finds the damage again.
+        // If the epoch has just ended, the directory is closed and the store cannot be marked as
+        // damaged. A later read will then find the damage again.
         let marked = self
             .directory
             .with(|directory| mark_damaged(&RealDisk::open(&directory.state()?)?, &error.to_string()));
@@ -26,8 +28,9 @@ impl Shared {
         }
     }
 
-    /// K4: checks the stored state in the background, after this replica has diverged. Faulty memory
-    /// may have changed a page before its checksum was computed. No restart would cure that.
+    /// K4: checks the stored state in the background, after this replica has diverged. Faulty
+    /// memory may have changed a page before its checksum was computed. A restart alone would not
+    /// repair such a page.
     pub(crate) fn check_stored_state(&self) {
         let stored = self.state_store.with(|store| store.stored());
         let disk = self.directory.with(|directory| RealDisk::open(&directory.state()?));
@@ -41,7 +44,8 @@ impl Shared {
         });
     }
 
-    /// Runs `work` on the block store. After damage, the next start checks all block files.
+    /// Runs `work` on the block store. If `work` finds damage, marks the store so that the node
+    /// checks all block files at the next startup.
     pub(crate) fn with_blocks<T>(
         &self,
         work: impl FnOnce(&mut BlockStore<RealDisk>) -> io::Result<T>,

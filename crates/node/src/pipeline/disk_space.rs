@@ -12,7 +12,6 @@ const MEASURE_INTERVAL: Duration = Duration::from_secs(20);
 /// 20 GiB, the threshold is a twentieth of the disk's size.
 const MIN_FREE_BYTES: u64 = 1 << 30;
 
-/// The result of one measurement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DiskSpace {
     /// The sizes in bytes of the log, the blocks, the state, and all other files in the data
@@ -50,7 +49,7 @@ impl DiskSpace {
         })
     }
 
-    /// The warning for the operator, if the disk is nearly full or the directory exceeds
+    /// Returns a warning for the operator if the disk is nearly full or the directory exceeds
     /// `max_bytes`.
     fn alarm(&self, max_bytes: Option<u64>, directory: &Path) -> Option<String> {
         let used: u64 = self.used.iter().map(|(_, bytes)| bytes).sum();

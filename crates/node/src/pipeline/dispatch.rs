@@ -43,9 +43,9 @@ impl PeerLinks {
         }
     }
 
-    /// C5: slows down a peer that sent a malformed message or an invalid signature. The node also
-    /// calls this function when a peer overflows its verification queue while on probation for an
-    /// earlier invalid signature.
+    /// C5: slows down a peer that sent a malformed message or an invalid signature. An invalid
+    /// signature also puts the peer on probation. If the peer overflows its verification queue
+    /// during probation, the node calls this function again.
     pub(crate) fn pause_reading(&self, peer: ReplicaId) {
         self.network.pause_reading(peer, INVALID_MESSAGE_PAUSE);
     }
@@ -86,7 +86,8 @@ impl Dispatcher {
         match action {
             Action::Core(effect) => self.apply(effect),
             Action::KeepTransfer(record) => {
-                // The core thread waits for the write, so it fetches no faster than it stores.
+                // The core thread blocks on this write, so the replica cannot fetch the state
+                // faster than the disk can store it.
                 if let Err(error) = steps::keep_transfer(&mut lock(&self.shared.transfer), &record) {
                     disk_failed("transfer", &error);
                 }
@@ -136,7 +137,7 @@ impl Dispatcher {
                 let _ = self.state_server.try_send(StateInput::ReadHandover { to, epoch });
             }
             // Effects are performed in order, so all earlier slots have already been sent to the
-            // execution thread. The core may install the state.
+            // execution thread. The core can therefore safely install the fetched state.
             Effect::InstallState { seq } => post(&self.core, CoreInput::Event(Event::InstallState { seq })),
             Effect::SupplyBlocks { to, from } => {
                 post(&self.execution, ExecutionInput::ReadBlocks { to, from });

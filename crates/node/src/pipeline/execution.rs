@@ -17,7 +17,7 @@ use quorate_storage::{BlockStore, RealDisk, StateStore};
 use quorate_types::{ReplicaId, Seq, TransactionResult};
 use std::sync::Arc;
 
-/// The stores of the ledger, and the machine that executes blocks on the current state.
+/// The stores of the ledger, and the state machine that executes blocks.
 pub(crate) struct Stores {
     pub(crate) blocks: BlockStore<RealDisk>,
     pub(crate) state: StateStore,
@@ -85,9 +85,9 @@ pub(crate) fn run(
     None
 }
 
-/// Whether the next epoch should store the state after block `seq`. Every epoch stores its first
-/// state in the background. If the ending epoch stored that state, commits would pause meanwhile.
-/// A removed member has no next epoch.
+/// Whether to leave it to the next epoch to store the state at height `seq`. Every epoch stores its
+/// initial state in the background. Storing that state at the end of the current epoch would pause
+/// commits. Returns `false` for a removed member, which does not run the next epoch.
 fn is_left_to_next_epoch(machine: &Machine, shared: &Shared, seq: Seq) -> bool {
     let next = machine.members(shared.trust.members().epoch().next());
     let me = shared.member_name(shared.me);
@@ -171,7 +171,7 @@ fn report_panics(shared: &Shared, block: &ExecutedBlock) {
     }
 }
 
-/// Counts and writes a block. It is not durable yet.
+/// Updates the metrics for `block` and writes the block without syncing it.
 fn store(shared: &Shared, block: &ExecutedBlock) {
     let bytes = block.batch.as_ref().map_or(0, |batch| batch.batch().size());
     shared.metrics.executed_block(block.results.len(), bytes);

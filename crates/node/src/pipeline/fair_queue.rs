@@ -1,14 +1,14 @@
-//! The queue in front of verification. It keeps sources apart, so that a peer or client that floods
-//! the node or sends invalid signatures does not hold up the others (Aardvark: Clement et al.,
-//! NSDI'09).
+//! The queue of items that await signature verification. Each source (a peer or a client) has its
+//! own lane. So a source cannot hold up the others by flooding the node or sending invalid
+//! signatures (Aardvark: Clement et al., NSDI'09).
 //!
 //! Peers and clients are two classes, and peers get more turns than clients. Within a class the
-//! sources take turns by deficit round robin (Shreedhar and Varghese, SIGCOMM'95), where the cost
-//! of an item is roughly the number of signatures in it.
+//! sources take turns by deficit round robin (Shreedhar and Varghese, SIGCOMM'95). The cost of an
+//! item is roughly the number of signatures in it.
 //!
-//! A source that sent an invalid signature is on probation: its items share no batch with the items
-//! of other sources. The other sources are thus spared a delay, because if a batch contains an
-//! invalid signature, the verifier checks every signature of the batch again, one by one.
+//! One invalid signature forces the verifier to recheck the whole batch, one signature at a time.
+//! So a source that sends an invalid signature is put on *probation*. Its items then go into
+//! separate batches, where they cannot delay the items of other sources.
 
 use crate::pipeline::channel::lock;
 use std::collections::{BTreeMap, VecDeque};
@@ -41,15 +41,15 @@ pub(crate) const MAX_CLIENT_ITEMS: usize = 4_096;
 pub(crate) const PROBATION_ITEMS: usize = 256;
 /// The maximum number of queued items for a source on probation.
 pub(crate) const MAX_ITEMS_ON_PROBATION: usize = 128;
-/// After a batch with an invalid signature, sources on probation must wait for that batch's
-/// verification time multiplied by this factor. They can therefore use at most a tenth of a CPU
-/// core.
+/// After a batch with an invalid signature, the queue pauses the sources on probation. The pause is
+/// `REST_FACTOR` times as long as the batch took to verify. These sources can therefore use at most
+/// a tenth of a CPU core.
 const REST_FACTOR: u32 = 9;
-/// For this long after any client sends an invalid signature, each new stream is on probation for
-/// its first item. Without this rule, a client could escape probation by opening a new stream.
+/// How long the queue distrusts new streams after any client has sent an invalid signature. During
+/// this period, each new stream is on probation for its first item. Without this rule, a client
+/// could escape probation by opening a new stream.
 const WARY_PERIOD: Duration = Duration::from_secs(10);
 
-/// What an item costs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Weight {
     /// About how many signatures must be verified.
@@ -113,8 +113,8 @@ struct State<T> {
     closed: bool,
 }
 
-/// A queue with a limit for each source. If one source sends too fast, the queue refuses that
-/// source's items, and still takes those of the other sources.
+/// A queue that limits how much each source may enqueue. If one source sends too fast, the queue
+/// refuses only that source's items.
 pub(crate) struct FairQueue<T> {
     state: Mutex<State<T>>,
     filled: Condvar,
@@ -166,8 +166,8 @@ impl<T> Class<T> {
         !self.trusted.is_empty() || (!resting && !self.on_probation.is_empty())
     }
 
-    /// Gives the next source its turn, and adds the items that fit into the batch. Every second
-    /// turn goes to a source on probation, which gets a batch to itself.
+    /// Gives the next source its turn, moving as many of its items into `batch` as fit. Every
+    /// second turn goes to a source on probation, which gets a batch to itself.
     fn serve(&mut self, batch: &mut Batch<T>, resting: bool) {
         let may_serve_probation = !resting && batch.items.is_empty() && !self.on_probation.is_empty();
         let serve_probation = may_serve_probation && (self.trusted.is_empty() || !self.served_probation);
@@ -284,8 +284,8 @@ impl<T> FairQueue<T> {
     /// Adds an item, without waiting.
     ///
     /// # Errors
-    /// Returns the item if the limit for `source` or the combined limit for all clients has been
-    /// reached, or if the queue is closed.
+    /// Returns `item` if the queue is closed or a limit has been reached. There is one limit for
+    /// `source` and another for all clients combined.
     pub(crate) fn push(&self, source: Source, weight: Weight, item: T) -> Result<(), T> {
         let mut state = self.state();
         let is_full = matches!(source, Source::Client(_)) && state.clients.waiting >= MAX_CLIENT_ITEMS;
@@ -348,7 +348,6 @@ impl<T> FairQueue<T> {
         }
     }
 
-    /// The number of waiting items.
     pub(crate) fn len(&self) -> usize {
         let state = self.state();
         state.peers.waiting + state.clients.waiting

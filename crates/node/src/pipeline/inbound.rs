@@ -84,9 +84,9 @@ pub(crate) async fn run(
                 tracing::warn!(event = "peer_refused", %address, reason, "refused {address}: {reason}");
             }
             NetworkEvent::Frame { peer, bytes, permit: _permit, .. } => match decode_message(&bytes, &caps) {
-                // This task answers a PING itself, since the queue of the core would delay the
-                // PONG. The round-trip time determines how long a peer may stay silent before it is
-                // suspected (V1).
+                // This task answers a PING itself, since a trip through the core's queue would
+                // delay the PONG. The round-trip time determines how long a peer may stay silent
+                // before it is suspected (V1).
                 Ok(Message::Notice(Notice::Ping { number })) => {
                     links.send(peer, &Message::Notice(Notice::Pong { number }));
                 }

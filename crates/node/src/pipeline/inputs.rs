@@ -30,7 +30,7 @@ pub(crate) struct Checked {
 /// Work for the core thread.
 pub(crate) enum CoreInput {
     Checked(Checked),
-    /// Items wait for the core thread to verify them.
+    /// Tells the core thread that items are waiting for verification.
     Verify,
     Event(Event),
     /// An operator asks what the replica waits for.

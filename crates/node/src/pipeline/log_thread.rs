@@ -10,8 +10,8 @@ use quorate_storage::SegmentedLog;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
-/// After this time without a sync, the thread syncs the last records, and marks how far the log is
-/// durable.
+/// If no sync has happened for this long, the thread syncs any remaining records. It then marks the
+/// log as durable up to that point.
 const IDLE_LIMIT: Duration = Duration::from_millis(500);
 /// The largest number of turns that one sync covers.
 const TURNS_PER_SYNC: usize = 1_024;
@@ -56,9 +56,9 @@ pub(crate) fn run(mut log: SegmentedLog<LogDisk>, turns: &Receiver<Outbox>, disp
     }
 }
 
-/// Syncs records that no effect waited for (D7), and marks how far the log is durable. If the node
-/// later finds damage in the part of the log that is marked durable, it treats the disk as lost
-/// (D4).
+/// Syncs the records that are still unsynced because no effect depended on them (D7). Then marks
+/// the log as durable up to that point. If the node later finds damage before the mark, it treats
+/// the disk as lost (D4).
 fn settle(log: &mut SegmentedLog<LogDisk>) {
     if let Err(error) = log.sync().and_then(|()| log.mark_synced()) {
         disk_failed("log", &error);

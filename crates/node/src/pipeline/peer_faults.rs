@@ -13,10 +13,11 @@ const RIVALS_LIMIT: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(crate) struct PeerFaults {
-    /// Why this node cannot connect to members that it must dial.
+    /// The reason for the connection failure, for each member that this node dials but cannot
+    /// reach.
     unreachable: Mutex<BTreeMap<ReplicaId, String>>,
-    /// For each member whose keys are used by two nodes: the addresses of the two nodes, and when
-    /// the nodes last competed.
+    /// The members whose keys are in use on two nodes. Each entry holds both nodes' addresses and
+    /// the time when they last competed for the connection.
     rivals: Mutex<BTreeMap<ReplicaId, (Vec<String>, Instant)>>,
 }
 

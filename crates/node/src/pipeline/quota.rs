@@ -1,7 +1,8 @@
-//! Limits the transactions that one client key may submit through this node (C5).
+//! Limits how many transactions per second one client key may submit through this node (C5).
 //!
 //! Active clients share the capacity of the ledger fairly even without this quota. The quota is an
-//! upper limit that the operator can set. It holds even if no other client submits transactions.
+//! upper limit that the operator can set. The limit applies even if no other client submits
+//! transactions.
 
 use governor::clock::{Clock, MonotonicClock};
 use governor::state::keyed::HashMapStateStore;
@@ -10,7 +11,7 @@ use quorate_types::PublicKey;
 use std::cell::Cell;
 use std::num::NonZeroU32;
 
-/// How many inactive client keys may be remembered while few clients are active.
+/// The limiter does not clean up inactive client keys until it holds more than this many keys.
 const MAX_INACTIVE: usize = 10_000;
 
 /// Counts the transactions of each key. Only transactions with valid signatures count, so no client
@@ -24,7 +25,8 @@ pub(crate) struct ClientQuota {
 }
 
 impl ClientQuota {
-    /// Allows `per_second` transactions a second, which may all come at the same moment.
+    /// Allows each key `per_second` transactions per second. A client may send them all in one
+    /// burst.
     pub(crate) fn new(per_second: NonZeroU32) -> Self {
         Self::with(Quota::per_second(per_second))
     }

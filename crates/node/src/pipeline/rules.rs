@@ -14,8 +14,8 @@ pub(crate) fn known(application: &str) -> Versions {
 }
 
 /// The version text that this program sends to its peers, such as `0.2.0 rules/2`. The text names
-/// the newest rules that the program knows. A program whose version text names no rules knows only
-/// version 1 of the rules.
+/// the newest rules that the program knows. A text without `rules/` stands for version 1 of the
+/// rules.
 pub(crate) fn version_text(application: &str) -> String {
     let Versions { ledger, application: own } = known(application);
     let version = env!("CARGO_PKG_VERSION");
@@ -35,8 +35,8 @@ fn versions_in(text: &str) -> Versions {
     Versions { ledger: number(), application: number() }
 }
 
-/// Refuses peers whose program does not know the rules that the ledger follows. Such a peer would
-/// compute different results, or stop.
+/// Returns a callback that refuses a peer if its program is too old for the ledger's current rules.
+/// Such a peer would compute different results, or stop.
 pub(crate) fn refuses_outdated(state: SharedState) -> Refuses {
     Arc::new(move |version| {
         let (theirs, needed) = (versions_in(version), state.read().versions());
@@ -51,7 +51,7 @@ pub(crate) fn refuses_outdated(state: SharedState) -> Refuses {
     })
 }
 
-/// Marks the data directory with the rules that the ledger follows. Call this before storing
+/// Records the ledger's current rule versions in the data directory. Call this before storing
 /// anything that an older program would read differently.
 pub(crate) fn mark_directory(shared: &Shared, time: LedgerTime, versions: Versions) {
     let application = shared.trust.genesis().app.as_str();

@@ -26,7 +26,8 @@ pub(crate) struct Published {
     /// How many members are connected, including this one.
     pub(crate) connected: usize,
     pub(crate) rtts: BTreeMap<ReplicaId, Duration>,
-    /// How long before `at` this member last heard from a quorum.
+    /// The time since this member last heard from a quorum, measured when this status was
+    /// published.
     pub(crate) silence: Duration,
     /// The lowest block for which replicas computed different results.
     pub(crate) two_results: Option<TwoResults>,
@@ -74,14 +75,16 @@ pub(crate) struct Shared {
     pub(crate) directory: Closable<DataDirectory>,
     /// The handovers that ended earlier epochs.
     pub(crate) handovers: Handovers<RealDisk>,
-    /// What this replica has fetched of a state. The core thread writes the file. The execution
-    /// thread reads it during an installation, when the core thread has nothing to write.
+    /// The file that holds the state parts fetched so far. The core thread writes the file. The
+    /// execution thread reads it to install the state, and the core thread writes nothing during
+    /// that time.
     pub(crate) transfer: Mutex<TransferFile<RealDisk>>,
     pub(super) block_holds: Mutex<BlockHolds>,
-    /// This replica has set aside its blocks up to this height, and may still lack their state.
+    /// The height up to which this replica has set aside its blocks. The replica refuses local
+    /// reads until its state reaches that height again.
     pub(crate) given_up: Seq,
-    /// The state after the last executed block. Execution waits while a reader holds the lock on
-    /// it.
+    /// The state after the last executed block. Execution waits while a reader holds the state's
+    /// lock.
     pub(crate) state: SharedState,
     pub(crate) waiters: Waiters,
     pub(crate) peer_faults: PeerFaults,
@@ -177,7 +180,8 @@ impl Shared {
         u64::try_from(silence.as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Ends this run: the process stops, or the node starts again in the next epoch.
+    /// Ends the current run. Afterwards, either the process exits or the node restarts in the next
+    /// epoch.
     pub(crate) fn end_run(&self) {
         self.ended.send_replace(true);
     }
@@ -299,7 +303,7 @@ impl<T> Closable<T> {
     }
 }
 
-/// Client calls that wait for an answer, by token.
+/// The client calls that are waiting for an answer, keyed by token.
 #[derive(Default)]
 pub(crate) struct Waiters {
     next: AtomicU64,

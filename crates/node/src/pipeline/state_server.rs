@@ -37,7 +37,7 @@ pub(crate) fn run(shared: &Arc<Shared>, input: &Receiver<StateInput>, core: &Sen
                 Err(ReadError::Closed) => return,
             },
             Ok(StateInput::ReadForClient { fetch, to }) => match read(&mut supply, shared, &store, &fetch) {
-                // If the client has disconnected, sending fails, which does not matter.
+                // Ignore a failed send, which only means that the client has disconnected.
                 Ok(answer) => drop(to.send(answer)),
                 Err(ReadError::Failed) => {}
                 Err(ReadError::Closed) => return,
@@ -57,8 +57,8 @@ pub(crate) fn run(shared: &Arc<Shared>, input: &Receiver<StateInput>, core: &Sen
     }
 }
 
-/// Whether the stored state is older than the first state of this epoch. Peers in this epoch could
-/// not verify it. They ask again if they get no answer.
+/// Whether the stored state is older than this epoch's initial state. Peers in this epoch could not
+/// verify such an old state. A peer that gets no answer asks again later.
 fn is_before_epoch(shared: &Shared, store: &StateStore) -> bool {
     matches!(store.position(), Some(height) if height < shared.trust.members().after())
 }

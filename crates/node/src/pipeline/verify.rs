@@ -2,8 +2,8 @@
 //! share of the verification time (C5).
 //!
 //! A batch contains all queued items, up to a limit: one item when the node is idle, many when it
-//! is busy. Verifying 64 signatures in a batch costs about a third of verifying them one by one. No
-//! timer delays a batch.
+//! is busy. Verifying 64 signatures in a batch costs about a third of verifying them one by one. A
+//! worker never waits on a timer for a batch to fill.
 
 use crate::diagnostics::metrics::Metrics;
 use crate::pipeline::channel::{Sender, lock, post};
@@ -17,8 +17,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// About how many signatures a batch may have. This bounds how long the first item of a batch waits
-/// for the verification of the last one.
+/// The approximate limit on signatures per batch. Each item waits until its whole batch is
+/// verified, so the limit bounds that delay.
 const BATCH_SIGNATURES: usize = 256;
 /// Hashing this many bytes takes about as long as verifying one signature.
 const BYTES_PER_SIGNATURE: usize = 8 * 1024;
@@ -171,8 +171,8 @@ impl Worker {
             gather(&self.queue);
             let Some(batch) = self.queue.take(BATCH_SIGNATURES) else { return };
             // If few items are left, this worker keeps the lock while it verifies. The other
-            // workers then wait, so that more items gather: one large batch costs half as much as
-            // many small ones.
+            // workers then wait, so more items accumulate. Verifying them in one large batch costs
+            // half as much as in many small ones.
             let turn = Some(turn).filter(|_| self.queue.len() < ITEMS_PER_WORKER);
             let checked = self.check(batch);
             drop(turn);
@@ -189,8 +189,8 @@ impl Worker {
 pub(crate) struct CoreVerification {
     worker: Worker,
     waker: Arc<CoreWaker>,
-    /// Set while all waiting items are from sources on probation. The core thread verifies none of
-    /// these items before this time.
+    /// When the core thread may resume verification. Set only while all queued items come from
+    /// sources on probation.
     rests_until: Option<Instant>,
 }
 

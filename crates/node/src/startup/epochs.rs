@@ -1,9 +1,10 @@
 //! Learns from the client APIs of other nodes that an epoch has ended (G2, G4).
 //!
-//! Peers accept only the transport keys of the members of their epoch. A node therefore cannot
-//! connect to its peers if it missed a change of keys, lost its disk after such a change, or knows
-//! only former members. Such a node needs the handovers of the epochs that it missed. The node can
-//! verify each handover, so it may ask any gateway, which is a node with a client API.
+//! Peers accept only the transport keys of their epoch's members. So a node cannot connect if it
+//! missed a key change or lost its disk after one. Nor can it connect if it knows only former
+//! members. Such a node needs the handovers of the epochs that it missed. It fetches them from a
+//! *gateway*, which is any node with a client API. The gateway need not be trusted, because every
+//! handover can be verified.
 
 use crate::config::FileConfig;
 use crate::error::NodeError;
@@ -24,7 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How often this node polls a gateway while the node is connected to fewer members than a quorum.
+/// How often this node polls a gateway while too few members are connected to form a quorum.
 const ASK_INTERVAL: Duration = Duration::from_secs(2);
 /// How often this node polls a gateway while the node is connected to a quorum. The connected peers
 /// may be in a later epoch already, and this node cannot verify their messages without the
@@ -68,9 +69,9 @@ fn tls(config: &FileConfig) -> Tls {
     }
 }
 
-/// Predicts why gateways would refuse this node's client certificate, assuming that they have the
-/// same `api.tls-clients` as this node. `None` if they would accept the certificate, or if this
-/// node accepts clients without certificates.
+/// Checks whether gateways would refuse this node's client certificate, and returns the reason.
+/// Assumes that gateways have the same `api.tls-clients` as this node. Returns `None` if the
+/// certificate is acceptable or `api.tls-clients` is not set.
 fn refusal(config: &FileConfig) -> Option<String> {
     let read = |path: &PathBuf| -> Option<Vec<CertificateDer<'static>>> {
         CertificateDer::pem_file_iter(path).ok()?.collect::<Result<_, _>>().ok()
@@ -124,8 +125,8 @@ fn other_gateways(config: &FileConfig, shared: &Shared) -> Vec<String> {
     let mut gateways = gateways_of(config, &shared.trust, &seats);
     // The node's own client API cannot tell it anything new.
     let own = seats.seats.get(shared.me.index()).map(|seat| seat.api.as_str());
-    // But if all members share one address, such as that of a load balancer, this node must still
-    // use that address.
+    // Keep the node's own address if there is no other. All members may share one address, for
+    // example behind a load balancer.
     if gateways.iter().any(|gateway| Some(gateway.as_str()) != own) {
         gateways.retain(|gateway| Some(gateway.as_str()) != own);
     }
@@ -173,8 +174,8 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
             }
             Err(why) => {
                 failures += 1;
-                // Warns once when every gateway has failed in turn, and not again until one
-                // answers.
+                // Warn once after all gateways have failed in a row. Do not warn again until a
+                // gateway has answered.
                 if failures == gateways.len() {
                     warn_of_silence(gateway, &why);
                 } else {
@@ -215,8 +216,8 @@ fn follow_stored(keys: &Keys, directory: &Path) -> Result<Option<TrustRoot>, Nod
     Ok(Some(trust))
 }
 
-/// Asks one gateway after the other, until one proves that a later epoch has begun. If no gateway
-/// answers, returns the first gateway and why it did not answer.
+/// Asks each gateway in turn until one proves that a later epoch has begun. If no gateway answers,
+/// the error holds the first gateway's address and the reason why it failed.
 async fn ask_all(
     config: &FileConfig,
     trust: &TrustRoot,
@@ -237,10 +238,10 @@ async fn ask_all(
     silent.filter(|_| !has_answer).map_or(Ok(false), Err)
 }
 
-/// Looks for a later epoch when the keys of this node belong to no member of the last known epoch.
-/// Asks every gateway once. If the members have yet to admit the node's store, keeps asking until
-/// there is a later epoch. Returns whether one was found. `was_member` means that this process ran
-/// as a member and was then removed; such a node does not wait for admission.
+/// Looks for a later epoch, and returns whether it found one. The node calls this if no member of
+/// the last known epoch has its keys. Normally asks each gateway once. A node that is waiting to
+/// join keeps asking until a later epoch begins. `was_member` is true if this process ran as a
+/// member and was then removed. Such a node does not wait to join again.
 pub(crate) async fn catch_up(config: &FileConfig, keys: &Keys, was_member: bool) -> Result<bool, NodeError> {
     let directory = handovers_at(config)?;
     let Some(trust) = follow_stored(keys, &directory)? else { return Ok(false) };

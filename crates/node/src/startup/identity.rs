@@ -11,8 +11,8 @@ use quorate_types::{LedgerId, PublicKey, ReplicaId};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The files of the current vote key and of the next one. When a change of the member set names the
-/// next key, that key's file replaces the file of the current key (G4).
+/// The file names of the current and the next vote key. Once the member set contains the next key,
+/// the second file replaces the first (G4).
 const VOTE: [&str; 2] = ["vote.pem", "vote.next.pem"];
 const TRANSPORT: [&str; 2] = ["transport.pem", "transport.next.pem"];
 
@@ -101,8 +101,8 @@ impl Keys {
         (&self.vote[0], &self.transport[0])
     }
 
-    /// The name of the directory with the keys. A node that is not a member yet takes its name from
-    /// that directory.
+    /// The name of the key directory. A node that is not a member yet takes its name from that
+    /// directory.
     pub(crate) fn directory_name(&self) -> String {
         let path = std::path::absolute(&self.directory).unwrap_or_else(|_| self.directory.clone());
         path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()
@@ -113,7 +113,7 @@ impl Keys {
         self.vote.clone()
     }
 
-    /// The member that these keys belong to in the last epoch that `trust` knows.
+    /// Finds the member that owns these keys. Looks in the latest epoch that `trust` knows.
     ///
     /// # Errors
     /// If the keys belong to no member.
@@ -176,7 +176,6 @@ fn read(
     Ok(keys)
 }
 
-/// Whether there is a next vote key.
 pub(crate) fn has_next_vote_key(config: &FileConfig) -> bool {
     config.node.keys.join(VOTE[1]).exists()
 }
@@ -203,7 +202,7 @@ pub fn make_next_keys(config: &FileConfig) -> Result<(Ed25519Signer, Ed25519Sign
     Ok((make(VOTE[1])?, make(TRANSPORT[1])?))
 }
 
-/// Reads the genesis and the keys, and finds the member of the genesis that the keys belong to.
+/// Reads the genesis and the keys, and finds the genesis member that owns the keys.
 ///
 /// # Errors
 /// If a file is unusable, or the keys belong to no member.

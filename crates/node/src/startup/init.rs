@@ -1,5 +1,5 @@
 //! Creates data directories for new members, and replacements for lost data directories. A node
-//! never creates its data directory at startup, so that a lost disk does not go unnoticed (D5).
+//! never creates its data directory at startup, because that would hide the loss of a disk (D5).
 
 use crate::config::FileConfig;
 use crate::error::NodeError;
@@ -26,7 +26,7 @@ pub fn init(config: &FileConfig) -> Result<StoreId, NodeError> {
 /// Fails in the same cases as [`init`].
 pub fn init_recovered(config: &FileConfig) -> Result<StoreId, NodeError> {
     // If the genesis does not name these keys, they may still belong to a member of a later epoch.
-    // The name of their directory then serves as the name of the node.
+    // In that case, name the node after the key directory.
     let keys = Keys::load(config)?;
     let name = keys.seat(keys.trust().clone()).map_or_else(|_| keys.directory_name(), |member| member.name());
     Ok(DataDirectory::recover(&config.node.dir, &name, &keys.identities()[0])?)

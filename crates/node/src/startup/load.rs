@@ -1,4 +1,4 @@
-//! Opens the data directory and recovers the replica's state from before it stopped.
+//! Opens the data directory and recovers the state that the replica had when it stopped.
 
 use crate::config::FileConfig;
 use crate::diagnostics::faults::LogDisk;
@@ -31,11 +31,10 @@ pub(crate) struct Loaded {
     pub(crate) resume: Resume,
 }
 
-/// The data with which the protocol continues after a restart.
+/// The data that the protocol needs to resume after a restart.
 pub(crate) struct Resume {
     pub(crate) recovered: Recovered,
-    /// The records of the log as they were found; empty unless the configuration asks for a
-    /// recording.
+    /// The log records as read at startup. Empty unless `node.record` is set.
     pub(crate) records: Vec<Record>,
     /// The parts of a state that were fetched before the node stopped.
     pub(crate) fetched_parts: Option<ResumedTransfer>,
@@ -45,13 +44,14 @@ pub(crate) struct Resume {
 #[derive(Default)]
 pub(crate) struct Previous {
     pub(crate) metrics: Option<Arc<Metrics>>,
-    /// The stores, still open. Reusing them saves the next epoch from executing blocks again, and
-    /// keeps the cache.
+    /// The previous epoch's stores, still open. By reusing them, the node keeps its cache and need
+    /// not execute blocks again.
     pub(crate) stores: Option<Stores>,
     /// Whether the last call of [`load`] reused `stores`. If that call reported damage, a second
     /// call may succeed, since the second call reads everything from disk.
     pub(crate) was_taken_over: bool,
-    /// See [`DataDirectory::show_running`].
+    /// A locked file that shows other processes that this node is running. See
+    /// [`DataDirectory::show_running`].
     pub(crate) running: Option<std::fs::File>,
 }
 
@@ -112,8 +112,8 @@ pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) ->
     Ok(Loaded { member, metrics, directory, log, stores, handovers, transfer, resume })
 }
 
-/// Finds the member that has this node's keys. `members` lists the members of the epoch that the
-/// log is in. The function follows the stored handovers from the genesis to that epoch.
+/// Finds the member that has this node's keys. `members` is the member set of the log's epoch. The
+/// function follows the stored handovers from the genesis to that epoch.
 fn find_seat(keys: &Keys, handovers: &Handovers<RealDisk>, members: &Members) -> Result<Member, NodeError> {
     let mut trust = keys.trust().clone();
     let damaged = |why: String| NodeError::Recovery(RecoveryError::Corrupt(why));

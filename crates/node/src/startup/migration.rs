@@ -1,4 +1,5 @@
-//! Migrates a data directory with a state file at its first start, and takes it back on request.
+//! Converts data directories between formats. Formats 1 and 2 keep the state in a single file. A
+//! node migrates such a directory at startup, and `downgrade` converts it back to format 1.
 
 use crate::config::FileConfig;
 use crate::error::NodeError;
@@ -14,12 +15,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long a node waits for another process, such as a verification, to close the state file.
+/// How long a node waits for another process to close the state file. That process may be verifying
+/// the ledger, for example.
 const LOCK_WAIT: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Copies the state file into the store on `disk`, if the directory still uses such a file. Returns
-/// whether it does. A damaged file leaves a store that is marked as damaged.
+/// If `directory` still uses a state file, copies the file's contents into the store on `disk` and
+/// returns `true`. If the file is damaged, marks the store as damaged.
 pub(crate) fn import(
     directory: &DataDirectory,
     disk: &Arc<dyn SharedDisk>,
@@ -66,11 +68,12 @@ pub(crate) fn import(
 pub enum Downgrade {
     /// The directory has format 1.
     Done,
-    /// The member has declared rules that no program of format 1 knows. Nothing has changed.
+    /// The directory is unchanged, because the member has declared support for newer rules.
+    /// Programs that use format 1 do not know those rules.
     NewerRules(RulesMark),
 }
 
-/// Takes the data directory of a stopped node back to format 1.
+/// Converts the data directory of a stopped node back to format 1.
 ///
 /// # Errors
 /// If the directory is in use or damaged, or the disk fails.

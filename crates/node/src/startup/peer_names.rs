@@ -5,8 +5,8 @@ use quorate_proof::TrustRoot;
 use quorate_types::Epoch;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Fails if `addresses` has a name that belongs to no current or former member, since that entry
-/// has no effect. Accepts the names of former members, so that removing a member causes no warning.
+/// Fails if a name in `addresses` belongs to no current or former member. Such an entry would have
+/// no effect. Former members are accepted so that removing a member causes no warning.
 pub(crate) fn check(addresses: &BTreeMap<String, String>, trust: &TrustRoot) -> Result<(), ConfigError> {
     let epochs = std::iter::successors(Some(Epoch::ZERO), |epoch| Some(epoch.next()));
     let sets = epochs.map_while(|epoch| trust.members_of(epoch));

@@ -81,7 +81,7 @@ pub(crate) fn open(
     Ok(reported(opened))
 }
 
-/// Logs what has happened to the blocks.
+/// Logs any repairs that were made while the stores were opened, and returns the stores.
 fn reported(OpenedLedger { blocks, state, machine, opened, disputed }: OpenedLedger<RealDisk>) -> Stores {
     match opened {
         Opened::Intact => {}

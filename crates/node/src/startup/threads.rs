@@ -27,11 +27,11 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use tokio::sync::mpsc;
 
-/// How many requests may wait for the state server. Further requests are dropped. Dropping them is
-/// harmless. Peers retry their reads.
+/// How many requests may wait for the state server. Further requests are dropped, which is harmless
+/// because peers retry.
 const STATE_QUEUE_LEN: usize = 64;
-/// How many turns (answers of the protocol to inputs) may wait for the log thread. While the queue
-/// is full, the core thread waits.
+/// How many turns may wait for the log thread. A turn is the protocol's output for one input. While
+/// the queue is full, the core thread waits.
 const LOG_QUEUE_LEN: usize = 1_024;
 
 /// The links to the other members.
@@ -54,8 +54,8 @@ pub(crate) struct Threads {
     pub(crate) log: JoinHandle<()>,
     pub(crate) core: JoinHandle<()>,
     pub(crate) state_server: JoinHandle<()>,
-    /// The execution thread and its queue. The thread ends last, since the other threads may still
-    /// send it work. It returns the open stores.
+    /// The execution thread and its queue. This thread ends last, since the other threads may still
+    /// send it work. Joining it yields the open stores.
     pub(crate) execution: (Sender<ExecutionInput>, JoinHandle<Option<Stores>>),
     /// The task that reads from peers. It keeps the network's socket open until it ends.
     pub(crate) inbound: tokio::task::JoinHandle<()>,
@@ -230,7 +230,7 @@ fn spawn_state_server(
     spawn("state-server", move || state_server::run(&shared, &inputs, &core))
 }
 
-/// Starts the task that reads from peers. This task may end after the threads, so no thread may
+/// Starts the task that reads from peers. This task can outlive the threads, so a thread must never
 /// wait for anything that the task holds.
 fn spawn_inbound(
     handles: &Handles,

@@ -11,7 +11,6 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Opens an access log in `directory`.
 fn log(directory: &Path) -> AccessLog {
     let api = ApiSection { access_log: Some(directory.join("access.jsonl")), ..ApiSection::default() };
     AccessLog::open(&api).unwrap().unwrap()

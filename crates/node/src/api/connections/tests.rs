@@ -8,7 +8,7 @@ async fn listener() -> (TcpListener, std::net::SocketAddr) {
     (listener, address)
 }
 
-/// Neither a client that sends nothing nor one that sends a single byte may keep its connection.
+/// The node closes the connection of a client that sends nothing or only a single byte.
 #[tokio::test]
 async fn a_silent_connection_is_closed_and_makes_room() {
     for first_bytes in [&b""[..], b"P"] {

@@ -35,8 +35,9 @@ use utoipa_axum::routes;
 ))]
 struct Description;
 
-/// Refuses requests to a host name other than `localhost`. Otherwise a web page could use a name
-/// that resolves to 127.0.0.1, and read what only this machine may read (DNS rebinding).
+/// Refuses requests whose `Host` header contains a DNS name other than `localhost`. This check
+/// prevents DNS rebinding, in which a web page reaches a local-only API through a name that
+/// resolves to 127.0.0.1.
 async fn by_address(request: Request, next: Next) -> Response {
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let name =
@@ -99,7 +100,7 @@ async fn genesis(State(service): State<Service>, _: Query<NoParameters>) -> Stri
     service.shared.genesis_text.to_string()
 }
 
-/// What an error code means, as `quorate explain CODE` says.
+/// Explains an error code, like `quorate explain CODE`.
 #[utoipa::path(
     get,
     path = "/v1/errors/{code}",
@@ -163,8 +164,8 @@ async fn proof(
     Ok((headers, StateProof { key, state, handovers }.to_json()).into_response())
 }
 
-/// Returns the proven state that `request` asks for, and the handovers that lead up to the epoch in
-/// which that state was certified.
+/// Returns the proven state that `request` asks for. Also returns the handovers that a client needs
+/// to verify the state's certificate.
 async fn proven(
     service: &Service,
     request: v1::ProveStateRequest,

@@ -8,7 +8,7 @@ fn refused(code: ErrorCode) -> Answer {
     Answer::Refused(Refusal { code, retry_after_ms: 0 })
 }
 
-/// How long after `from` the pause ends.
+/// The time between `from` and the end of the pause.
 fn pause(pace: &Pace, from: Instant) -> Duration {
     pace.paused_until().map(|until| until - from).unwrap_or_default()
 }

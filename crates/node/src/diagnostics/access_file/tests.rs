@@ -41,7 +41,7 @@ fn the_writer_follows_its_path_when_logrotate_has_moved_the_file() {
     assert_eq!((text(&moved), text(&path)), ("one\n".to_owned(), "two\n".to_owned()));
 }
 
-/// `/dev/full` answers every write with "no space left on device".
+/// Simulates a full disk with `/dev/full`, where every write fails with "no space left on device".
 #[test]
 fn a_full_disk_loses_lines_and_nothing_else() {
     let place = tempfile::tempdir().unwrap();

@@ -14,7 +14,7 @@ impl Metrics {
         let peers: BTreeSet<String> = peers.map(str::to_owned).collect();
         let mut known = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
         known.difference(&peers).for_each(|left| self.forget_peer(left));
-        // The network counts traffic from zero in each epoch.
+        // The network restarts its traffic counters in each epoch, so reset the matching metrics.
         self.peer_messages.clear();
         self.peer_bytes.clear();
         self.peer_unsent.clear();

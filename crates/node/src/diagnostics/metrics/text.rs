@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 /// Converts `metrics` from OpenMetrics to the older Prometheus format. That format has no type
-/// `info`. In its comment lines, the name of a counter ends in `_total`, as in the samples.
+/// `info`. It also uses a counter's `_total` suffix in the comment lines, not just in the samples.
 pub(crate) fn in_older_format(metrics: &str) -> String {
     let typed = metrics.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
     let types: BTreeMap<&str, &str> = typed.collect();

@@ -17,7 +17,7 @@ fn a_nearly_full_disk_and_a_large_directory_raise_the_alarm() {
     assert!(large.contains("alice/data takes 5120.0 MiB") && large.contains("max-disk-mib"), "{large}");
     let full = alarm(space(1, GIB - 1, 100 * GIB), None).unwrap();
     assert!(full.contains("1023.9 MiB are left"), "{full}");
-    // On a small disk the limit is a twentieth of the disk.
+    // On a small disk, the alarm is raised when less than a twentieth of the disk is free.
     assert_eq!(alarm(space(1, GIB / 2, 10 * GIB), None), None);
     assert!(alarm(space(1, GIB / 2 - 1, 10 * GIB), None).is_some());
 }

@@ -112,8 +112,9 @@ pub(super) struct Rights {
     at_least: u64,
 }
 
-/// What a key may do after the last certified block, with a proof that `quorate receipt verify FILE`
-/// checks. The proof also shows when operators removed a client.
+/// The permissions of a key as of the last certified block, with a proof.
+/// `quorate receipt verify FILE` checks the proof. For a removed client, the proof also shows when
+/// the operators removed it.
 #[utoipa::path(
     get,
     path = "/v1/clients/{key}",
@@ -159,8 +160,8 @@ pub(super) struct Operators {
 struct Operator {
     key: String,
     name: String,
-    /// Identifies the owner of this key by the owner's first key. Approvals from several keys of
-    /// one person count as one approval.
+    /// The person who owns this key, identified by that person's first key. Approvals from several
+    /// keys of one person count as one approval.
     person: String,
 }
 

@@ -19,8 +19,8 @@ use std::convert::Infallible;
 use std::future::ready;
 use utoipa::IntoParams;
 
-/// Before the first event of a stream, the node searches this many earlier blocks for keys that
-/// will expire during the stream.
+/// Before it starts a stream, the node scans this many earlier blocks to learn the expiry times of
+/// keys.
 const BLOCKS_BEFORE: u64 = 256;
 
 /// A block with its transactions and its signers. Height 0 is the newest block.
@@ -82,8 +82,7 @@ pub(super) async fn events(
         };
     }
     // A stream that begins with past blocks also reports the keys that expired in those blocks. The
-    // state no longer has these keys, so the node looks in earlier blocks for the times at which
-    // they expired.
+    // state no longer has these keys, so the node reads their expiry times from earlier blocks.
     let mut from_height = first;
     if first <= newest {
         from_height = first.saturating_sub(BLOCKS_BEFORE).max(service.first_block()?.get());

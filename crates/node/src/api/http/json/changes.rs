@@ -23,9 +23,9 @@ pub(super) struct Appended {
     entry: Bytes,
 }
 
-/// Returns the operations of `transaction` with their outputs, provided that the transaction
-/// committed and belongs to the application `kv`. A transaction of another application yields no
-/// operations, even if its payload would decode as operations.
+/// Returns the operations of `transaction` with their outputs. The result is empty unless the
+/// transaction committed and belongs to the application `kv`. A transaction of another application
+/// yields no operations, even if its payload would decode as operations.
 pub(super) fn committed(
     transaction: &v1::Transaction,
     result: &TransactionResult,
@@ -80,7 +80,8 @@ pub(super) fn changes(
     (changes.into_iter().map(change).collect(), appended)
 }
 
-/// Tracks which keys will expire, starting from the state and updating with each streamed block.
+/// Tracks which keys will expire. The initial keys come from the state, and each streamed block
+/// updates them.
 #[derive(Debug, Default)]
 pub(super) struct Expiries {
     times: BTreeMap<Vec<u8>, LedgerTime>,

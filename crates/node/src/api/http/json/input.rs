@@ -19,8 +19,8 @@ pub(super) struct Wait {
     #[serde(default)]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     pub(super) wait_ms: u32,
-    /// With `committed`, every other outcome is an error: 409 if the transaction failed, 408 if its
-    /// outcome is unknown.
+    /// If set to `committed`, any other outcome is an HTTP error. The status is 409 if the
+    /// transaction failed, and 408 if its outcome is unknown.
     #[param(inline)]
     pub(super) expect: Option<Expected>,
 }

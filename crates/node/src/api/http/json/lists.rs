@@ -60,8 +60,8 @@ pub(super) struct ListOf {
     /// List only the keys or topics that come after this one.
     #[serde(default)]
     after: String,
-    /// The largest number of entries in one answer, up to 1,000. An answer also ends at about 8
-    /// MiB. If there are more entries, the answer's field `next` has the path of the next page.
+    /// The largest number of entries in one answer, up to 1,000. An answer is also limited to about
+    /// 8 MiB. If there are more entries, the answer's field `next` has the path of the next page.
     #[serde(default = "hundred")]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     limit: u32,
@@ -151,8 +151,8 @@ pub(super) struct EntriesOf {
     /// The index of the first entry in the answer. The first entry of a topic has index 0.
     #[serde(default)]
     from: u64,
-    /// The largest number of entries in one answer, up to 1,000. An answer also ends at about 3
-    /// MiB. If there are more entries, the answer's field `next` has the path of the next page.
+    /// The largest number of entries in one answer, up to 1,000. An answer is also limited to about
+    /// 3 MiB. If there are more entries, the answer's field `next` has the path of the next page.
     #[serde(default = "hundred")]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     limit: u32,

@@ -1,4 +1,5 @@
-//! Errors in the format of RFC 9457, with the code that `quorate explain` describes.
+//! Error responses in the format of RFC 9457. Users can look up a response's error code with
+//! `quorate explain`.
 
 use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
 use axum::extract::{FromRequest, FromRequestParts};
@@ -21,7 +22,7 @@ pub(crate) struct Problem {
     /// `status`.
     title: String,
     detail: String,
-    /// `quorate explain CODE` describes the error.
+    /// The error code. `quorate explain CODE` describes the error.
     code: Option<&'static str>,
     fix: Option<&'static str>,
     /// When to try again, in milliseconds from now.

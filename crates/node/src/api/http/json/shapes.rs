@@ -300,7 +300,7 @@ pub(super) struct Submitted {
 pub(super) struct Outcome {
     pub(super) txid: String,
     /// One of: committed, failed, superseded, unknown. `superseded` means that another transaction
-    /// used the same number.
+    /// used the same number in the same session.
     outcome: &'static str,
     /// Why the transaction did not commit, or why its outcome is unknown. `quorate explain CODE`
     /// says more.
@@ -312,8 +312,8 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    /// The error for a client that expects the transaction to commit; `None` if the transaction has
-    /// committed.
+    /// Returns an error unless the transaction has committed. Used for requests with
+    /// `expect=committed`.
     pub(super) fn not_committed(&self) -> Option<Problem> {
         let code: ErrorCode = self.code?.parse().unwrap_or(ErrorCode::Internal);
         let is_known = self.receipt.is_some();
