@@ -1,5 +1,5 @@
-//! Changes to clients and operators (A): the payloads that request such changes from the ledger's
-//! built-in application, and the state leaves that record the changes.
+//! Payloads and state leaves for changing clients and operators (A). The ledger's built-in
+//! application executes the payloads and records the changes in the leaves.
 //!
 //! A ledger accepts these payloads only under rules version 3 or later.
 
@@ -21,16 +21,16 @@ const ROTATE: u8 = 7;
 ///
 /// If a list exceeds `MAX_CHANGES` or contains an unknown kind of change, replicas record the
 /// transaction as malformed. A future release may be able to decode such a list, but all replicas
-/// must record the same result. So that release must still record the transaction as malformed
-/// while the ledger follows rules that older releases know.
+/// must record the same result. That release must therefore keep treating the list as malformed
+/// until the ledger moves to newer rules.
 const MAX_CHANGES: usize = 10_000;
 
 /// A request from an operator or a client to change access rights.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum AccessRequest {
     /// An operator proposes changes and thereby approves them. The ledger applies either all of the
-    /// changes or none. The transaction's id becomes the proposal's id, which later approvals or a
-    /// withdrawal refer to; see [`crate::Governance::Approve`].
+    /// changes or none. The transaction's id becomes the proposal's id. Operators use that id to
+    /// approve or withdraw the proposal; see [`crate::Governance::Approve`].
     Propose {
         /// The changes, in order.
         changes: Vec<AccessChange>,
@@ -48,7 +48,7 @@ pub enum AccessRequest {
 }
 
 /// One change to access rights or to another ledger setting. A change may identify a client by any
-/// of its keys, and applies to every key that the client has ever had.
+/// of the client's keys. The change then applies to all of that client's keys, past and present.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum AccessChange {
     /// Adds a client, which can then send transactions.
@@ -59,15 +59,15 @@ pub enum AccessChange {
     FreezeClient(PublicKey),
     /// Unfreezes a client, which can then send transactions again.
     UnfreezeClient(PublicKey),
-    /// An operator joins.
+    /// Adds an operator.
     AddOperator {
         /// The operator's name and key.
         operator: NamedKey,
-        /// Marks the new key as a spare, by naming another operator key that the same person owns.
-        /// Each person counts as one approval, however many of their keys approve.
+        /// If the new key is a spare, this field holds another operator key of the same person. A
+        /// person's approval counts once, even if they approve with several keys.
         spare_of: Option<PublicKey>,
     },
-    /// An operator leaves.
+    /// Removes an operator.
     RemoveOperator(PublicKey),
     /// Sets how many operators must approve a change.
     SetApprovals(u16),
@@ -123,8 +123,8 @@ pub struct KeyRecord {
     pub frozen: bool,
     /// Whether the client was removed.
     pub removed: bool,
-    /// The client's name; empty if the client was never registered. This record repeats the name,
-    /// since an expired key has no other leaf in the state.
+    /// The client's name; empty if the client was never registered. The name is copied into the
+    /// record because an expired key has no other leaf in the state.
     pub name: String,
 }
 
@@ -133,13 +133,13 @@ pub struct KeyRecord {
 pub struct OperatorRecord {
     /// The first key of the person who owns this key. It identifies the person.
     pub person: PublicKey,
-    /// The block in which the operator left.
+    /// The height of the block that removed the operator, if any.
     pub left: Option<Seq>,
     /// The operator's name.
     pub name: String,
 }
 
-/// The state leaf for a proposal of access changes that is waiting for approvals.
+/// The state leaf that stores proposed access changes until enough operators approve them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingAccess {
     /// The operator that proposed the changes.
@@ -211,15 +211,15 @@ impl ViewTimeouts {
             && self.longest_ms <= limits::MAX_VIEW_TIMEOUT_MS
     }
 
-    /// The bytes of the leaf.
+    /// Encodes this value as a leaf of the state.
     pub fn to_bytes(self) -> Vec<u8> {
         Writer::untagged().u64(self.first_ms).u64(self.longest_ms).finish()
     }
 
-    /// Reads a leaf.
+    /// Decodes a leaf of the state.
     ///
     /// # Errors
-    /// If the bytes are not exactly one leaf.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, LayoutError> {
         let mut reader = Reader::new(bytes);
         let timeouts = Self { first_ms: reader.u64()?, longest_ms: reader.u64()? };
@@ -292,7 +292,7 @@ fn read_changes(reader: &mut Reader<'_>) -> Result<Vec<AccessChange>, LayoutErro
 }
 
 impl AccessRequest {
-    /// The payload of the transaction.
+    /// Encodes this request as a transaction payload.
     pub fn to_payload(&self) -> Vec<u8> {
         let mut writer = Writer::untagged();
         match self {
@@ -304,10 +304,10 @@ impl AccessRequest {
         writer.finish()
     }
 
-    /// Reads a payload.
+    /// Decodes a transaction payload.
     ///
     /// # Errors
-    /// If the bytes are not exactly one such payload.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn from_payload(bytes: &[u8]) -> Result<Self, LayoutError> {
         let mut reader = Reader::new(bytes);
         let asked = match reader.u8()? {
@@ -347,7 +347,7 @@ impl KeyRecord {
         !self.frozen && !self.removed && self.ends.is_none_or(|ends| time < ends)
     }
 
-    /// The bytes of the leaf.
+    /// Encodes this value as a leaf of the state.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::untagged();
         writer.fixed(&self.first.0).fixed(&self.newest.0);
@@ -360,10 +360,10 @@ impl KeyRecord {
         writer.u8(u8::from(self.frozen)).u8(u8::from(self.removed)).short(self.name.as_bytes()).finish()
     }
 
-    /// Reads a leaf.
+    /// Decodes a leaf of the state.
     ///
     /// # Errors
-    /// If the bytes are not exactly one leaf.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, LayoutError> {
         let mut reader = Reader::new(bytes);
         let record = Self {
@@ -383,7 +383,7 @@ impl KeyRecord {
 }
 
 impl OperatorRecord {
-    /// The bytes of the leaf.
+    /// Encodes this value as a leaf of the state.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::untagged();
         writer.fixed(&self.person.0);
@@ -394,10 +394,10 @@ impl OperatorRecord {
         writer.short(self.name.as_bytes()).finish()
     }
 
-    /// Reads a leaf.
+    /// Decodes a leaf of the state.
     ///
     /// # Errors
-    /// If the bytes are not exactly one leaf.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, LayoutError> {
         let mut reader = Reader::new(bytes);
         let person = PublicKey(reader.array()?);
@@ -409,7 +409,7 @@ impl OperatorRecord {
 }
 
 impl PendingAccess {
-    /// The bytes of the leaf.
+    /// Encodes this value as a leaf of the state.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::untagged();
         writer.fixed(&self.proposer.0).u64(self.until.0).count(self.approvals.len());
@@ -424,7 +424,7 @@ impl PendingAccess {
     /// proposal.
     ///
     /// # Errors
-    /// If the bytes do not begin like a leaf.
+    /// If the fields before `changes` are truncated or invalid.
     pub fn without_changes(bytes: &[u8]) -> Result<Self, LayoutError> {
         Self::read_head(&mut Reader::new(bytes))
     }
@@ -436,10 +436,10 @@ impl PendingAccess {
         Ok(Self { proposer, until, approvals, changes: Vec::new() })
     }
 
-    /// Reads a leaf.
+    /// Decodes a leaf of the state.
     ///
     /// # Errors
-    /// If the bytes are not exactly one leaf.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, LayoutError> {
         let mut reader = Reader::new(bytes);
         let pending = Self::read_head(&mut reader)?;

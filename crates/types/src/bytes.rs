@@ -86,8 +86,7 @@ byte_string!(
     32
 );
 byte_string!(
-    /// The id of a ledger: the hash of its canonical genesis. All signed bytes contain this id
-    /// (M1).
+    /// The id of a ledger: the hash of its canonical genesis. Every signature covers this id (M1).
     LedgerId,
     32
 );
@@ -113,6 +112,6 @@ byte_string!(
 );
 
 impl Digest {
-    /// The digest whose bytes are all zero. Block 0 has it as its parent.
+    /// The all-zero digest, which is the parent hash of block 0.
     pub const ZERO: Digest = Digest([0; 32]);
 }

@@ -1,5 +1,5 @@
-//! All errors that users can see, in one table: code, exit code, what happened, why, and how to fix
-//! it. A test writes `docs/errors.md` from this table.
+//! The table of all user-facing errors. Each row has an error code, an exit code, a description, a
+//! cause and a fix. A test writes `docs/errors.md` from this table.
 
 use std::fmt;
 use std::str::FromStr;

@@ -36,7 +36,7 @@ pub struct Genesis {
     pub members: Vec<GenesisMember>,
     /// The registered clients.
     pub clients: Vec<NamedKey>,
-    /// The operators, who can change the members (G0).
+    /// The operators, who can add and remove members (G0).
     pub operators: Vec<NamedKey>,
     /// How many operators must approve a membership change (G0).
     pub approvals: u16,
@@ -53,11 +53,11 @@ pub struct GenesisMember {
     pub vote: PublicKey,
     /// The key that identifies the member's QUIC endpoint.
     pub transport: PublicKey,
-    /// `host:port` of the member's QUIC endpoint. This address is a hint, which the ledger id does
-    /// not cover.
+    /// The `host:port` of the member's QUIC endpoint. The address is only a hint, and does not
+    /// affect the ledger id.
     pub peer: String,
-    /// The URL of the member's client API. This address is a hint, which the ledger id does not
-    /// cover.
+    /// The URL of the member's client API. The URL is only a hint, and does not affect the ledger
+    /// id.
     pub api: String,
 }
 
@@ -138,15 +138,15 @@ pub struct Parameters {
     pub view_timeout_max_ms: u64,
     /// How far a batch's timestamp may be ahead of a backup's clock (N2).
     pub max_clock_skew_ms: u64,
-    /// The interval between empty batches. A primary proposes empty batches when no requests are
-    /// waiting but the state still needs blocks, for example to let a key expire (K6).
+    /// The interval between empty batches. The state can need a block even when no requests are
+    /// waiting, for example to let a key expire. The primary then proposes empty batches (K6).
     pub tick_ms: u64,
-    /// How far the `valid_until` of a transaction may be ahead of the time of its block (C1).
+    /// How far a transaction's `valid_until` may be ahead of the block time (C1).
     pub max_validity_ms: u64,
-    /// How long the state keeps an idle session (C1). This is at least twice `max_validity_ms` plus
-    /// `tick_ms`.
+    /// How long the state keeps an idle session (C1). Must be at least
+    /// `2 * max_validity_ms + tick_ms`.
     pub evict_after_ms: u64,
-    /// How many consecutive transaction numbers a session's window spans, starting at the lowest
+    /// How many transaction numbers a session's window spans. The window starts at the lowest
     /// unused number (C1).
     pub session_window: u32,
     /// How many sessions one client may have at the same time (C1). Newer versions of the rules
@@ -178,7 +178,7 @@ impl Default for Parameters {
 /// Why a genesis is invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GenesisError {
-    /// The number of members does not allow the requested `faults`.
+    /// The members are too few to tolerate `faults` faults, or exceed the member limit.
     Quorum(QuorumError),
     /// `faults` is 0, but `allow_crash_only` is not set (Q6).
     CrashOnlyNotAllowed {
@@ -219,8 +219,8 @@ impl std::fmt::Display for GenesisError {
 
 impl std::error::Error for GenesisError {}
 
-/// Checks the name of a new ledger or a new member. [`Genesis::check`] is less strict: it allows
-/// control characters, since the names in existing ledgers may contain them.
+/// Checks the name of a new ledger or a new member. Unlike this function, [`Genesis::check`] allows
+/// control characters, because existing ledgers may have them in their names.
 ///
 /// # Errors
 /// If `name` is empty, is too long, or contains control characters.
@@ -248,19 +248,18 @@ impl Parameters {
         u64::from(limits::LINK_WINDOWS) * self.window
     }
 
-    /// Given a transaction that expires at `valid_until`, returns whether the state at ledger time
-    /// `time` would still record its execution. The transaction cannot execute before
-    /// `valid_until − max_validity_ms`, and the state keeps its session for at least
-    /// `evict_after_ms` after the execution (C3, F5).
+    /// Whether the state at `time` is sure to remember an executed transaction that expires at
+    /// `valid_until`. The transaction cannot execute before `valid_until − max_validity_ms`. After
+    /// it executes, the state keeps its session for at least `evict_after_ms` (C3, F5).
     pub fn remembers(&self, valid_until: LedgerTime, time: LedgerTime) -> bool {
         let forgotten =
             valid_until.0.saturating_sub(self.max_validity_ms).saturating_add(self.evict_after_ms);
         time.0 < forgotten || mutant(Mutant::ProveExpiryTooLate)
     }
 
-    /// Suppose that transaction A expires at `valid_until`, and that transaction B used the same
-    /// number in the same session at ledger time `used_at`. Returns whether B proves that A was
-    /// never executed and never will be (C3).
+    /// Whether transaction B proves that transaction A has not executed and never will (C3). The
+    /// two transactions have the same session and number. A expires at `valid_until`, and B
+    /// executed at ledger time `used_at`.
     pub fn excludes(&self, valid_until: LedgerTime, used_at: LedgerTime) -> bool {
         self.remembers(valid_until, used_at) && valid_until < used_at.plus_millis(self.evict_after_ms)
     }
@@ -355,8 +354,8 @@ impl GenesisMember {
 }
 
 impl Genesis {
-    /// Creates a genesis with `members`, the `kv` application and default parameters. The ledger
-    /// tolerates as many faults as the number of members allows, and has no clients or operators
+    /// Creates a genesis with `members`, the `kv` application and default parameters. Sets `faults`
+    /// to the highest value that `members` can tolerate. The genesis has no clients or operators
     /// yet.
     pub fn new(name: &str, created: LedgerTime, members: Vec<GenesisMember>) -> Self {
         let others = u16::try_from(members.len().saturating_sub(1)).unwrap_or(u16::MAX);
@@ -378,8 +377,7 @@ impl Genesis {
     /// The domain tag of `canonical_bytes`.
     pub const TAG: &'static str = "quorate/genesis/v1";
 
-    /// The canonical bytes whose hash is the ledger id (M1). These bytes do not contain the
-    /// addresses.
+    /// The canonical bytes whose hash is the ledger id (M1). The members' addresses are left out.
     ///
     /// # Panics
     /// If a name is longer than 65,535 bytes. [`Genesis::check`] refuses such names.
@@ -483,7 +481,7 @@ impl Genesis {
     /// The members of epoch 0.
     ///
     /// # Errors
-    /// If the number of members does not allow `self.faults` faults.
+    /// If the members are too few to tolerate `self.faults` faults, or exceed the member limit.
     pub fn members_of_epoch_0(&self, ledger: LedgerId) -> Result<Members, QuorumError> {
         let members = self
             .members

@@ -1,5 +1,5 @@
-//! Membership changes (G): the payloads that request such changes from the ledger's built-in
-//! application, and the state leaves that record the changes.
+//! Payloads and state leaves for membership changes (G). The ledger's built-in application executes
+//! the payloads and records the changes in the leaves.
 
 use crate::bytes::{LedgerId, PublicKey, Signature, StoreId, TransactionId};
 use crate::genesis::{Genesis, GenesisMember};
@@ -25,8 +25,8 @@ pub enum Governance {
     Propose {
         /// The proposed change.
         change: Change,
-        /// The READY of the joining member. It is required if a member joins and the proposer's
-        /// approval alone is enough for the change.
+        /// The READY of the joining member. Required if the change adds a member and needs only the
+        /// proposer's approval.
         ready: Option<Ready>,
     },
     /// An operator approves a proposed change. When enough operators have approved, the ledger
@@ -34,8 +34,8 @@ pub enum Governance {
     Approve {
         /// The id of the proposal.
         proposal: TransactionId,
-        /// The READY of the joining member. It is required if a member joins and this is the last
-        /// approval.
+        /// The READY of the joining member. Required with the final approval of a change that adds
+        /// a member.
         ready: Option<Ready>,
     },
     /// An operator withdraws its own proposal.
@@ -63,8 +63,8 @@ pub struct Change {
     pub faults: u16,
 }
 
-/// A joining member, with proofs that its owner holds the private keys for `vote` and `transport`
-/// (G5).
+/// A member that is about to join. Two signatures prove that the member holds the private keys for
+/// `vote` and `transport` (G5).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Joiner {
     /// The member's human-readable name.
@@ -73,7 +73,8 @@ pub struct Joiner {
     pub vote: PublicKey,
     /// The key that identifies the member's QUIC endpoint.
     pub transport: PublicKey,
-    /// The id of the data directory with which the member may vote (L2).
+    /// The id of the member's data directory. The member may vote only while it uses that directory
+    /// (L2).
     pub store: StoreId,
     /// The `host:port` of the QUIC endpoint. This address is only a hint.
     pub peer: String,
@@ -85,15 +86,15 @@ pub struct Joiner {
     pub transport_proof: Signature,
 }
 
-/// READY: the owner of the key `vote` states that its data directory `store` has the ledger up to
-/// block `height` (G3).
+/// A READY message (G3). The owner of the key `vote` states that the data directory `store` has
+/// caught up to block `height`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Ready {
     /// The vote key.
     pub vote: PublicKey,
     /// The data directory.
     pub store: StoreId,
-    /// The last block that the data directory has.
+    /// The height of the last block in the data directory.
     pub height: Seq,
     /// The vote key's signature on [`Ready::signed_bytes`].
     pub signature: Signature,
@@ -122,10 +123,10 @@ pub enum Refusal {
     NoSuchMember,
     /// The name is taken, empty or too long, or has control characters.
     BadName,
-    /// The key belongs or once belonged to a member, client or operator (A3). Or the data directory
-    /// belongs or once belonged to a member (G5).
+    /// The key or data directory is not new. A key must never have belonged to a member, client or
+    /// operator (A3). A data directory must never have belonged to a member (G5).
     KeyInUse,
-    /// The number of members does not allow the requested `faults`, or there are too many members.
+    /// The ledger would have too many members, or too few to tolerate `faults` faults.
     BadQuorum,
     /// The change would reduce `faults` to 0, and the genesis does not set `allow_crash_only` (Q6).
     CrashOnly,
@@ -138,7 +139,7 @@ pub enum Refusal {
     RecoveredTooOften,
     /// No client has the given key.
     NoSuchClient,
-    /// The key also belongs to an operator, who must leave first.
+    /// The client's key is also an operator's key. The operator must be removed first.
     StillOperator,
     /// Too few operators would be left to approve a change.
     TooFewOperators,
@@ -157,7 +158,7 @@ pub enum Refusal {
     BadTimeouts,
     /// Nobody holds a lease with the given name.
     NoSuchLease,
-    /// A new key is weak: signatures under it would prove nothing.
+    /// A new key is cryptographically weak, so its signatures would prove nothing.
     WeakKey,
 }
 
@@ -343,7 +344,7 @@ impl Change {
 }
 
 impl Governance {
-    /// The payload of the transaction.
+    /// Encodes this request as a transaction payload.
     pub fn to_payload(&self) -> Vec<u8> {
         let mut writer = Writer::untagged();
         let ready = |writer: &mut Writer, ready: &Option<Ready>| match ready {
@@ -366,10 +367,10 @@ impl Governance {
         writer.finish()
     }
 
-    /// Reads a payload.
+    /// Decodes a transaction payload.
     ///
     /// # Errors
-    /// If the bytes are not exactly one such payload.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn from_payload(bytes: &[u8]) -> Result<Self, LayoutError> {
         let mut reader = Reader::new(bytes);
         let asked = match reader.u8()? {
@@ -423,7 +424,7 @@ pub struct Pending {
 }
 
 impl Pending {
-    /// The bytes of the leaf.
+    /// Encodes this value as a leaf of the state.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::untagged();
         self.change.write(&mut writer);
@@ -437,7 +438,7 @@ impl Pending {
     /// Decodes a leaf of the state.
     ///
     /// # Errors
-    /// If the bytes are not exactly one leaf.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, LayoutError> {
         let mut reader = Reader::new(bytes);
         let change = Change::read(&mut reader)?;
@@ -463,8 +464,8 @@ pub struct Seat {
 }
 
 /// Proves which block ends an epoch and who the next epoch's members are (G2). The epoch's last
-/// header contains the hash of the next member set. Clients and replicas know the initial members
-/// from the genesis, and learn the members of each later epoch from a handover.
+/// header contains the hash of the next member set. Clients and replicas read the initial members
+/// from the genesis. They learn each later member set from a handover.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct Handover {
     /// The last header of the epoch.
@@ -479,8 +480,8 @@ pub struct Handover {
 /// epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct MemberSet {
-    /// The last block of the previous epoch. The members in `seats` vote on the slots after it
-    /// (G2).
+    /// The last block of the previous epoch. The members in `seats` vote on the slots after that
+    /// block (G2).
     pub after: Seq,
     /// How many members may be Byzantine.
     pub faults: u16,
@@ -489,8 +490,8 @@ pub struct MemberSet {
 }
 
 impl MemberSet {
-    /// The members listed in `genesis`. Their addresses are left out, because the genesis hash does
-    /// not cover addresses, so two replicas' genesis files may disagree on them.
+    /// The members listed in `genesis`, without their addresses. The genesis hash does not cover
+    /// addresses, so two replicas may have different addresses in their genesis files.
     pub fn of_genesis(genesis: &Genesis) -> Self {
         let seat = |member: &GenesisMember| Seat {
             member: Member {
@@ -508,13 +509,13 @@ impl MemberSet {
     /// The [`Members`] of `epoch`, made from this set.
     ///
     /// # Errors
-    /// If the number of members does not allow `self.faults` faults.
+    /// If the members are too few to tolerate `self.faults` faults, or exceed the member limit.
     pub fn members(&self, ledger: LedgerId, epoch: Epoch) -> Result<Members, QuorumError> {
         let members = self.seats.iter().map(|seat| seat.member.clone()).collect();
         Ok(Members::new(ledger, epoch, self.faults, members)?.opened_after(self.after))
     }
 
-    /// The bytes of the leaf.
+    /// Encodes this value as a leaf of the state.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::untagged();
         writer.u64(self.after.get()).u16(self.faults).count(self.seats.len());
@@ -532,7 +533,7 @@ impl MemberSet {
     /// Decodes a leaf of the state.
     ///
     /// # Errors
-    /// If the bytes are not exactly one leaf.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, LayoutError> {
         let mut reader = Reader::new(bytes);
         let (after, faults) = (Seq::new(reader.u64()?), reader.u16()?);

@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// the same slot in different views.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct Header {
-    /// The ledger of the block.
+    /// The ledger that the block belongs to.
     pub ledger: LedgerId,
     /// The epoch whose members ordered the block.
     pub epoch: Epoch,
@@ -78,8 +78,8 @@ impl Header {
     }
 }
 
-/// The work that remains after a block, and that requires further blocks even if no client sends a
-/// transaction.
+/// The work that remains after a block. Pending work requires further blocks even if no client
+/// sends a transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct PendingWork {
     /// The earliest ledger time at which the state needs another block, for example to let a key
@@ -99,8 +99,8 @@ pub enum CertificateKind {
     Checkpoint,
 }
 
-/// A quorum of signatures on a block's header hash, which together prove the block. Each signature
-/// must pass strict RFC 8032 verification (M8).
+/// Proves that a block is final. Contains a quorum's signatures on the block's header hash. Each
+/// signature must pass strict RFC 8032 verification (M8).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct BlockCertificate {
     /// The epoch of the signers.
@@ -125,7 +125,7 @@ impl BlockCertificate {
     }
 }
 
-/// A block in the form in which replicas store and send it.
+/// A block as replicas store and send it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct Block {
     /// The block's header.
@@ -134,14 +134,14 @@ pub struct Block {
     pub batch: Option<Arc<Batch>>,
 }
 
-/// A block with its proof (N8, T1). The proof is the block's own certificate, or the certificate of
-/// a later block with the headers in between (M8).
+/// A block with its proof (N8, T1). The proof is either the block's own certificate or a later
+/// block's certificate. In the second case, a chain of headers links the two blocks (M8).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct CertifiedBlock {
     /// The block.
     pub block: Block,
-    /// The headers above this block, up to and including the header that the certificate proves.
-    /// Empty if the certificate proves this block itself.
+    /// The headers that follow `block`, up to and including the certified header. Empty if the
+    /// certificate proves this block itself.
     pub links: Vec<Header>,
     /// The certificate of the last header in `links`, or of this block if `links` is empty.
     pub certificate: BlockCertificate,

@@ -1,5 +1,5 @@
-//! Views, slots, epochs and other numbers. Each kind of number has its own type, so that the
-//! compiler refuses code that confuses two kinds.
+//! Views, slots, epochs and other numbers. Each kind of number has its own type, so mixing them up
+//! is a compile error.
 
 use bincode::{Decode, Encode};
 use std::fmt;
@@ -33,7 +33,7 @@ macro_rules! number {
                 Self(self.0.saturating_add(1))
             }
 
-            /// The number before, or zero.
+            /// The previous number, saturating at zero.
             #[must_use]
             pub const fn previous(self) -> Self {
                 Self(self.0.saturating_sub(1))

@@ -1,6 +1,6 @@
-//! Fixed byte layouts for everything that is signed, and for everything that replicas compare by
-//! its hash (M1). Numbers are big-endian. This crate writes these layouts without a serialisation
-//! library, since another version of such a library could write other bytes.
+//! Fixed byte layouts for all data that is signed or compared by hash (M1). Numbers are big-endian.
+//! The layouts use no serialisation library, because a library's output could change between
+//! versions.
 
 /// The initial capacity of a writer, which is enough for most layouts.
 const INITIAL_BYTES: usize = 160;
@@ -88,10 +88,10 @@ impl Writer {
     }
 }
 
-/// Why bytes do not have the expected layout.
+/// An error from decoding a fixed layout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LayoutError {
-    /// The bytes end within a field.
+    /// The input ends in the middle of a field.
     Short,
     /// Bytes are left after the last field.
     Trailing,
@@ -118,7 +118,7 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Reads `bytes` from their beginning.
+    /// Creates a reader positioned at the start of `bytes`.
     pub fn new(bytes: &'a [u8]) -> Self {
         Self { bytes }
     }
@@ -172,8 +172,8 @@ impl<'a> Reader<'a> {
         self.fixed(usize::try_from(len).map_err(|_| LayoutError::Short)?)
     }
 
-    /// Reads the number of entries of a list. A number above `most` is an error, so that callers
-    /// allocate memory for at most `most` entries. `what` names the list in the error.
+    /// Reads the length of a list. Fails if the length exceeds `most`, which bounds the memory that
+    /// the caller allocates. `what` names the list in the error.
     pub fn count(&mut self, most: usize, what: &'static str) -> Result<usize, LayoutError> {
         let count = usize::try_from(self.u32()?).map_err(|_| LayoutError::Invalid(what))?;
         if count > most {

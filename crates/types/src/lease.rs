@@ -1,6 +1,6 @@
 //! Leases. A lease reserves a name for one holder until a given ledger time. Each grant has a
-//! higher fencing token than the previous one. So a resource that the lease protects can reject
-//! former holders without a clock, by remembering the highest token that it has seen.
+//! higher fencing token than the previous one. A protected resource can therefore reject former
+//! holders without a clock. The resource only has to remember the highest token that it has seen.
 
 use crate::bytes::PublicKey;
 use crate::layout::{LayoutError, Reader, Writer};
@@ -11,17 +11,18 @@ use std::time::Duration;
 /// Ledger time can run ahead of real time by up to `MARGIN_SKEWS * max_clock_skew` (N11).
 const MARGIN_SKEWS: u32 = 4;
 
-/// How long before the end of its lease a holder must stop working (N11). The holder times the
-/// lease on its own clock, starting when it sent its request. A holder that observes the margin
-/// stops before anyone else can acquire the lease. This guarantee assumes that clocks differ by at
-/// most `max_clock_skew` and run at about the same rate.
+/// The safety margin of a lease: the holder must stop working this long before the lease ends
+/// (N11). The holder times the lease on its own clock, starting when it sent its request. A holder
+/// that observes the margin stops before anyone else can acquire the lease. This guarantee assumes
+/// that clocks differ by at most `max_clock_skew` and run at about the same rate.
 pub fn margin(lasts: Duration, max_clock_skew: Duration) -> Duration {
     (max_clock_skew * MARGIN_SKEWS).max(lasts / 5)
 }
 
-/// How long a holder may use its lease, measured with its own clock from the moment of its request
-/// (N11). Usually the result is `lasts` minus the [`margin`]. But a lying primary can backdate the
-/// block that grants the lease, so that `expires` comes earlier. The result is then shorter.
+/// How long a holder may use its lease (N11). The holder measures the time on its own clock,
+/// starting when it sent the request. Usually the result is `lasts` minus the [`margin`]. But a
+/// lying primary can backdate the block that grants the lease, so that `expires` comes earlier. The
+/// result is then shorter.
 pub fn holds_for(
     lasts: Duration,
     asked: LedgerTime,
@@ -43,14 +44,14 @@ pub type Holder = [u8; 16];
 /// A granted lease: the leaf of [`crate::StateKey::Lease`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Lease {
-    /// The fencing token: [`Lease::fence_at`] of the transaction that granted the lease. A renewal
-    /// keeps this token.
+    /// The fencing token, which [`Lease::fence_at`] derives from the position of the granting
+    /// transaction. A renewal keeps this token.
     pub fence: u64,
-    /// The key that signed the transaction.
+    /// The client key that acquired the lease.
     pub sender: PublicKey,
     /// The holder.
     pub holder: Holder,
-    /// The earliest ledger time at which the lease is no longer valid.
+    /// The ledger time at which the lease expires. The lease is valid only before that time.
     pub expires: LedgerTime,
     /// The holder's human-readable description of itself.
     pub about: Vec<u8>,
@@ -101,7 +102,7 @@ impl Lease {
     /// Decodes a leaf of the state.
     ///
     /// # Errors
-    /// If the bytes are not exactly one leaf.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, LayoutError> {
         let mut reader = Reader::new(bytes);
         let lease = Self::read_from(&mut reader)?;

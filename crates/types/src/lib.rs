@@ -16,7 +16,7 @@
 //! - **view**: the time during which one member of an epoch is the primary.
 //! - **primary**: the member that proposes batches in a view. The other members are **backups**.
 //! - **view change**: the replacement of a primary, by VIEW-CHANGE messages and a NEW-VIEW.
-//! - **handover**: the proof of which block ends an epoch and who the next epoch's members are.
+//! - **handover**: a proof that identifies an epoch's last block and the next epoch's members.
 //! - **quorum**: a set of at least q members, where q is large enough that any two quorums share a
 //!   correct member.
 //!
@@ -27,7 +27,8 @@
 //!   fill slots for which no batch was prepared.
 //! - **slot**: a place in the order of batches; its sequence number is the height of its block.
 //! - **statement**: a message that a member signs and must not contradict, such as a PREPARE.
-//! - **notice**: an unsigned message, such as a STATUS. A notice does not bind its sender.
+//! - **notice**: an unsigned message, such as a STATUS. Unlike a statement, a notice makes no
+//!   promise.
 //! - **prepared**: a slot is prepared if a quorum has accepted the same batch for it in one view.
 //! - **committed**: a slot is committed if a quorum has sent COMMIT for the same batch. This batch
 //!   is then final.
@@ -35,10 +36,10 @@
 //! - **request pool**: the transactions that a replica holds until they are executed.
 //!
 //! The ledger:
-//! - **block**: an executed batch with its header. The header has hashes of the results, of the
-//!   state and of the next members.
-//! - **attestation**: a member's signed statement (ATTEST) that its execution of a block produced a
-//!   certain header.
+//! - **block**: an executed batch with its header. The header contains hashes of the results, the
+//!   state, and the member set for the next block.
+//! - **attestation**: a signed statement (ATTEST) in which a member reports the header that it
+//!   computed for a block.
 //! - **certificate**: the signatures of a quorum on the same batch or the same header.
 //! - **checkpoint**: a block whose height is a multiple of K, the genesis parameter
 //!   `checkpoint-every`. A member signs the block's header once the member can restore that block's
@@ -52,8 +53,8 @@
 //!
 //! Clients:
 //! - **gateway**: the replica to which a client talks. The client need not trust its gateway.
-//! - **session**: a sequence in which a client numbers its transactions. The ledger executes at
-//!   most one transaction for each number.
+//! - **session**: a numbered sequence of transactions from one client. The ledger executes at most
+//!   one transaction for each number.
 //! - **receipt**: the proof that a transaction was executed, with its result.
 //! - **genesis**: the file that lists a ledger's initial members and its parameters. It is the root
 //!   of trust for every proof.

@@ -1,8 +1,8 @@
 //! Limits on members, messages, memory and input.
 //!
-//! A replica refuses a peer's message if the message exceeds a limit on members, windows, header
-//! links, transactions, batches, state parts or STATUS slots. So all replicas must have the same
-//! values for these protocol limits. Some protocol limits are also upper bounds for the
+//! Protocol limits cover members, windows, header links, transactions, batches, state parts and
+//! STATUS slots. A replica refuses any peer message that exceeds a protocol limit, so all replicas
+//! must use the same values. Some protocol limits are also upper bounds for the
 //! [`Parameters`](crate::Parameters) of a genesis.
 //!
 //! The limits on the request pool, answers, streams and recent blocks bound the memory of one
@@ -28,10 +28,10 @@ pub const MAX_PARALLEL_PARTS: usize = 8;
 /// How many bytes of keys and values a state part holds on average. Parts are larger if the state
 /// would need more than [`MAX_STATE_PARTS`] parts of this size (T2).
 pub const STATE_PART_BYTES: usize = 64 * 1024;
-/// If a block has no certificate of its own, the certificate of a later block proves it. This
-/// constant is the largest distance between the two blocks, in windows (M8). The distance is more
-/// than one window only if a replica has fetched several windows of blocks from peers that all
-/// lacked the same certificates.
+/// The maximum distance, in windows, between a block and the certificate that proves it (M8). A
+/// block without its own certificate relies on a later block's certificate. The distance exceeds
+/// one window only after a replica fetches several windows of blocks, and only if all its sources
+/// lack the same certificates.
 pub const LINK_WINDOWS: u32 = 4;
 /// The maximum number of headers that link a block to a later certificate, for a ledger whose
 /// window is `MAX_WINDOW`.
@@ -39,7 +39,7 @@ pub const MAX_LINKS: u64 = LINK_WINDOWS as u64 * MAX_WINDOW;
 /// The maximum size of a transaction, including its signature. Four such transactions fit into
 /// `MAX_BATCH_BYTES`.
 pub const MAX_TRANSACTION_BYTES: u32 = 256 * 1024;
-/// The maximum overhead per transaction that length fields add when a message is encoded.
+/// The maximum number of bytes that length fields add to each transaction in an encoded message.
 pub const TRANSACTION_ENCODING_BYTES: usize = 128;
 /// The maximum number of transactions in a batch. The limit bounds the work for one proposal.
 pub const MAX_BATCH_TRANSACTIONS: u32 = 2_000;
@@ -58,8 +58,8 @@ pub const MAX_OPERATIONS: usize = 1_024;
 pub const MAX_LIST_ENTRIES: usize = 1_000;
 /// The limit on the total size of the entries in one answer to `list` or to a range read. The
 /// client fetches any remaining entries with another request. The last entry may push an answer
-/// over the limit, but the answer stays below 4 MiB, the largest message that most gRPC libraries
-/// accept.
+/// over the limit. Even then the answer stays below 4 MiB, the largest message that most gRPC
+/// libraries accept.
 pub const MAX_PAGE_BYTES: usize = 3 * 1024 * 1024;
 /// The maximum number of clients in a genesis. Operators can add any number of clients later.
 pub const MAX_GENESIS_CLIENTS: usize = 100_000;
@@ -70,35 +70,36 @@ pub const MAX_NAME_BYTES: usize = 64;
 /// The upper bound for `session_window`. For each session, the state stores a bitmap with one bit
 /// per transaction number in the window.
 pub const MAX_SESSION_WINDOW: u32 = 1_024;
-/// How many requests the request pool holds at most from one sender, so that no single client can
-/// fill the pool (C2). While several clients are sending, each gets a quarter of this limit.
+/// The maximum number of requests from one sender in the request pool. The limit keeps a single
+/// client from filling the pool (C2). While several clients are sending, each gets a quarter of
+/// this limit.
 pub const POOL_REQUESTS_PER_SENDER: usize = 1_024;
 /// The maximum total size of one sender's requests in the request pool (C2). While several clients
 /// are sending, each gets a quarter of this limit.
 pub const POOL_BYTES_PER_SENDER: usize = 4 * 1024 * 1024;
 /// The maximum total size of all requests in the request pool (C2).
 pub const POOL_BYTES: usize = 64 * 1024 * 1024;
-/// How many forwarded requests the request pool holds at most from one peer, so that even a
-/// Byzantine peer cannot crowd out the replica's own clients (C2).
+/// The maximum number of forwarded requests from one peer in the request pool. The limit keeps a
+/// Byzantine peer from crowding out the replica's own clients (C2).
 pub const POOL_REQUESTS_PER_PEER: usize = 16_384;
 /// The maximum number of slots that one STATUS reports on (R1). The sender reports on later slots
 /// once it has executed some of the earlier ones.
 pub const STATUS_SLOTS: usize = 16;
 /// The maximum number of early messages that a replica buffers per peer (R2). A message is early if
-/// the replica has not reached its view or slot yet.
+/// it is for a view or slot that the replica has not reached yet.
 pub const FUTURE_MESSAGES_PER_PEER: usize = 64;
 /// The maximum number of blocks in one answer to a FETCH (T).
 pub const FETCH_BLOCKS: usize = 32;
 /// The maximum total size of the blocks in one answer to a FETCH. The answer has at least one
 /// block, even if that block exceeds the limit.
 pub const FETCH_BYTES: usize = 2 * 1024 * 1024;
-/// How many clients may subscribe to a node's blocks at the same time. Each subscriber costs the
-/// node enough memory for a few blocks.
+/// How many clients may subscribe to a node's blocks at the same time. The node keeps a few blocks
+/// in memory for each subscriber.
 pub const SUBSCRIPTIONS: usize = 256;
 /// How many transactions a client may have in flight on one `SubmitStream` call.
 pub const SUBMITS_IN_FLIGHT: usize = 1_024;
-/// How many recent blocks, with their certificates, a replica keeps in memory to serve receipts and
-/// to help peers catch up.
+/// How many recent blocks a replica keeps in memory, along with their certificates. The replica
+/// uses them to serve receipts and to help peers catch up.
 pub const RECENT_BLOCKS: usize = 512;
 /// The version of the genesis format. This version never changes, since it is hashed into the id of
 /// every existing ledger.
@@ -108,11 +109,12 @@ pub const GENESIS_FORMAT: u32 = 1;
 pub const PEER_FORMAT: u32 = 1;
 /// The format version of a new data directory. See [`MARKED_STORE_FORMAT`].
 pub const STORE_FORMAT: u32 = 1;
-/// The format version of a data directory that contains marks. Each mark names a rules version, and
-/// a program may open the directory only if it knows that version.
+/// The format version of a data directory that contains marks. A mark records a rules version.
+/// Programs that do not know that rules version may not open the directory.
 pub const MARKED_STORE_FORMAT: u32 = 2;
-/// The format version of a data directory whose state is in files of pages. It may contain marks.
-/// A node migrates its directory to this format when it starts.
+/// The format version of a data directory that stores the state in page files. Such a directory may
+/// also contain marks (see `MARKED_STORE_FORMAT`). A node migrates its directory to this format at
+/// startup.
 pub const PAGED_STORE_FORMAT: u32 = 3;
 
 /// The maximum length of a key, in bytes.

@@ -17,8 +17,9 @@ pub struct Member {
     pub vote: PublicKey,
     /// The key that identifies the member's QUIC endpoint.
     pub transport: PublicKey,
-    /// The id of the data directory with which the member may vote. `None` for members of the
-    /// genesis, who vote with a directory that `quorate node init` has created (L2).
+    /// The id of the member's data directory. The member may vote only while it uses that
+    /// directory. `None` for the initial members, who must use a directory created by
+    /// `quorate node init` (L2).
     pub store: Option<StoreId>,
 }
 
@@ -27,7 +28,7 @@ pub struct Member {
 pub struct Members {
     ledger: LedgerId,
     epoch: Epoch,
-    /// The last block of the previous epoch. The members vote on the slots after it (G2).
+    /// The last block of the previous epoch. The members vote on the slots after that block (G2).
     after: Seq,
     /// The certificate of block `after`. `None` unless the member set came from a handover.
     closing: Option<BlockCertificate>,
@@ -42,7 +43,7 @@ impl Members {
     /// Creates the member set for `epoch`, tolerating up to `faults` Byzantine members.
     ///
     /// # Errors
-    /// If the number of members does not allow `faults` faults.
+    /// If `members` has too few entries to tolerate `faults` faults, or exceeds the member limit.
     pub fn new(
         ledger: LedgerId,
         epoch: Epoch,
@@ -72,7 +73,7 @@ impl Members {
         &self.ledger
     }
 
-    /// The epoch of the members.
+    /// The epoch that this member set belongs to.
     pub fn epoch(&self) -> Epoch {
         self.epoch
     }
@@ -98,7 +99,8 @@ impl Members {
         self.after
     }
 
-    /// The proof of the epoch's first stable checkpoint, which is the last block before the epoch.
+    /// The proof of the epoch's first stable checkpoint. That checkpoint is the last block before
+    /// the epoch.
     pub fn opening(&self) -> BaseProof {
         if self.epoch == Epoch::ZERO { BaseProof::Genesis } else { BaseProof::Opening(self.after) }
     }

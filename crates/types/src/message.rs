@@ -1,5 +1,5 @@
-//! Messages between replicas: signed statements with the data to which they refer (M1),
-//! certificates, batches, and notices (M2).
+//! Messages between replicas: signed statements and their supporting data (M1), certificates,
+//! batches, and notices (M2).
 
 use crate::bytes::{Digest, LedgerId, Signature};
 use crate::header::{BlockCertificate, CertifiedBlock, Header};
@@ -12,8 +12,8 @@ use crate::transaction::{Batch, SignedTransaction};
 use bincode::{Decode, Encode};
 use std::sync::Arc;
 
-/// A PRE-PREPARE with its batch. The batch is never the null batch, which a primary can propose
-/// only in a NEW-VIEW (V7).
+/// A PRE-PREPARE with its batch. A `Proposal` never carries the null batch, because a primary can
+/// propose the null batch only in a NEW-VIEW (V7).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Proposal {
     /// The primary's signed statement.
@@ -64,12 +64,14 @@ pub enum BaseProof {
     Genesis,
     /// The base is a checkpoint, for which q members have signed a CHECKPOINT (K2).
     Checkpoint(BlockCertificate),
-    /// The base is the previous epoch's last block, whose height is given. No certificate is
-    /// included, since every member of the current epoch already has it from the handover (G2).
+    /// The base is the previous epoch's last block, and the field is that block's height. Every
+    /// member of the current epoch got the block's certificate with the handover, so the proof
+    /// omits it (G2).
     Opening(Seq),
 }
 
-/// A VIEW-CHANGE with its supporting certificates. The sender signs only their hashes (V2).
+/// A VIEW-CHANGE with its supporting certificates. The sender signs only the hashes of the
+/// certificates (V2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct ViewChange {
     /// The signed statement, which contains the hashes of the other two fields.
@@ -95,7 +97,7 @@ pub struct NewView {
 }
 
 /// Lists the parts that make up a certified state (T2). Contains a block's header and certificate,
-/// and the part hashes for the state after that block.
+/// and one hash for each part of the resulting state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct StateParts {
     /// The header of the block.
@@ -122,19 +124,20 @@ impl StateLeaves {
     /// The bit of `index` that marks an answer as [`StateLeaves::too_large`].
     const TOO_LARGE: u32 = 1 << 31;
 
-    /// The answer that part `index` fits no frame, and that the sender serves it in slices. A
-    /// replica that knows no slices ignores this answer, because it never asks for such an index.
+    /// Creates a reply saying that part `index` is too large for one network frame. The receiver
+    /// should request the part in slices instead. The reply sets the top bit of `index`. A replica
+    /// without support for slices never requests such an index, so it ignores the reply.
     pub fn too_large(height: Seq, index: u32) -> Self {
         Self { height, index: index | Self::TOO_LARGE, leaves: Vec::new() }
     }
 
-    /// The index of the part, if this answer is a [`StateLeaves::too_large`].
+    /// Returns the index of the oversized part if [`StateLeaves::too_large`] created this reply.
     pub fn too_large_part(&self) -> Option<u32> {
         (self.index & Self::TOO_LARGE != 0 && self.leaves.is_empty()).then_some(self.index & !Self::TOO_LARGE)
     }
 }
 
-/// One subtree of a part of a state, with the proof that it belongs to the part (T2).
+/// A subtree within one state part, with a Merkle proof that it belongs to that part (T2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct StateSlice {
     /// The height of the last block applied to the state.
@@ -143,7 +146,7 @@ pub struct StateSlice {
     pub index: u32,
     /// The lowest key hash that the subtree covers.
     pub from: Digest,
-    /// The hashes beside the path from the part down to the subtree, the highest one first.
+    /// The sibling hashes on the path from the part's root to the subtree, from top to bottom.
     pub siblings: Vec<Digest>,
     /// All keys of the subtree with their values.
     pub leaves: Vec<(Vec<u8>, Vec<u8>)>,
@@ -154,7 +157,8 @@ impl StateSlice {
     pub const MAX_DEPTH: usize = 256;
 }
 
-/// A message from one replica to another. Messages follow the preface that opens each connection.
+/// A message from one replica to another. Each connection starts with a preface and then carries
+/// messages.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Message {
     /// A PRE-PREPARE with its batch.
@@ -169,7 +173,7 @@ pub enum Message {
     CommitCertificate(CommitCertificate),
     /// The certificate of a block or checkpoint, without the block.
     BlockCertificate(BlockCertificate),
-    /// A batch for which the receiver has asked (V9).
+    /// A batch that the receiver requested (V9).
     Batch(Arc<Batch>),
     /// A block with its certificate (T1).
     Block(Arc<CertifiedBlock>),
@@ -184,7 +188,7 @@ pub enum Message {
     StateParts(Box<StateParts>),
     /// The keys and values of one part of a state.
     StateLeaves(Box<StateLeaves>),
-    /// A slice of a part of a state. A replica sends one only to a peer that has asked for it.
+    /// One slice of a state part. Replicas send slices only on request.
     StateSlice(Box<StateSlice>),
 }
 
@@ -315,7 +319,7 @@ impl BaseProof {
 impl ViewChange {
     /// The domain tag for H(P), the hash of the prepared certificates in a VIEW-CHANGE (V2).
     pub const PREPARED_TAG: &'static str = "quorate/prepared-set/v1";
-    /// The domain tag of the digest by which a NEW-VIEW names a VIEW-CHANGE.
+    /// The domain tag for the digest that identifies a VIEW-CHANGE in a NEW-VIEW.
     pub const DIGEST_TAG: &'static str = "quorate/view-change-digest/v1";
 
     /// The encoding of `prepared`. A VIEW-CHANGE contains the hash of these bytes as H(P).
@@ -328,8 +332,8 @@ impl ViewChange {
         writer.finish()
     }
 
-    /// The bytes that are hashed to identify this VIEW-CHANGE in a NEW-VIEW. They include the
-    /// statement's signed bytes, so they also cover the hashes of `base_proof` and `prepared`.
+    /// The bytes that are hashed to identify this VIEW-CHANGE in a NEW-VIEW. The bytes include the
+    /// signed statement, which contains the hashes of `base_proof` and `prepared`.
     pub fn digest_bytes(&self, ledger: &LedgerId) -> Vec<u8> {
         Writer::tagged(Self::DIGEST_TAG)
             .u16(self.statement.signer.get())
@@ -337,7 +341,7 @@ impl ViewChange {
             .finish()
     }
 
-    /// The view that the sender asks for.
+    /// The view that the sender wants to move to.
     pub fn view(&self) -> View {
         self.statement.statement.view().unwrap_or(View::ZERO)
     }

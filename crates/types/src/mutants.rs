@@ -1,5 +1,5 @@
-//! Mutants are deliberate mistakes in the code, each of which must make some test fail. Only builds
-//! with the `mutants` feature can switch a mutant on. Releases never enable the feature.
+//! A mutant is a deliberate bug that at least one test must catch. Only builds with the `mutants`
+//! feature can switch a mutant on. Releases never enable the feature.
 
 // Release profiles have no debug assertions, so this error keeps mutants out of releases.
 #[cfg(all(feature = "mutants", not(debug_assertions)))]
@@ -7,17 +7,17 @@ compile_error!("the feature `mutants` needs debug assertions: use the profile `d
 
 macro_rules! mutants {
     ($($name:ident $id:literal $mistake:literal)*) => {
-        /// A deliberate mistake.
+        /// A deliberate bug.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Mutant {
             $(#[doc = $mistake] $name,)*
         }
 
         impl Mutant {
-            /// Every mistake.
+            /// All mutants.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            /// The id of the mistake, for the documentation and for `quorate-sim --mutant`.
+            /// The mutant's id, as used in the documentation and by `quorate-sim --mutant`.
             pub const fn id(self) -> &'static str {
                 match self { $(Self::$name => $id,)* }
             }
@@ -27,7 +27,7 @@ macro_rules! mutants {
                 Self::ALL.iter().copied().find(|mutant| mutant.id() == id)
             }
 
-            /// A human-readable description of the mistake.
+            /// A human-readable description of the bug.
             pub const fn mistake(self) -> &'static str {
                 match self { $(Self::$name => $mistake,)* }
             }

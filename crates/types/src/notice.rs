@@ -1,5 +1,5 @@
-//! Notices (M2): messages without a signature. A notice does not bind its sender, and replicas do
-//! not log it. The receiver knows the sender from the authenticated connection.
+//! Notices (M2): messages without a signature. Unlike a statement, a notice makes no promise, so
+//! replicas do not log it. The receiver knows the sender from the authenticated connection.
 
 use crate::bytes::Digest;
 use crate::ids::{Epoch, ReplicaId, Seq, View};
@@ -25,8 +25,8 @@ pub enum Notice {
     },
     /// Asks for a batch, blocks or other data that the sender lacks.
     Fetch(Fetch),
-    /// Asks a peer to send back the sender's own earlier statements. A replica sends a HELLO every
-    /// time it starts (D6).
+    /// Asks a peer to return statements that the asking replica signed earlier. A replica sends a
+    /// HELLO every time it starts (D6).
     Hello(Hello),
     /// Answers a HELLO. The reply is boxed, since it is rare and twice as large as any other
     /// notice.
@@ -38,15 +38,15 @@ pub enum Notice {
     },
 }
 
-/// Reports a replica's progress and the messages that it holds (R1). Its peers respond with the
-/// messages that it lacks.
+/// Reports a replica's progress and the messages that it holds (R1). Peers respond with the
+/// messages that the replica lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Status {
     /// The sender's epoch.
     pub epoch: Epoch,
     /// The sender's view.
     pub view: View,
-    /// Whether the sender votes in `view`. If not, it waits for the NEW-VIEW of this view.
+    /// Whether the sender votes in `view`. If false, the sender is still waiting for the NEW-VIEW.
     pub active: bool,
     /// Why the sender suspects the current view, if it does (V1).
     pub suspicion: Option<Suspicion>,
@@ -62,12 +62,13 @@ pub struct Status {
     /// The members from which the sender has a VIEW-CHANGE for `view` or a higher view. Like every
     /// member set in this file, the field is a bitmap with one bit per member index.
     pub view_changes: u128,
-    /// The status of the slots that follow `executed`. If the NEW-VIEW for `view` re-proposes a
-    /// slot that the sender has already executed, that slot is listed too, until the sender has
-    /// sent a COMMIT for it in `view` (R1). The list is sorted by slot and has at most
+    /// The status of the slots that follow `executed`. The NEW-VIEW for `view` may re-propose slots
+    /// that the sender has already executed. The list also includes each such slot until the sender
+    /// has sent a COMMIT for it in `view` (R1). The list is sorted by slot and has at most
     /// [`crate::limits::STATUS_SLOTS`] entries.
     pub slots: Vec<SlotStatus>,
-    /// The members whose CHECKPOINT for the lowest uncertified checkpoint has reached the sender.
+    /// The members from which the sender has a CHECKPOINT. Only the lowest uncertified checkpoint
+    /// counts.
     pub checkpoints: u128,
     /// The members from which the sender has an ATTEST for block `certified + 1`.
     pub attests: u128,
@@ -82,23 +83,23 @@ pub enum Suspicion {
     Silence,
     /// Two statements of the primary contradict each other.
     Misbehaviour,
-    /// The primary's proposals have bad timestamps. Either they lag this replica's clock by more
-    /// than the sum of the view timeout and twice `max-clock-skew` (N2), or two empty batches are
-    /// less than half a `tick` apart (K6).
+    /// The primary's proposals have bad timestamps. Either a timestamp is too old (N2), or two
+    /// empty batches are less than half a `tick` apart (K6). A timestamp may lag this replica's
+    /// clock by at most the view timeout plus twice `max-clock-skew`.
     BadTime,
-    /// The replica has restarted in this view, and its log may lack PREPAREs that it sent before
-    /// the restart. So it sends no PREPARE for slots in which it may already have voted (D7).
+    /// The replica restarted during this view, and may have sent PREPAREs that never reached its
+    /// log. It therefore sends no PREPARE for slots in which it may already have voted (D7).
     Abstention,
-    /// A request has waited several times as long as a batch usually takes to commit, and the
-    /// primary has still not proposed it (V12).
+    /// The primary has not proposed a request that has been waiting for several times the usual
+    /// commit latency (V12).
     Slow,
-    /// A member has already moved on to the next view, so the current view lacks its vote (V13).
+    /// A member has already moved on to the next view, and cannot vote in the current one (V13).
     LeftBehind,
 }
 
 impl Suspicion {
-    /// Whether this reason blames the primary. The other reasons mean that too few members may be
-    /// able to vote in the view, even if its primary is correct (D7, V13).
+    /// Whether this reason blames the primary. `Abstention` and `LeftBehind` do not. They mean that
+    /// the view may be short of voters even with a correct primary (D7, V13).
     pub fn is_of_primary(self) -> bool {
         !matches!(self, Self::Abstention | Self::LeftBehind)
     }
@@ -137,7 +138,7 @@ pub enum Fetch {
     ViewChange {
         /// The member that signed the VIEW-CHANGE.
         sender: ReplicaId,
-        /// The digest by which the NEW-VIEW names the VIEW-CHANGE.
+        /// The digest of the VIEW-CHANGE, as listed in the NEW-VIEW.
         digest: Digest,
     },
     /// Blocks with their certificates (T1).
@@ -147,7 +148,7 @@ pub enum Fetch {
     },
     /// The list of parts that make up a certified state (T2).
     StateParts {
-        /// The sender wants the state only if it belongs to a block above this height.
+        /// The requested state must be newer than the block at this height.
         above: Seq,
     },
     /// The keys and values of one part of a state (T2).
@@ -157,7 +158,7 @@ pub enum Fetch {
         /// The part's index.
         index: u32,
     },
-    /// A slice of a part of a state (T2). A replica sends this request only to a peer that has
+    /// One slice of a state part (T2). A replica sends this request only to a peer that has
     /// answered with [`crate::StateLeaves::too_large`].
     StateSlice {
         /// The height of the last block applied to the requested state.
@@ -169,8 +170,8 @@ pub enum Fetch {
     },
 }
 
-/// Every time a replica starts, it asks its peers to send back its own earlier statements (D6). The
-/// answers show whether the replica's disk has lost votes.
+/// Asks peers to return statements that the asking replica signed earlier. A replica sends a HELLO
+/// every time it starts (D6). The answers show whether the replica's disk has lost votes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Hello {
     /// A random number that the replica draws at each start. The replica ignores answers with a

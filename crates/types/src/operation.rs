@@ -9,7 +9,7 @@ use crate::{LedgerTime, limits};
 pub const APP: &str = "kv";
 
 /// The kind byte of the trial operation, which sets a key to [`TRIAL_VALUE`]. The operation exists
-/// only in the trial version of the rules, which is used to test upgrades.
+/// only in the trial rules, a version that upgrade tests use.
 #[cfg(feature = "trial-rules")]
 pub const TRIAL_KIND: u8 = 12;
 /// The value that the trial operation sets.
@@ -62,7 +62,7 @@ pub enum Operation {
         /// The new entry.
         entry: Vec<u8>,
     },
-    /// Grants the lease `name` to `holder`, starting at the current block, or renews the lease if
+    /// Grants the lease `name` to `holder`, starting at the current block. Renews the lease if
     /// `holder` already has it. The transaction fails if someone else holds the lease.
     Acquire {
         /// The name of the lease.
@@ -106,8 +106,8 @@ pub enum Operation {
     },
 }
 
-/// The operations of one transaction. A transaction with an empty list only uses up its number in
-/// the session, which is how `quorate tx cancel` works (C3).
+/// The operations of one transaction. If the list is empty, the transaction uses up its transaction
+/// number and does nothing else. `quorate tx cancel` sends such a transaction (C3).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Operations(pub Vec<Operation>);
 
@@ -142,12 +142,13 @@ pub struct StoredValue {
     /// The transaction's index in the block.
     pub index: u32,
     /// The ledger time at which the key expires. From this time on the key counts as absent, even
-    /// if the state still has its leaf. The outputs of transactions do not contain this time.
+    /// if the state still has its leaf. Transaction outputs omit this field.
     pub expires: Option<LedgerTime>,
 }
 
 impl Operations {
-    /// The payload bytes: count ‖ operations, each a kind byte and its fields (docs/formats.md).
+    /// Encodes the payload as count ‖ operations. Each operation is a kind byte followed by its
+    /// fields (docs/formats.md).
     ///
     /// # Panics
     /// If a key or topic is longer than 65,535 bytes.
@@ -195,7 +196,7 @@ impl Operations {
     /// [`crate::RuleSet::last_operation_kind`].
     ///
     /// # Errors
-    /// As [`Operations::from_payload`].
+    /// Returns the same errors as [`Operations::from_payload`].
     pub fn from_payload_with_kind(bytes: &[u8]) -> Result<(Self, u8), LayoutError> {
         let mut reader = Reader::new(bytes);
         let count = reader.count(limits::MAX_OPERATIONS, "operation count")?;
@@ -262,7 +263,7 @@ impl StoredValue {
     /// Decodes a kv leaf of the state.
     ///
     /// # Errors
-    /// If the bytes are not exactly one leaf.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, LayoutError> {
         let mut reader = Reader::new(bytes);
         let (height, index, value) = (reader.u64()?, reader.u32()?, reader.long()?.to_vec());
@@ -296,7 +297,7 @@ impl OperationOutput {
     /// Reads the outputs of a transaction.
     ///
     /// # Errors
-    /// If the bytes are not exactly one list of outputs.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn list_from_bytes(bytes: &[u8]) -> Result<Vec<OperationOutput>, LayoutError> {
         let mut reader = Reader::new(bytes);
         let count = reader.count(limits::MAX_OPERATIONS, "output count")?;

@@ -1,5 +1,6 @@
-//! Probes mark rare events that simulations must reach in order to test how the events are handled.
-//! Only builds with the `probes` feature count the events. Releases never enable the feature.
+//! A probe marks a rare event in the code. Simulations must hit every probe, so that they test the
+//! handling of each event. Only builds with the `probes` feature count the events. Releases never
+//! enable the feature.
 
 /// The names of all probes. Exactly one place in the code hits each probe.
 pub const ALL: &[&str] = &[

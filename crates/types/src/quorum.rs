@@ -3,7 +3,7 @@
 use crate::mutants::{Mutant, mutant};
 use std::fmt;
 
-/// The quorum sizes of `n` members of which `f` may be Byzantine.
+/// The quorum sizes for a cluster of `n` members, of which `f` may be Byzantine.
 ///
 /// Castro and Liskov assume `n = 3f + 1` and use quorums of `2f + 1` members. For larger `n` such
 /// quorums are unsafe: with `n = 6` and `f = 1`, two quorums of 3 members may have no member in
@@ -53,7 +53,8 @@ impl fmt::Display for QuorumError {
 impl std::error::Error for QuorumError {}
 
 impl Quorums {
-    /// The quorums of `n` members with the largest `f` that they tolerate, `⌊(n − 1) / 3⌋` (Q1).
+    /// Computes the quorum sizes for `n` members and the largest possible `f`, `⌊(n − 1) / 3⌋`
+    /// (Q1).
     ///
     /// # Errors
     /// If `n` is 0 or exceeds `MAX_MEMBERS`.
@@ -61,7 +62,7 @@ impl Quorums {
         Self::declared(n, n.saturating_sub(1) / 3)
     }
 
-    /// The quorums of `n` members with a declared `f` (Q1).
+    /// Computes the quorum sizes for `n` members that must tolerate `f` faults (Q1).
     ///
     /// # Errors
     /// If `n` is 0 or exceeds `MAX_MEMBERS`, or if `n < 3f + 1`.

@@ -1,10 +1,10 @@
 //! A raise is a transaction that upgrades a ledger to the next version of its rules. This module
 //! defines the payload of a raise, and the statements that operators and members sign for it.
 //!
-//! A program that does not support raises records every raise as malformed. A newer program does
-//! the same if a precondition fails, for example if a member's declaration is missing. A member
-//! that still runs an old program signs no declaration, so the raise changes nothing, and all
-//! programs agree on its result.
+//! A program that does not support raises records every raise as malformed. A newer program records
+//! the same result if a precondition fails. One precondition is that every member has signed a
+//! declaration of support. An old program signs no declaration. So while any member runs an old
+//! program, a raise changes nothing and all programs agree on the result.
 
 use crate::bytes::{LedgerId, PublicKey, Signature, StoreId};
 use crate::ids::Epoch;
@@ -43,8 +43,8 @@ pub struct Approval {
     pub signature: Signature,
 }
 
-/// A member's declaration that its program knows the new version, and that no older program will
-/// open the member's data directory.
+/// A member's declaration that its program supports the new version. The member also promises that
+/// no older program will open its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Declaration {
     /// The member's vote key.
@@ -109,7 +109,7 @@ impl RaiseTarget {
         })
     }
 
-    /// Says whose rules this raise changes: see [`subject`].
+    /// Names the ledger or application whose rules this raise changes; see [`subject`].
     pub fn subject(&self) -> String {
         subject(&self.application)
     }
@@ -122,7 +122,7 @@ pub fn subject(application: &str) -> String {
 }
 
 impl Raise {
-    /// The payload of the transaction.
+    /// Encodes this request as a transaction payload.
     pub fn to_payload(&self) -> Vec<u8> {
         let mut writer = Writer::untagged();
         self.target.write(writer.u8(KIND));
@@ -137,10 +137,10 @@ impl Raise {
         writer.finish()
     }
 
-    /// Reads a payload.
+    /// Decodes a transaction payload.
     ///
     /// # Errors
-    /// If the bytes are not exactly one raise.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn from_payload(bytes: &[u8]) -> Result<Self, LayoutError> {
         let mut reader = Reader::new(bytes);
         if reader.u8()? != KIND {

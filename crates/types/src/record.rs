@@ -9,7 +9,8 @@ use crate::transaction::Batch;
 use bincode::{Decode, Encode};
 use std::sync::Arc;
 
-/// Allows a replica to send PRE-PREPAREs and PREPAREs of one view before they are durable (D7).
+/// Allows a replica to send PRE-PREPAREs and PREPAREs before they are durable. A reservation
+/// applies to one view (D7).
 ///
 /// After a restart, the replica sends a PRE-PREPARE or PREPARE for a reserved slot only if it finds
 /// the same statement in its log.
@@ -41,9 +42,9 @@ impl Reservation {
     }
 }
 
-/// One record of the log. The first record of a log is a [`Record::Anchor`]. Read in order, the
-/// records show what the replica has signed and accepted, so that the replica does not contradict
-/// itself after a restart.
+/// One record of the log. The first record of a log is a [`Record::Anchor`]. The records show, in
+/// order, what the replica has signed and accepted. They keep the replica from contradicting itself
+/// after a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Record {
     /// The replica's epoch, view and checkpoints when the log was created or compacted.
@@ -85,6 +86,7 @@ pub enum Record {
     /// The certificate of a block whose state the replica can restore from its disk. This block
     /// becomes the local checkpoint, and the log may drop older records (K3).
     LocalCheckpoint(BlockCertificate),
-    /// The replica may send PRE-PREPAREs and PREPAREs of one view before they are durable (D7).
+    /// A reservation, which lets the replica send PRE-PREPAREs and PREPAREs before they are durable
+    /// (D7).
     Reserved(Reservation),
 }

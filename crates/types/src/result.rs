@@ -8,7 +8,8 @@ use bincode::{Decode, Encode};
 /// Why a transaction failed. The failure is final, and the transaction has used up its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum FailReason {
-    /// The payload is not a list of operations, or the ledger does not have the application.
+    /// The payload cannot be decoded, or the transaction names an application that the ledger does
+    /// not run.
     Malformed,
     /// A compare-and-set found a value other than the expected one.
     CasMismatch,
@@ -18,7 +19,7 @@ pub enum FailReason {
     LimitExceeded,
     /// The application refused the transaction. The output has the application's reason.
     Application,
-    /// Another holder has the lease that the transaction asks for.
+    /// Someone else holds the requested lease.
     LeaseHeld,
     /// The lease that the transaction needs has ended or has another holder.
     LeaseLost,
@@ -32,7 +33,7 @@ pub enum VoidReason {
     Unregistered,
     /// The block's time is after `valid_until`.
     Expired,
-    /// `valid_until` is more than V (`max-validity`) after the block's time.
+    /// `valid_until` is more than `max-validity` (V in the protocol) after the block's time.
     ValidTooLong,
     /// The transaction's number is below the session's window, and so has already been used.
     NumberBelowWindow,
@@ -40,7 +41,7 @@ pub enum VoidReason {
     NumberAboveWindow,
     /// The transaction's number is within the session's window, but has already been used.
     NumberUsed,
-    /// The sender already has as many sessions as it may have.
+    /// The sender has reached its session limit.
     TooManySessions,
 }
 
@@ -142,7 +143,7 @@ impl TransactionResult {
     /// Decodes a leaf of the result tree.
     ///
     /// # Errors
-    /// If the bytes are not exactly one leaf.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn from_leaf_bytes(bytes: &[u8]) -> Result<(TransactionId, Self), LayoutError> {
         let mut reader = Reader::new(bytes);
         let id = TransactionId(reader.array()?);

@@ -1,14 +1,14 @@
 //! Versions of the rules by which replicas execute transactions.
 //!
 //! A ledger's rules version is part of its state, so all replicas switch to a new version at the
-//! same block. A program knows all versions up to [`NEWEST`], and executes each old block under the
-//! version that was in force at the time. The limits on sessions and validity times come from the
+//! same block. A program knows all versions up to [`NEWEST`]. It executes each old block under the
+//! version that applied to that block. The limits on sessions and validity times come from the
 //! genesis. All other execution limits are in the version's [`RuleSet`].
 //!
 //! A published rule set never changes, not even to correct a mistake, since replicas re-execute old
 //! blocks. To add an operation, change a limit or correct a mistake, add a version to `TABLE` and a
-//! line to `docs/upgrading.md`. The checks that replicas run before ordering a transaction must not
-//! depend on the version, or replicas would refuse each other's proposals.
+//! line to `docs/upgrading.md`. Replicas also check each transaction before ordering it. Those
+//! checks must not depend on the version, or replicas would refuse each other's proposals.
 
 use std::ops::RangeInclusive;
 
@@ -45,12 +45,12 @@ pub struct RuleSet {
     /// value that a transaction can set.
     pub max_output_bytes: usize,
     /// The maximum total size of the transaction outputs in one block. Replicas store the outputs
-    /// with the block. The batch size limit does not bound them, since a short `get` can return a
-    /// long value.
+    /// with the block. The batch size limit does not bound the outputs, since a short `get` can
+    /// return a long value.
     pub max_block_output_bytes: usize,
-    /// The output size that every transaction is allowed, even if earlier transactions in the block
-    /// have used up `max_block_output_bytes`. It is large enough for `max_operations` outputs that
-    /// carry no values.
+    /// Every transaction may output this many bytes, even after the block has used up
+    /// `max_block_output_bytes`. The allowance is enough for `max_operations` outputs that carry no
+    /// values.
     pub min_output_bytes: usize,
     /// The maximum number of sessions that one block checks for eviction. The limit is twice the
     /// number of sessions that one block can open.
@@ -64,8 +64,8 @@ pub struct RuleSet {
     /// approval, but it ends an epoch. Each epoch adds work for every client that verifies the
     /// ledger, so the changes need a limit.
     pub recoveries_in_a_row: u64,
-    /// How long a member that has used up `recoveries_in_a_row` must wait for each further change,
-    /// in milliseconds of ledger time.
+    /// The wait between data directory changes once a member has used up `recoveries_in_a_row`, in
+    /// milliseconds of ledger time.
     pub recovery_interval_ms: u64,
     /// The maximum length of a member's name, in bytes.
     pub max_member_name_bytes: usize,
@@ -75,7 +75,7 @@ pub struct RuleSet {
     pub lease_reviews_per_write: usize,
     /// The rate limit on sessions that a sender opens beyond `sessions-per-client`.
     pub extra_sessions: Option<ExtraSessions>,
-    /// The rules for changing clients and operators, or `None` if they are fixed by the genesis.
+    /// The rules for changing clients and operators. `None` if this version allows no such changes.
     pub access: Option<AccessRules>,
 }
 
@@ -84,7 +84,7 @@ pub struct RuleSet {
 pub struct AccessRules {
     /// The maximum number of changes in one proposal.
     pub max_changes: usize,
-    /// How many proposals each operator may have waiting for approvals at the same time.
+    /// The maximum number of pending proposals per operator.
     pub max_proposals_each: usize,
     /// The maximum number of operators, enforced whenever an operator is added. Each spare key
     /// counts as an operator.
@@ -96,8 +96,8 @@ pub struct AccessRules {
     /// The maximum number of replaced keys that one block removes.
     pub max_key_ends: usize,
     /// The minimum that operators may choose for `ViewTimeouts::longest_ms`. With a shorter
-    /// timeout, slow members could keep changing views forever, and not even a transaction that
-    /// corrects the timeout could commit.
+    /// timeout, slow members could keep changing views forever. Nothing would commit then, not even
+    /// a transaction that corrects the timeout.
     pub shortest_cap_ms: u64,
 }
 
@@ -107,12 +107,12 @@ pub struct AccessRules {
 pub struct ExtraSessions {
     /// How many sessions beyond `sessions-per-client` a sender may open at once.
     pub burst: u64,
-    /// How long a sender that has used up `burst` must wait for each further session, in
-    /// milliseconds of ledger time.
+    /// The wait between new sessions once a sender has used up `burst`, in milliseconds of ledger
+    /// time.
     pub interval_ms: u64,
 }
 
-/// The first version. Each new ledger follows it.
+/// Every new ledger starts with this version.
 const VERSION_1: RuleSet = RuleSet {
     version: 1,
     summary: "the first rules",
@@ -167,7 +167,7 @@ const VERSION_3: RuleSet = RuleSet {
     ..VERSION_2
 };
 
-/// The trial version, which tests upgrade a ledger to. No release includes it.
+/// The trial version, which exists only for upgrade tests. No release includes it.
 #[cfg(feature = "trial-rules")]
 const VERSION_4: RuleSet = RuleSet {
     version: 4,

@@ -11,18 +11,17 @@ use crate::operation;
 use crate::time::LedgerTime;
 use bincode::{Decode, Encode};
 
-/// The kind byte of a key-value entry within the namespace of the built-in application.
+/// The byte that marks a key-value entry in the `kv` namespace.
 pub const KV_ENTRY: u8 = 1;
-/// The kind byte of a topic within the namespace of the built-in application.
+/// The byte that marks a topic in the `kv` namespace.
 pub const KV_TOPIC: u8 = 2;
-/// The kind byte of a lease within the namespace of the built-in application.
+/// The byte that marks a lease in the `kv` namespace.
 pub const KV_LEASE: u8 = 3;
-/// The kind byte of a key's expiry within the namespace of the built-in application. In the state
-/// key, the expiry time comes right after the kind byte, so expiries sort by time.
+/// The byte that marks an expiry entry in the `kv` namespace. The expiry time follows this byte in
+/// the state key, so the entries sort by time.
 pub const KV_EXPIRY: u8 = 4;
-/// The kind byte of the lease cursor within the namespace of the built-in application. The cursor
-/// is a leaf that records which lease was examined last. Each write examines the next few leases,
-/// to remove those that have ended.
+/// The byte that marks the lease cursor in the `kv` namespace. Each write checks a few leases and
+/// removes the expired ones. The cursor is a leaf that records which lease was checked last.
 pub const KV_LEASE_REVIEW: u8 = 5;
 
 /// A key of the certified state. Every encoded key begins with a namespace, which is a
@@ -45,8 +44,8 @@ pub enum StateKey<'a> {
     MemberSet(Epoch),
     /// A proposed membership change (G0); the leaf is a [`crate::governance::Pending`].
     Proposal(TransactionId),
-    /// Limits how often the member with the given vote key may change its data directory (L2). The
-    /// leaf is a `u64`: the ledger time at which the member regains its full allowance of
+    /// Limits how often a member may change its data directory (L2). The field is the member's vote
+    /// key. The leaf is a `u64`: the ledger time at which the member regains its full allowance of
     /// [`crate::RuleSet::recoveries_in_a_row`] changes.
     Recovery(PublicKey),
     /// The rules version of the named application, or of the ledger itself if the name is empty.
@@ -56,24 +55,22 @@ pub enum StateKey<'a> {
     /// the ledger time at which the sender regains its full burst allowance. See
     /// [`crate::rules::ExtraSessions`].
     ExtraSessions(PublicKey),
-    /// What happened to a client's key after its registration (A); the leaf is a
-    /// [`crate::KeyRecord`].
+    /// The history and status of a client key (A). The leaf is a [`crate::KeyRecord`].
     KeyRecord(PublicKey),
     /// A proposed change of clients and operators (A); the leaf is a [`crate::PendingAccess`].
     AccessProposal(TransactionId),
     /// The time at which a replaced key expires; the leaf is empty.
     KeyEnd(LedgerTime, PublicKey),
-    /// What happened to an operator's key after the genesis (A); the leaf is a
-    /// [`crate::OperatorRecord`].
+    /// The owner and status of an operator key (A). The leaf is a [`crate::OperatorRecord`].
     OperatorRecord(PublicKey),
-    /// How many operators must approve a change. The leaf is a `u16`. If it is absent, the value in
-    /// the genesis applies.
+    /// How many operators must approve a change. The leaf is a `u16`. If the leaf is absent, the
+    /// value in the genesis applies.
     Approvals,
     /// Who may send transactions and who may read the ledger. The leaf is a one-byte
-    /// [`crate::RegistryMode`]. If it is absent, the mode in the genesis applies.
+    /// [`crate::RegistryMode`]. If the leaf is absent, the mode in the genesis applies.
     Registry,
-    /// How long replicas wait for a primary (V6). The leaf is a [`crate::ViewTimeouts`]. If it is
-    /// absent, the timeouts in the genesis apply.
+    /// How long replicas wait for a primary (V6). The leaf is a [`crate::ViewTimeouts`]. If the
+    /// leaf is absent, the timeouts in the genesis apply.
     ViewTimeouts,
     /// One operator's proposals to change clients and operators. An operator with several keys is
     /// identified by its first key. The leaf lists the ids of all the operator's open proposals,
@@ -89,10 +86,10 @@ pub enum StateKey<'a> {
     Of(&'a str, &'a [u8]),
 }
 
-/// A part of a transferred state: one of the 2^depth subtrees of the state tree at some depth (T2).
-/// A subtree with a single leaf has the same hash at every depth, so that hash does not show where
-/// the leaf belongs. [`StatePart::One`] therefore carries the key hash and the value hash
-/// separately. The key hash determines the leaf's position in the tree.
+/// One part of a state transfer (T2). The sender cuts the state tree at some depth, and each of the
+/// 2^depth subtrees is a part. A subtree with a single leaf has the same hash at every depth, so
+/// that hash does not show where the leaf belongs. [`StatePart::One`] therefore carries the key
+/// hash and the value hash separately. The key hash determines the leaf's position in the tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum StatePart {
     /// A subtree without leaves.
@@ -200,7 +197,7 @@ impl StateKey<'_> {
     /// Decodes a `KeyEnd` key into the expiry time and the replaced public key.
     ///
     /// # Errors
-    /// If the bytes are not exactly one such key.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn key_end_from_bytes(bytes: &[u8]) -> Result<(LedgerTime, PublicKey), LayoutError> {
         let mut reader = Reader::new(bytes);
         if reader.array()? != Self::KEY_ENDS {
@@ -214,7 +211,7 @@ impl StateKey<'_> {
     /// Decodes a `Review` key into the review time, the sender and the session id.
     ///
     /// # Errors
-    /// If the bytes are not exactly one such key.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn review_from_bytes(bytes: &[u8]) -> Result<(LedgerTime, PublicKey, SessionId), LayoutError> {
         let mut reader = Reader::new(bytes);
         if reader.array()? != Self::REVIEWS {
@@ -246,8 +243,8 @@ pub struct SessionLeaf {
     pub low: Number,
     /// The time of the last block that executed a transaction from this session.
     pub last_activity: LedgerTime,
-    /// The used numbers from `low` on, as a bitmap. Number `low + i` is used if bit `i % 8` of byte
-    /// `i / 8` is set; bit 0 is the lowest. The last byte is never zero.
+    /// A bitmap of used transaction numbers, starting at `low`. Number `low + i` is used if bit
+    /// `i % 8` of byte `i / 8` is set; bit 0 is the lowest. The last byte is never zero.
     pub used: Vec<u8>,
 }
 
@@ -268,7 +265,7 @@ impl SessionLeaf {
     /// The bytes of the leaf: low ‖ last_activity ‖ short(used).
     ///
     /// # Panics
-    /// If the bitmap is longer than 65,535 bytes. The largest window needs 128.
+    /// If the bitmap is longer than 65,535 bytes. The largest session window needs only 128 bytes.
     pub fn to_bytes(&self) -> Vec<u8> {
         Writer::untagged().u64(self.low.get()).u64(self.last_activity.0).short(&self.used).finish()
     }
@@ -276,7 +273,7 @@ impl SessionLeaf {
     /// Decodes a leaf of the state.
     ///
     /// # Errors
-    /// If the bytes are not exactly one canonical leaf.
+    /// If `bytes` is truncated, is not a canonical encoding, or has trailing data.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, LayoutError> {
         let mut reader = Reader::new(bytes);
         let leaf = Self {
@@ -310,8 +307,8 @@ impl TopicLeaf {
     /// A topic without entries.
     pub const EMPTY: Self = Self { length: 0, running_hash: Digest::ZERO };
 
-    /// The bytes whose hash becomes the running hash when an entry is appended: tag ‖ previous
-    /// running hash ‖ index ‖ hash of the entry.
+    /// The bytes to hash when appending an entry: tag ‖ previous running hash ‖ index ‖
+    /// `entry_hash`. Their hash becomes the new running hash.
     pub fn entry_bytes(&self, entry_hash: &Digest) -> Vec<u8> {
         Writer::tagged(Self::TAG).fixed(&self.running_hash.0).u64(self.length).fixed(&entry_hash.0).finish()
     }
@@ -324,7 +321,7 @@ impl TopicLeaf {
     /// Decodes a leaf of the state.
     ///
     /// # Errors
-    /// If the bytes are not exactly one leaf.
+    /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, LayoutError> {
         let mut reader = Reader::new(bytes);
         let leaf = Self { length: reader.u64()?, running_hash: Digest(reader.array()?) };

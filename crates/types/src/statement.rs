@@ -62,7 +62,7 @@ pub enum Statement {
     },
     /// A member has left all views below `view` (V2).
     ViewChange {
-        /// The view that the member asks for.
+        /// The view that the member wants to move to.
         view: View,
         /// The member's stable checkpoint.
         base: Seq,
@@ -116,7 +116,7 @@ impl StatementKind {
         Self::NewView,
     ];
 
-    /// The domain tag with which the signed bytes begin. A zero byte follows the tag.
+    /// The domain tag at the start of the signed bytes. A zero byte follows the tag.
     pub const fn tag(self) -> &'static str {
         match self {
             Self::PrePrepare => "quorate/pre-prepare/v1",

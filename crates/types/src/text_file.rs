@@ -80,10 +80,10 @@ pub fn read(path: &Path, most: u64) -> Result<String, TextFileError> {
     read_into(Vec::with_capacity(usize::try_from(size).unwrap_or(0)), file, most)
 }
 
-/// Does the same as [`read`] for an open file or standard input.
+/// Like [`read`], but takes an open file or standard input.
 ///
 /// # Errors
-/// As [`read`].
+/// Returns the same errors as [`read`].
 pub fn read_from(reader: impl Read, most: u64) -> Result<String, TextFileError> {
     read_into(Vec::new(), reader, most)
 }
@@ -105,8 +105,7 @@ pub fn from_bytes(bytes: Vec<u8>) -> Result<String, TextFileError> {
     let mut bytes = match bytes[..] {
         [0xff, 0xfe, ..] => from_utf16(&bytes[2..], u16::from_le_bytes)?,
         [0xfe, 0xff, ..] => from_utf16(&bytes[2..], u16::from_be_bytes)?,
-        // If there is no byte-order mark, a zero byte in the first letter shows that the text is
-        // UTF-16.
+        // Without a byte-order mark, detect UTF-16 by a zero byte in the first character.
         [first, 0, ..] if first != 0 => from_utf16(&bytes, u16::from_le_bytes)?,
         [0, first, ..] if first != 0 => from_utf16(&bytes, u16::from_be_bytes)?,
         _ => bytes,
@@ -147,7 +146,8 @@ fn end_lines_with_newline(bytes: &mut Vec<u8>) {
 }
 
 /// Whether `character` can hide or reorder text on a terminal. That is true of control characters,
-/// line separators, and characters that change the writing direction. No name needs any of them.
+/// line separators, and characters that change the writing direction. Names never need such
+/// characters.
 pub fn is_control(character: char) -> bool {
     character.is_control()
         || matches!(

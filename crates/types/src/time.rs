@@ -1,4 +1,4 @@
-//! Types for times. The protocol and the ledger read no clock: their callers pass the time in.
+//! Timestamp types. The protocol and the ledger read no clock: their callers pass the time in.
 //! Timers use the monotonic clock and batches use the wall clock, so each clock has its own type.
 
 use bincode::{Decode, Encode};

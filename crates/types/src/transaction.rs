@@ -51,11 +51,11 @@ pub struct SignedTransaction {
 impl Transaction {
     /// The domain tag of a transaction's signed bytes.
     pub const TAG: &'static str = "quorate/tx/v1";
-    /// Length of the signed bytes without `app` and `payload`: the tag with its zero byte, then the
-    /// fixed fields and two lengths.
+    /// The length of the signed bytes, excluding `app` and `payload`. It counts the tag, the zero
+    /// byte after the tag, the fixed-size fields and two length prefixes.
     pub const FIXED_BYTES: usize = 14 + 32 + 32 + 8 + 8 + 8 + 2 + 4;
 
-    /// The operations of a transaction for `kv`. `None` if the payload is malformed, or if the
+    /// Decodes the payload as `kv` operations. `None` if the payload is malformed, or if the
     /// transaction is for another application.
     pub fn operations(&self) -> Option<Operations> {
         if self.app != operation::APP {
@@ -167,7 +167,8 @@ impl Batch {
         writer.finish()
     }
 
-    /// The total size of the transactions, which [`crate::Parameters::block_max_bytes`] limits.
+    /// The total size of the transactions. It must not exceed
+    /// [`crate::Parameters::block_max_bytes`].
     pub fn size(&self) -> usize {
         self.transactions.iter().map(SignedTransaction::size).sum()
     }

@@ -34,7 +34,7 @@ fn all_changes() -> Vec<AccessChange> {
     ]
 }
 
-/// Checks that `read` refuses `bytes` if they are truncated, or if more bytes follow them.
+/// Checks that `read` rejects both truncated input and input with trailing bytes.
 fn only_whole<T>(bytes: &[u8], read: impl Fn(&[u8]) -> Result<T, LayoutError>) {
     for end in 0..bytes.len() {
         assert!(read(&bytes[..end]).is_err(), "{end} bytes of {bytes:?}");

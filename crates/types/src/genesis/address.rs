@@ -9,8 +9,8 @@ pub fn peer_fault(address: &str) -> Option<String> {
     host_and_port_fault(address)
 }
 
-/// Describes what is wrong with a client API URL, or returns `None` if `url` is well-formed. As in
-/// all clients, the port defaults to 80 for HTTP and to 443 for HTTPS.
+/// Describes what is wrong with a client API URL, or returns `None` if `url` is well-formed. The
+/// port defaults to 80 for HTTP and to 443 for HTTPS, as it does in the clients.
 pub fn api_fault(url: &str) -> Option<String> {
     let (address, port) = match url.split_once("://") {
         Some(("http", address)) => (address, 80),

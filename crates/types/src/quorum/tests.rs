@@ -16,8 +16,7 @@ fn q2_strong_quorum_is_the_smallest_safe_one_for_every_n_and_f() {
     }
 }
 
-/// Q3: w ≤ u ≤ n − f. The members outside of a blocking set are too few for a quorum, but one more
-/// would be enough.
+/// Q3: w ≤ u ≤ n − f. The members outside a blocking set are exactly one short of a quorum.
 #[test]
 fn q3_weak_and_blocking_sets() {
     for n in 1..=100u16 {

@@ -25,10 +25,10 @@ fn a_raise_round_trips_and_other_bytes_are_errors() {
     assert!(Raise::from_payload(&[bytes, vec![0]].concat()).is_err());
 }
 
-/// A raise must not decode as a [`Governance`] payload, whose signatures replicas verify before
-/// ordering. Older programs cannot verify the signatures in a raise, so a primary with an older
-/// program may propose an invalid raise. If newer programs verified raises before ordering, they
-/// would refuse that primary's batch.
+/// Replicas verify the signatures in a [`Governance`] payload before ordering it, so a raise must
+/// not decode as such a payload. Older programs cannot verify the signatures in a raise, so a
+/// primary with an older program may propose an invalid raise. If newer programs verified raises
+/// before ordering, they would refuse that primary's batch.
 #[test]
 fn a_raise_is_no_governance_payload() {
     assert!(Governance::from_payload(&raise().to_payload()).is_err());

@@ -31,7 +31,7 @@ fn m1_signed_bytes_differ_by_kind_ledger_and_epoch() {
     }
 }
 
-/// M1: each tag ends in a zero byte, so no tag is the beginning of another.
+/// M1: each tag ends in a zero byte, so no tag is a prefix of another.
 #[test]
 fn m1_no_tag_is_a_prefix_of_another() {
     let ledger = LedgerId([0; 32]);
