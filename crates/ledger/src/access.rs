@@ -27,8 +27,8 @@ impl GovernanceCall<'_> {
         approvals(state.get(&StateKey::Approvals.to_bytes()).as_deref(), self.config).into()
     }
 
-    /// A4: the number of `approvals` that count. Only approvals by current operators count, and a
-    /// person with several keys counts once. Under versions 1 and 2 of the rules, operators never
+    /// Counts the valid entries in `approvals` (A4). Only approvals by current operators count, and
+    /// a person with several keys counts once. Under versions 1 and 2 of the rules, operators never
     /// change, so all approvals count.
     pub(crate) fn counted_approvals(&self, approvals: &[PublicKey], state: &BlockState<'_>) -> usize {
         if self.active.access.is_none() {
@@ -38,15 +38,15 @@ impl GovernanceCall<'_> {
         present.map(|key| self.person(*key, state)).collect::<BTreeSet<_>>().len()
     }
 
-    /// Whether a change needs further approvals beyond `approvals`.
+    /// Whether `approvals` falls short of the required number.
     pub(crate) fn needs_more(&self, approvals: &[PublicKey], state: &BlockState<'_>) -> bool {
         let needed = self.needed_approvals(state);
         approvals.len() < needed || self.counted_approvals(approvals, state) < needed
     }
 
-    /// A4: refuses the sender's approval if the same person has already approved, with the sender's
-    /// key or another one. An approval by a key that has since been removed does not count, so the
-    /// person can approve again with another key.
+    /// Refuses the sender's approval if the same person has already approved with any of their keys
+    /// (A4). An approval from a removed key does not count, so its owner can approve again with
+    /// another key.
     pub(crate) fn need_new_approval(
         &self,
         approvals: &[PublicKey],
@@ -60,14 +60,13 @@ impl GovernanceCall<'_> {
         Ok(())
     }
 
-    /// The first key of the person who owns the key `operator`. The first key identifies the
-    /// person.
+    /// Identifies the person who owns `operator`, by returning that person's first key.
     fn person(&self, operator: PublicKey, state: &BlockState<'_>) -> PublicKey {
         person(state.get(&StateKey::OperatorRecord(operator).to_bytes()).as_deref(), operator)
     }
 
-    /// A5: refuses a new proposal if the same person already has too many pending proposals. A
-    /// proposal that needs no further approvals is exempt.
+    /// Refuses a new proposal if the person sending it already has too many pending proposals (A5).
+    /// A proposal that needs no further approvals is exempt.
     pub(crate) fn need_room(&self, state: &BlockState<'_>) -> Result<(), Refusal> {
         let Some(rules) = self.active.access.filter(|_| self.needs_more(&[self.sender], state)) else {
             return Ok(());
@@ -132,8 +131,8 @@ impl GovernanceCall<'_> {
         Ok(self.keep_proposal(&pending, state))
     }
 
-    /// Stores `pending`, a proposal that needs more approvals. Also removes any of the proposer's
-    /// earlier proposals that have ended.
+    /// Stores `pending`, a proposal that needs more approvals. Also removes the proposer's finished
+    /// and expired proposals.
     fn keep_proposal(&self, pending: &PendingAccess, state: &BlockState<'_>) -> Changes {
         let person = self.person(self.sender, state);
         let (mut own, ended): (Vec<_>, Vec<_>) = own_proposals(person, |key| state.get(key))
@@ -148,8 +147,8 @@ impl GovernanceCall<'_> {
         changes
     }
 
-    /// Reads a pending proposal about clients and operators, but does not decode its list of
-    /// changes. `None` if the proposal is unknown or has expired.
+    /// Reads a pending access proposal without decoding its list of changes. `None` if the proposal
+    /// is unknown or has expired.
     pub(crate) fn pending_access(
         &self,
         proposal: &TransactionId,
@@ -159,9 +158,9 @@ impl GovernanceCall<'_> {
         PendingAccess::without_changes(&leaf).ok().filter(|pending| self.time <= pending.until)
     }
 
-    /// Adds the sender's approval to a proposal about clients and operators. If the proposal then
-    /// has enough approvals, makes the proposed changes. `approvals` lists the operators who have
-    /// approved so far.
+    /// Adds the sender's approval to the access proposal with the id `proposal`. If the proposal
+    /// then has enough approvals, makes the proposed changes. `approvals` lists the operators who
+    /// have approved so far.
     pub(crate) fn approve_access(
         &self,
         proposal: TransactionId,
@@ -215,9 +214,9 @@ impl GovernanceCall<'_> {
         if old.ends.is_some() {
             return Err(Refusal::NotNewestKey);
         }
-        // The genesis can name one key as both a client and an operator. If a rotation retired such
-        // a key, the operator could not approve anything, but would still count as an operator who
-        // can approve.
+        // The genesis can list one key as both a client and an operator. Rotating that key would
+        // leave the operator unable to approve anything. Yet the ledger would still count the
+        // operator as an available approver.
         if is_operator(&self.sender, state) {
             return Err(Refusal::StillOperator);
         }
@@ -253,8 +252,8 @@ impl GovernanceCall<'_> {
     }
 }
 
-/// The refusal for a proposal that cannot be decoded. Only execution writes proposals, so only a
-/// bug can cause this case. All replicas then return the same refusal.
+/// The refusal for a proposal that cannot be decoded. Only block execution writes proposals, so a
+/// decoding error means a bug. All replicas then return the same refusal.
 fn unreadable(_: quorate_types::layout::LayoutError) -> Refusal {
     Refusal::NoSuchProposal
 }

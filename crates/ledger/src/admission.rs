@@ -1,5 +1,5 @@
-//! Admission control: before a gateway accepts a transaction, the gateway predicts whether the
-//! transaction could take effect.
+//! Admission control: a gateway predicts whether a transaction could take effect before accepting
+//! it.
 
 mod own_leaves;
 
@@ -19,8 +19,8 @@ use quorate_types::{
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A gateway's prediction for a transaction, from the gateway's own state and clock. The block that
-/// includes the transaction decides what really happens (C1).
+/// A gateway's prediction of what will happen to a transaction, based on the local state and clock.
+/// The block that includes the transaction decides what really happens (C1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admission {
     /// The next block would execute the transaction.
@@ -45,7 +45,7 @@ pub enum Admission {
 }
 
 impl Admission {
-    /// The error with which a gateway refuses the transaction; `None` if the gateway accepts the
+    /// The error that the gateway returns to the client, or `None` if the gateway accepts the
     /// transaction.
     pub const fn error_code(self) -> Option<ErrorCode> {
         match self {
@@ -78,7 +78,7 @@ impl From<Result<(), VoidReason>> for Admission {
 
 /// A copy of the ledger's own part of the state, such as sessions and clients. The program that
 /// runs the protocol core owns this copy, and updates it with [`AdmissionControl::executed`].
-/// Predictions are therefore independent of the thread that executes blocks.
+/// Predictions therefore never wait for the thread that executes blocks.
 #[derive(Clone, Debug)]
 pub struct AdmissionControl {
     config: Arc<LedgerConfig>,
@@ -87,8 +87,7 @@ pub struct AdmissionControl {
     view_timeouts: ViewTimeouts,
 }
 
-/// Selects the changes that [`AdmissionControl`] needs: those to the ledger's own part of the
-/// state.
+/// Returns the changes to the ledger's own namespace. [`AdmissionControl`] needs no others.
 pub(crate) fn own_changes(changes: &Changes) -> Changes {
     let own = changes.iter().take_while(|(key, _)| StateKey::is_own(key));
     own.map(|(key, value)| (key.clone(), value.clone())).collect()
@@ -104,9 +103,9 @@ impl AdmissionControl {
         }
     }
 
-    /// Applies the changes of the next block. Returns the senders whose registry entries changed in
-    /// `block` and who may not send transactions after it. A change of the registry's mode can
-    /// exclude further senders, which are not in the list: see [`AdmissionControl::changes_mode`].
+    /// Applies the changes of `block`, which must be the next block. Checks each sender whose
+    /// registry entry changed, and returns those that may not send. The list omits senders that are
+    /// locked out only by a new registry mode; see [`AdmissionControl::changes_mode`].
     pub fn executed(&mut self, block: &ExecutedBlock) -> Vec<PublicKey> {
         self.time = block.header.time;
         let mut concerned = BTreeSet::new();
@@ -118,7 +117,7 @@ impl AdmissionControl {
         concerned.into_iter().filter(|sender| !self.may_send(sender)).collect()
     }
 
-    /// Whether `block` sets the registry's mode, on which the rights of all senders depend.
+    /// Whether `block` sets the registry mode. A new mode can affect the rights of every sender.
     pub fn changes_mode(block: &ExecutedBlock) -> bool {
         block.own_changes.contains_key(&StateKey::Registry.to_bytes())
     }
@@ -135,8 +134,8 @@ impl AdmissionControl {
     }
 
     /// Predicts the result of `transaction` if a block included it now. Ledger time stands still
-    /// while the ledger is idle, so the prediction assumes that the block's time is `now` or the
-    /// ledger time, whichever is later.
+    /// while the ledger is idle. The prediction therefore uses `now` as the block time, unless the
+    /// ledger time is later.
     pub fn check(&self, transaction: &Transaction, now: Wall) -> Admission {
         let time = self.time.max(LedgerTime(now.0));
         match self.check_at(transaction, time) {
@@ -147,16 +146,17 @@ impl AdmissionControl {
         }
     }
 
-    /// The rules that the next block follows. If this program does not know those rules, returns
-    /// the newest rules that it knows.
+    /// The rules that the next block follows. Falls back to the newest supported rules if this
+    /// program is too old.
     fn active(&self) -> &'static RuleSet {
         rules::rules(version_in(&self.leaves, raise::LEDGER)).unwrap_or_else(rules::newest)
     }
 
     /// Whether `transaction` needs newer rules than the ledger follows. A gateway refuses such a
     /// transaction, because it would fail and use up its transaction number. Replicas must still
-    /// accept it from their peers: a peer running an older release cannot detect the problem, so it
-    /// forwards the transaction and suspects the primary unless the transaction is ordered.
+    /// accept the transaction from their peers. A peer that runs an older release cannot detect the
+    /// problem, and forwards the transaction. That peer would suspect the primary if the
+    /// transaction were never ordered.
     pub fn needs_later_rules(&self, transaction: &Transaction) -> bool {
         let (active, newest) = (self.active(), rules::newest());
         if transaction.app == governance::APP {
@@ -176,9 +176,9 @@ impl AdmissionControl {
         let session = sessions::session(leaves, transaction.sender, transaction.session);
         sessions::check_number(session.as_ref(), transaction.number, &config.parameters)?;
         let count = sessions::session_count(leaves, transaction.sender);
-        // Skip the limit on sessions if any session is due for an idleness check, since the next
-        // block may then evict idle sessions before it opens the new one. On an idle ledger, there
-        // is no next block unless the gateway accepts this transaction.
+        // Skip the session limit if an idle check is due. The next block may evict idle sessions
+        // and so make room for the new one. On an idle ledger, that block is produced only if the
+        // gateway accepts this transaction.
         if session.is_none()
             && count >= config.parameters.sessions_per_client
             && !sessions::review_is_due(leaves.reviews(), time)

@@ -3,7 +3,7 @@
 use crate::namespace::Namespace;
 use quorate_types::{FailReason, LedgerTime, PublicKey, Seq, TransactionId};
 
-/// The position of a transaction in the ledger, with its sender and limits. The result of a
+/// A transaction's position in the ledger, its sender and its output limit. The result of a
 /// transaction may depend only on this context, the payload and the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionContext {
@@ -47,14 +47,15 @@ impl Execution {
         Self::Committed { output: output.into() }
     }
 
-    /// The result of a transaction that the application refuses. `why` becomes the transaction's
-    /// output, which the client's receipt proves.
+    /// Creates the result of a transaction that the application refuses. `why` becomes the
+    /// transaction's output, and appears in the client's receipt.
     pub fn failed(why: impl Into<Vec<u8>>) -> Self {
         Self::Failed { reason: FailReason::Application, operation: 0, output: why.into() }
     }
 
-    /// Enforces the output limit on this result. A committed transaction with more than `limit`
-    /// bytes of output fails. A failed transaction loses its output if the output exceeds `limit`.
+    /// Enforces the output limit on this result. A successful result becomes a failure if its
+    /// output exceeds `limit` bytes. A failed transaction loses its output if the output exceeds
+    /// `limit`.
     pub(crate) fn within(self, limit: usize) -> Self {
         match self {
             Self::Committed { output } if output.len() > limit => {
@@ -76,11 +77,11 @@ impl Execution {
 ///   variables, no fields that change during execution;
 /// - iterate in an order that the state defines (no hash maps with a random seed), and use no
 ///   floating point;
-/// - handle every payload. For a malformed payload it returns [`Execution::Failed`]. The running
-///   time must be bounded in terms of the payload's length. If the application panics, the
-///   transaction fails, with the same result on every replica. An endless loop, a stack overflow or
-///   a lack of memory stops every replica;
-/// - change its behaviour only with the version of its rules: see [`Application::newest_rules`].
+/// - handle every payload. For a malformed payload it returns [`Execution::Failed`]. The payload's
+///   length must bound the running time. If the application panics, the transaction fails, with the
+///   same result on every replica. An endless loop, a stack overflow or a lack of memory stops
+///   every replica;
+/// - change its behaviour only in a new version of its rules: see [`Application::newest_rules`].
 pub trait Application: Send + Sync {
     /// The name of the application in the genesis and in transactions: 1 to
     /// [`quorate_types::limits::MAX_APP_BYTES`] bytes.
@@ -101,9 +102,9 @@ pub trait Application: Send + Sync {
     }
 
     /// The earliest ledger time at which the application needs a block even if no client sends a
-    /// transaction (K6). The arguments are the time of the last block and the state after it. The
-    /// returned time must be later than the time of the last block. Returning any other time makes
-    /// the ledger produce empty blocks continuously.
+    /// transaction (K6). `_time` is the last block's time, and `_state` is the state after that
+    /// block. The result must be later than `_time`. Returning any other time makes the ledger
+    /// produce empty blocks continuously.
     fn obligation(&self, _time: LedgerTime, _state: &Namespace<'_>) -> Option<LedgerTime> {
         None
     }

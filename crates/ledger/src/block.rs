@@ -72,7 +72,7 @@ pub(crate) fn transaction_leaf(id: &TransactionId, signed: &SignedTransaction) -
 }
 
 impl SealedBlock {
-    /// The block in the form in which replicas store and send it.
+    /// The block as replicas store and send it.
     pub fn block(&self) -> Block {
         Block { header: self.header.clone(), batch: self.batch.as_ref().map(|batch| batch.batch().clone()) }
     }

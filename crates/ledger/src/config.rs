@@ -21,7 +21,8 @@ pub(crate) struct LedgerConfig {
     pub(crate) application: String,
 }
 
-/// The header of block 0 (M7). Block 0 has the time and state of the genesis, and no transactions.
+/// The header of block 0 (M7). Block 0 takes its time and state from the genesis, and has no
+/// transactions.
 ///
 /// # Errors
 /// If the genesis cannot be used.

@@ -28,13 +28,12 @@ pub(crate) struct BlockEffects {
     pub(crate) panics: Vec<ApplicationPanic>,
 }
 
-/// The execution of one block.
 pub(crate) struct BlockExecution<'a> {
     config: &'a LedgerConfig,
     /// The versions of the rules that this block follows.
     active: ActiveRules,
     program: &'a Chosen,
-    /// The epochs in the state before the block.
+    /// The epoch data as of the previous block.
     epochs: &'a Epochs,
     height: Seq,
     time: LedgerTime,
@@ -152,8 +151,7 @@ impl<'a> BlockExecution<'a> {
         }
     }
 
-    /// Executes a transaction of the ledger's own application, which changes the members or the
-    /// rules (G).
+    /// Executes a governance transaction, such as a membership change or a rules upgrade (G).
     fn governance_call(&mut self, id: TransactionId, transaction: &Transaction) -> TransactionResult {
         let call = GovernanceCall {
             config: self.config,
@@ -175,7 +173,8 @@ impl<'a> BlockExecution<'a> {
         }
     }
 
-    /// Ends the block, and returns the results and changes. Fails if a read has failed.
+    /// Ends the block, and returns the results and changes. Fails if any read of the state failed
+    /// during the block.
     pub(crate) fn finish(mut self) -> std::io::Result<BlockEffects> {
         self.sessions.write_to(&mut self.state);
         let changes = self.state.into_changes()?;

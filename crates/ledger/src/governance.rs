@@ -24,13 +24,13 @@ pub(crate) fn genesis_leaf(genesis: &Genesis) -> (Vec<u8>, Option<Arc<[u8]>>) {
     (StateKey::MemberSet(Epoch::ZERO).to_bytes(), Some(Arc::from(set.to_bytes())))
 }
 
-/// The members of an epoch, if the state has them.
+/// The members of `epoch`, if `leaves` records them.
 pub(crate) fn member_set(leaves: &Leaves, epoch: Epoch) -> Option<MemberSet> {
     leaves.get(&StateKey::MemberSet(epoch).to_bytes()).map(|leaf| read(leaf))
 }
 
-/// Decodes a leaf that stores a member set. Only execution writes these leaves, and a quorum
-/// certifies the state, so an invalid leaf indicates a bug.
+/// Decodes a leaf that stores a member set. Only block execution writes such leaves, and a quorum
+/// certifies them. An invalid leaf therefore means a bug.
 pub(crate) fn read(leaf: &[u8]) -> MemberSet {
     MemberSet::from_bytes(leaf).expect("execution must have written a valid member set")
 }
@@ -43,14 +43,14 @@ pub(crate) fn proposals(leaves: &Leaves) -> impl Iterator<Item = (TransactionId,
     })
 }
 
-/// The current epoch, computed from a state.
+/// Information about the current and past epochs, derived from the state.
 #[derive(Clone, Debug)]
 pub(crate) struct Epochs {
-    /// The members of the epoch to which the next block belongs.
+    /// The members that vote on the next block.
     pub(crate) members: Members,
     /// The hash of `members`, for headers.
     pub(crate) hash: quorate_types::Digest,
-    /// The height at which the epoch of the most recently executed block ends. `None` until a
+    /// The final height of the epoch that contains the last executed block. `None` until a
     /// membership change sets that height (G1).
     pub(crate) closes: Option<Seq>,
     /// The keys of all members so far, in any epoch (G5).
@@ -60,16 +60,16 @@ pub(crate) struct Epochs {
 }
 
 impl Epochs {
-    /// The epoch in the state after block `height`.
+    /// Derives the epoch data from `leaves`, the state after block `height`.
     ///
     /// # Panics
     /// If the state has no members. A valid state always has members.
     pub(crate) fn after(config: &LedgerConfig, leaves: &Leaves, height: Seq) -> Self {
         let sets = prefixed(leaves, &StateKey::MEMBER_SETS, &[]).map(|(_, leaf)| read(leaf));
         let sets: Vec<MemberSet> = sets.collect();
-        // The members in `set` decide the blocks above `set.after`, up to and including the `after`
-        // of the next set. So the last set with `after <= height` decides the next block, and the
-        // last set with `after < height` has decided block `height` itself.
+        // Each member set votes on the blocks from `set.after + 1` through the next set's `after`.
+        // So the last set with `after <= height` votes on the next block. The last set with
+        // `after < height` voted on block `height` itself.
         let next = sets
             .iter()
             .rposition(|set| set.after <= height)
@@ -87,16 +87,16 @@ impl Epochs {
     }
 }
 
-/// A transaction of the ledger's own application, with its context.
+/// The context in which a governance transaction executes.
 pub(crate) struct GovernanceCall<'a> {
     pub(crate) config: &'a LedgerConfig,
     /// The version of the rules that this block follows.
     pub(crate) active: &'static RuleSet,
-    /// The application's name, as given in the genesis. A raise, that is, an upgrade to newer
-    /// rules, applies either to this application or to the ledger itself.
+    /// The application's name, as given in the genesis. A rules upgrade applies either to this
+    /// application or to the ledger itself.
     pub(crate) application: &'a str,
     pub(crate) verifier: &'a dyn Verifier,
-    /// The epochs in the state before this block.
+    /// The epoch data as of the previous block.
     pub(crate) epochs: &'a Epochs,
     pub(crate) epoch: Epoch,
     pub(crate) height: Seq,
@@ -106,7 +106,6 @@ pub(crate) struct GovernanceCall<'a> {
 }
 
 impl GovernanceCall<'_> {
-    /// Executes the payload.
     pub(crate) fn execute(&self, payload: &[u8], state: &mut BlockState<'_>) -> Execution {
         let failed = |reason, output| Execution::Failed { reason, operation: 0, output };
         if let Ok(asked) = Raise::from_payload(payload)
@@ -118,9 +117,9 @@ impl GovernanceCall<'_> {
         if let Ok(asked) = AccessRequest::from_payload(payload) {
             return self.change_access(asked, state);
         }
-        // If the payload is a raise (an upgrade to newer rules) whose conditions were not met,
-        // decoding fails and the transaction is reported as malformed. Older programs, which do not
-        // know raises, record the same result.
+        // A raise (a rules upgrade) that failed its preconditions falls through to this line. It
+        // does not decode as `Governance`, so the transaction fails as malformed. Older programs,
+        // which do not know raises, record the same result.
         let Ok(asked) = Governance::from_payload(payload) else {
             return failed(FailReason::Malformed, Vec::new());
         };
@@ -196,9 +195,9 @@ impl GovernanceCall<'_> {
         Ok(changes)
     }
 
-    /// Examines the proposed membership changes. Returns the proposer of each pending proposal, and
-    /// the state changes that remove the expired proposals. The ledger applies these removals when
-    /// it executes the next proposal.
+    /// Separates the pending membership proposals from the expired ones. Returns the proposer of
+    /// each pending proposal, and the state changes that remove the expired proposals. The ledger
+    /// applies these removals when it executes the next proposal.
     pub(crate) fn waiting_proposals(&self, state: &BlockState<'_>) -> (Vec<PublicKey>, Changes) {
         let (mut waiting, mut expired) = (Vec::new(), Changes::new());
         for (key, leaf) in state.prefixed(&StateKey::PROPOSALS) {
@@ -210,8 +209,8 @@ impl GovernanceCall<'_> {
         (waiting, expired)
     }
 
-    /// Applies the proposed change if `pending` has enough approvals. If it needs more, stores
-    /// `pending` in the state.
+    /// Applies the proposed change if `pending` has enough approvals. Stores `pending` in the state
+    /// if approvals are still missing.
     fn advance(
         &self,
         id: TransactionId,
@@ -252,8 +251,8 @@ impl GovernanceCall<'_> {
 
     /// Rate-limits the recoveries of the member whose vote key is `vote`. A recovery replaces the
     /// member's data directory. The rules allow each member a small burst of recoveries, and then
-    /// one per interval. The member's `Recovery` leaf stores the ledger time from which a full
-    /// burst is allowed again.
+    /// one per interval. The member's `Recovery` leaf stores the ledger time at which the member
+    /// regains its full burst allowance.
     fn count_recovery(&self, vote: &PublicKey, state: &BlockState<'_>) -> Result<Changes, Refusal> {
         let key = StateKey::Recovery(*vote).to_bytes();
         let counts_until = state.get(&key).map_or(0, |leaf| {
@@ -268,9 +267,9 @@ impl GovernanceCall<'_> {
         Ok([(key, Some(Arc::from(until.to_be_bytes())))].into())
     }
 
-    /// G3: checks a READY, in which a member reports the height that it has caught up to. The READY
-    /// must name the key `vote` and the data directory `store`, and its height must be at most two
-    /// checkpoint intervals below this block.
+    /// Checks `ready`, a member's report of how far it has caught up (G3). The report must name the
+    /// key `vote` and the data directory `store`. The reported height may lag this block by at most
+    /// two checkpoint intervals.
     fn check_ready(
         &self,
         ready: &Ready,
@@ -288,8 +287,8 @@ impl GovernanceCall<'_> {
         state.get(&key).map_or(Ok(()), |_| Err(Refusal::ChangePending))
     }
 
-    /// G1: ends the epoch at the first checkpoint at or after this block. `seats` lists the members
-    /// of the next epoch.
+    /// Schedules the epoch to end at the next checkpoint, which may be the current block (G1).
+    /// `seats` lists the members of the next epoch.
     fn close_with(&self, faults: u16, seats: Vec<Seat>, state: &BlockState<'_>) -> Result<Changes, Refusal> {
         self.need_no_change(state)?;
         let key = StateKey::MemberSet(self.epoch.next()).to_bytes();
@@ -304,8 +303,9 @@ impl GovernanceCall<'_> {
         read(&leaf.expect("the state must have the members of the current epoch"))
     }
 
-    /// The keys of the members of the next epoch, if they are known. [`Epochs::keys`] can lack
-    /// these keys if the membership change was executed earlier in this block.
+    /// The keys of the next epoch's members. Empty if no membership change is scheduled.
+    /// [`Epochs::keys`] can lack these keys if the membership change was executed earlier in this
+    /// block.
     pub(crate) fn next_keys(&self, state: &BlockState<'_>) -> BTreeSet<PublicKey> {
         let next = state.get(&StateKey::MemberSet(self.epoch.next()).to_bytes()).map(|leaf| read(&leaf));
         let seats = next.iter().flat_map(|set| &set.seats);
@@ -349,9 +349,9 @@ impl GovernanceCall<'_> {
         Ok(())
     }
 
-    /// G5: checks a joining member. Its keys and its data directory must differ from those of all
-    /// members so far, in any epoch. There is one exception: if the joining member has the same
-    /// name as the leaving one, it may keep that member's keys and data directory.
+    /// G5: checks a joining member. No current or former member may have used the same keys or data
+    /// directory. There is one exception: a member that replaces a member of the same name may keep
+    /// the old keys and data directory.
     fn check_joiner(
         &self,
         joiner: &Joiner,

@@ -15,8 +15,7 @@ use quorate_types::{
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kv;
 
-/// Why an operation failed. If a value or lease was not as the operation expected, `found` holds
-/// the actual value or lease.
+/// Why an operation failed. If the operation found an unexpected value or lease, `found` holds it.
 struct Failure {
     reason: FailReason,
     found: Option<OperationOutput>,
@@ -89,9 +88,8 @@ fn operations_in(payload: &[u8], rules: &RuleSet) -> Option<Operations> {
     known.then_some(operations)
 }
 
-/// Whether `payload` is valid under the `newest` rules but not under the `active` rules that the
-/// ledger follows. Rules can refuse a payload because of the kinds, the number or the sizes of its
-/// operations.
+/// Whether `payload` is valid under the `newest` rules but not under the `active` rules. Versions
+/// can differ in which operations they allow, how many, and how large.
 pub(crate) fn needs_later_rules(payload: &[u8], active: &RuleSet, newest: &RuleSet) -> bool {
     let accepts = |rules: &RuleSet| {
         operations_in(payload, rules).is_some_and(|operations| {
@@ -149,9 +147,9 @@ fn run(
                 return Err(Failure::lease(FailReason::LeaseHeld, held));
             }
             remove_ended_leases(context, state);
-            // A renewal keeps the fencing token and never shortens the lease. A client that
-            // reacquires a lease after the lease has ended gets a new token, like any other client.
-            // In the meantime, it may have stopped the work that the lease protects.
+            // A renewal keeps the fencing token and never shortens the lease. But once a lease has
+            // expired, its holder may have stopped the protected work. So acquiring an expired
+            // lease always yields a new token, even for the former holder.
             let asked = LedgerTime(context.time.0.saturating_add(lasts_ms));
             let (fence, expires) = match held {
                 Some(lease) => (lease.fence, lease.expires.max(asked)),
@@ -182,7 +180,7 @@ fn lease_key(name: &[u8]) -> Vec<u8> {
     [&[KV_LEASE], name].concat()
 }
 
-/// The lease called `name`, if that lease is still valid. An ended lease is ignored even if its
+/// The lease called `name`, if that lease is still valid. An expired lease is ignored even if its
 /// leaf is still in the state.
 fn lease(context: &TransactionContext, state: &Namespace<'_>, name: &[u8]) -> Option<Lease> {
     let leaf = state.get(&lease_key(name))?;
@@ -200,8 +198,8 @@ fn check_limits(operation: &Operation, rules: &RuleSet) -> Result<(), Failure> {
         | Operation::Get { key }
         | Operation::Cas { key, .. }
         | Operation::PutIfAbsent { key, .. } => key.len() <= rules.max_key_bytes,
-        // `expire_ms` excludes zero. If a key could expire at once, its expiry could sort before
-        // the last expiry that [`remove_expired`] has examined, and no write would remove the key.
+        // `expire_ms` excludes zero. With a zero duration, the expiry entry could sort before the
+        // cursor of [`remove_expired`]. The key would then never be removed.
         Operation::Expire { key, lasts_ms } => {
             key.len() <= rules.max_key_bytes && rules.expire_ms.contains(lasts_ms)
         }
@@ -223,7 +221,7 @@ fn entry_key(key: &[u8]) -> Vec<u8> {
 }
 
 /// The current value of `key`. An expired value is ignored even if its leaf is still in the state.
-/// The result omits the expiry time, which operations do not include in their output.
+/// The result omits the expiry time, because operation outputs never include it.
 fn read(context: &TransactionContext, state: &Namespace<'_>, key: &[u8]) -> Option<StoredValue> {
     let stored = StoredValue::from_bytes(&state.get(&entry_key(key))?).ok()?;
     stored.holds_at(context.time).then_some(StoredValue { expires: None, ..stored })
@@ -235,8 +233,8 @@ fn write(
     key: &[u8],
     value: Vec<u8>,
 ) -> OperationOutput {
-    // Each write also removes at most one expired key and a few ended leases, so that their leaves
-    // do not accumulate in the state.
+    // Each write also removes at most one expired key and a few expired leases. This cleanup keeps
+    // dead leaves from accumulating in the state.
     remove_expired(context, state);
     remove_ended_leases(context, state);
     let existed = read(context, state, key).is_some();
@@ -245,7 +243,7 @@ fn write(
     OperationOutput::Done { existed }
 }
 
-/// The key of a leaf that records when `key` expires. These leaves are sorted by time.
+/// The state key of the expiry entry for `key`. Expiry entries sort by `due`.
 fn expiry_key(due: LedgerTime, key: &[u8]) -> Vec<u8> {
     [&[KV_EXPIRY][..], &due.0.to_be_bytes(), key].concat()
 }
@@ -260,18 +258,18 @@ fn expire(
     let Some(stored) = read(context, state, key) else { return OperationOutput::Done { existed: false } };
     let expires = LedgerTime(context.time.0.saturating_add(lasts_ms));
     state.put(&entry_key(key), StoredValue { expires: Some(expires), ..stored }.to_bytes());
-    // Round up the time that goes into the expiry leaf's key, so that a client that keeps
-    // postponing an expiry mostly overwrites one leaf instead of adding new ones.
+    // Round up the time in the expiry entry's key. A client that keeps postponing an expiry then
+    // usually overwrites the same entry instead of adding a new one.
     let step = (lasts_ms / 8).next_power_of_two();
     let due = LedgerTime(expires.0.div_ceil(step).saturating_mul(step));
     state.put(&expiry_key(due, key), Vec::new());
     OperationOutput::Done { existed: true }
 }
 
-/// Examines the earliest expiry. If that expiry is due, this function removes the expired key,
-/// unless the key was set again. A cursor, stored under the one-byte key [`KV_EXPIRY`], records the
-/// last expiry examined. The next search starts after that expiry, so it does not have to step over
-/// the leaves that this block has removed. New expiries always sort after the last examined one.
+/// Processes the earliest expiry entry if it is due. Removes the entry's key unless a client has
+/// set that key again. A cursor under the one-byte key [`KV_EXPIRY`] records the last entry
+/// processed. The next search starts after the cursor, which avoids scanning the entries that this
+/// block has removed. New entries always sort after the cursor.
 fn remove_expired(context: &TransactionContext, state: &mut Namespace<'_>) {
     const LAST: [u8; 1] = [KV_EXPIRY];
     // Return early if the ledger has no expiries.
@@ -288,17 +286,17 @@ fn remove_expired(context: &TransactionContext, state: &mut Namespace<'_>) {
     state.put(&LAST, due);
 }
 
-/// Examines the next few leases in the order of their names, and removes those that have ended. A
-/// cursor, stored under [`KV_LEASE_REVIEW`], records the last name examined, and the next write
-/// resumes after that name. The state has no index of leases by time, since such an index would
-/// lack the leases that were granted under version 1 of the rules.
+/// Checks the next few leases in name order, and removes the expired ones. A cursor under
+/// [`KV_LEASE_REVIEW`] records the last name checked. The next write resumes after that name. An
+/// index by expiry time would not work, because it would miss the leases granted under rules
+/// version 1.
 fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) {
     const POSITION: [u8; 1] = [KV_LEASE_REVIEW];
     let reviews = state.ledger_rules().lease_reviews_per_write;
     let position = if reviews > 0 { state.get(&POSITION) } else { return };
     let begin = position.as_deref().map_or(Review::Begin, Review::from_bytes);
-    // Earlier writes in this block have already reached the last lease. Do not start over, because
-    // that would mean stepping over every leaf that this block has removed.
+    // Earlier writes in this block have already reached the last lease. Do not start over: a second
+    // scan would have to skip every leaf that this block has removed.
     if begin == Review::Ended(context.height.get()) {
         return;
     }
@@ -326,7 +324,7 @@ fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) 
     }
 }
 
-/// The cursor of the scan for ended leases. Each write continues the scan.
+/// The position of the scan for expired leases. Each write continues the scan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Review {
     /// No write has examined a lease yet.
@@ -346,8 +344,8 @@ impl Review {
         }
     }
 
-    /// Decodes the value that the state has under [`KV_LEASE_REVIEW`]. Only execution writes these
-    /// bytes, so they are always valid.
+    /// Decodes the cursor stored under [`KV_LEASE_REVIEW`]. Only execution writes these bytes, so
+    /// they are always valid.
     fn from_bytes(bytes: &[u8]) -> Self {
         match bytes.split_first() {
             Some((0, name)) => Self::After(name.to_vec()),

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// The changes of a block: each key with its new value, or `None` if it is removed.
+/// The state changes that a block makes. Maps each key to its new value, or to `None` for a
+/// removal.
 pub type Changes = BTreeMap<Vec<u8>, Option<Arc<[u8]>>>;
 
 /// Keys with their values, sorted.
@@ -13,7 +14,7 @@ pub(crate) type Leaves = BTreeMap<Vec<u8>, Arc<[u8]>>;
 
 /// A collection of leaves that supports lookup by key.
 pub(crate) trait Lookup {
-    /// The value of a leaf, if there is one.
+    /// The value stored under `key`, if any.
     fn leaf(&self, key: &StateKey<'_>) -> Option<&[u8]>;
 }
 
@@ -37,7 +38,8 @@ pub(crate) fn change(leaves: &mut Leaves, key: &[u8], value: Option<&Arc<[u8]>>)
     }
 }
 
-/// The leaves whose key begins with `prefix` and is `from` or greater, in order.
+/// Iterates in key order over the leaves whose keys begin with `prefix`. Skips keys less than
+/// `from`.
 pub(crate) fn prefixed<'a>(
     leaves: &'a Leaves,
     prefix: &'a [u8],

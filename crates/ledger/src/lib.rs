@@ -1,16 +1,16 @@
 //! Deterministic execution of batches, and the state that the members of a ledger certify.
 //!
 //! - [`Machine`] executes batches and returns an [`ExecutedBlock`] for each.
-//! - [`State`] is the state after the last block. Replicas answer reads from a [`Snapshot`] of it,
-//!   with proofs.
-//! - [`AdmissionControl`] predicts for a gateway whether a new transaction could take effect.
+//! - [`State`] is the state after the last block. Replicas use a [`Snapshot`] of the state to
+//!   answer reads and build proofs.
+//! - [`AdmissionControl`] lets a gateway predict whether a new transaction could take effect.
 //! - [`Application`] is the trait for applications, which execute the payloads of transactions.
 //!   [`kv::Kv`] is built in. With [`TestLedger`], a unit test can execute single payloads.
-//! - [`tree`] implements the data structure that holds the state. It keeps the state on disk, and
-//!   only a cache in memory.
-//! - [`transfer`] cuts a state into parts, from which another replica assembles the state again.
+//! - [`tree`] implements the data structure that holds the state. The state lives on disk, with a
+//!   cache in memory.
+//! - [`transfer`] splits a state into parts that another replica can reassemble.
 //!
-//! Names in brackets in the comments, such as C1, refer to clauses of `docs/protocol.md`.
+//! Labels such as (C1) in the comments refer to clauses of `docs/protocol.md`.
 
 mod access;
 pub mod admission;

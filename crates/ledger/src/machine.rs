@@ -44,7 +44,8 @@ pub enum LedgerError {
     /// The program is too old: it does not know the rules that the ledger follows.
     #[error("{0}")]
     Rules(#[from] UnknownRules),
-    /// A page of the state cannot be read or written. The kind is `InvalidData` after damage.
+    /// A page of the state cannot be read or written. The error kind is `InvalidData` if the page
+    /// is corrupt.
     #[error("{1}")]
     Pages(io::ErrorKind, String),
 }
@@ -63,12 +64,12 @@ pub struct Machine {
     config: Arc<LedgerConfig>,
     program: Chosen,
     state: SharedState,
-    /// The members who decide the next block and, if known, the height at which the current epoch
-    /// ends.
+    /// The members that vote on the next block. Also holds the current epoch's final height, once
+    /// known.
     epochs: Epochs,
     pending_work: PendingWork,
-    /// The states of the checkpoints that the store has not taken yet, oldest first. Execution can
-    /// be several checkpoints ahead of the store (K1).
+    /// The checkpoint states that the store has yet to collect with `take_checkpoint`, oldest
+    /// first. Execution can be several checkpoints ahead of the store (K1).
     checkpoints: VecDeque<StoredState>,
 }
 
@@ -83,7 +84,7 @@ pub fn built_in_applications() -> Vec<Arc<dyn Application>> {
     vec![Arc::new(crate::kv::Kv)]
 }
 
-/// The applications that the program has added.
+/// The applications registered with `add_applications`.
 static ADDED_APPLICATIONS: RwLock<Vec<Arc<dyn Application>>> = RwLock::new(Vec::new());
 
 /// Registers `applications` so that a genesis can name them. Skips any application whose name is
@@ -114,10 +115,11 @@ impl Machine {
         Self::genesis_in(genesis, program, &Tree::default())
     }
 
-    /// Like [`Machine::genesis`], but the state goes to the log of the tree `empty`.
+    /// Like [`Machine::genesis`], but builds the state on `empty`, an empty tree. The machine
+    /// writes the state to that tree's page log.
     ///
     /// # Errors
-    /// As [`Machine::genesis`]. Also if the disk fails.
+    /// Fails like [`Machine::genesis`], and also on a disk error.
     pub fn genesis_in(
         genesis: &Genesis,
         program: impl Into<Program>,
@@ -130,12 +132,12 @@ impl Machine {
         Self::at(config, program, state)
     }
 
-    /// Restores the machine from `stored`. `header` is the header of the last block applied to that
-    /// state.
+    /// Restores a machine from the state `stored`. `header` must belong to the last block applied
+    /// to that state.
     ///
     /// # Errors
-    /// As [`Machine::genesis`]. Also if `stored` does not belong to `header` or to this ledger, or
-    /// if the program does not know the rules that the state follows.
+    /// Fails like [`Machine::genesis`]. Also fails if `stored` does not match `header`, belongs to
+    /// another ledger, or follows rules that the program does not know.
     pub fn restore(
         genesis: &Genesis,
         program: impl Into<Program>,
@@ -149,12 +151,12 @@ impl Machine {
         Self::at(config, program, state)
     }
 
-    /// Replaces the state with `stored`, which another replica has computed (T3). `header` is the
-    /// header of the last block applied to the new state. Every [`SharedState`] of this machine
-    /// then shows the new state.
+    /// Replaces the state with `stored`, which another replica has computed (T3). `header` must
+    /// belong to the last block applied to `stored`. Every [`SharedState`] of this machine then
+    /// shows the new state.
     ///
     /// # Errors
-    /// As [`Machine::restore`]. The machine is then unchanged.
+    /// Fails like [`Machine::restore`]. A failure leaves the machine unchanged.
     pub fn install(&mut self, stored: StoredState, header: &Header) -> Result<(), LedgerError> {
         let state = stored_state(&self.config, stored, header)?;
         self.program.rules_in(state.leaves())?;
@@ -193,7 +195,7 @@ impl Machine {
         self.pending_work
     }
 
-    /// The members of an epoch, if the epoch has begun or its first slot is known.
+    /// The members of `epoch`, or `None` if that epoch has neither begun nor been scheduled.
     pub fn members(&self, epoch: Epoch) -> Option<Members> {
         self.state.read().member_set(epoch)?.members(self.config.ledger, epoch).ok()
     }
@@ -212,16 +214,16 @@ impl Machine {
     /// process must exit without executing that block.
     ///
     /// # Errors
-    /// If the program does not know these rules.
+    /// If the program does not know the rules for the next block.
     pub fn check_rules(&self) -> Result<(), UnknownRules> {
         self.program.rules_in(self.state.read().leaves()).map(|_| ())
     }
 
-    /// Checks that this program supports the rules in force in `stored`, and returns the versions
-    /// of these rules. Call this function before you [install](Machine::install) the state.
+    /// Checks that this program supports the rules that `stored` follows. Returns their version
+    /// numbers. Call this function before you [install](Machine::install) the state.
     ///
     /// # Errors
-    /// If the program does not know these rules, or the state cannot be read.
+    /// If `stored` cannot be read, or follows rules that the program does not know.
     pub fn check_rules_of(&self, stored: &StoredState) -> Result<Versions, LedgerError> {
         let leaves = stored.tree.leaves(&StateKey::RULES_VERSIONS, &[]);
         let leaves =
@@ -230,7 +232,8 @@ impl Machine {
         Ok(Versions::in_state(&leaves, &self.config.application))
     }
 
-    /// Like [`Machine::try_execute`], for a machine whose state is in memory.
+    /// Like [`Machine::try_execute`], but panics on an I/O error. Meant for machines that keep
+    /// their state in memory.
     ///
     /// # Panics
     /// If [`Machine::try_execute`] panics or fails.
@@ -317,14 +320,14 @@ impl Machine {
         Ok(Arc::new(ExecutedBlock { sealed: Arc::new(sealed), own_changes, panics }))
     }
 
-    /// Flips a bit in the value of a key, in memory only, as faulty memory would do. Testnets and
-    /// simulations use this function to test K4: the later headers of this replica then differ from
-    /// those of the other replicas. Returns whether the key has a value.
+    /// Simulates a memory fault by flipping a bit in the in-memory value of `key`. This replica's
+    /// later headers then differ from those of its peers. Testnets and simulations use the fault to
+    /// test divergence detection (K4). Returns whether `key` has a value.
     pub fn corrupt(&mut self, key: &[u8]) -> bool {
         self.state.write().corrupt(key)
     }
 
-    /// Writes the current state to the log of pages, and keeps it for the store.
+    /// Writes the current state to the page log, and queues the state for `take_checkpoint`.
     fn save(&mut self) -> io::Result<()> {
         let mut state = self.state.write();
         let height = state.height();
@@ -336,12 +339,12 @@ impl Machine {
         Ok(())
     }
 
-    /// Hands over the latest available state at or below `upto`, and forgets earlier ones. The
-    /// machine has the current state, and those of the checkpoints that no caller has taken. A
-    /// machine in memory has none.
+    /// Returns the latest available state at or below height `upto`, and discards earlier ones. The
+    /// candidates are the current state and any checkpoint states not yet taken. Always returns
+    /// `None` if the machine keeps its state only in memory.
     ///
     /// # Errors
-    /// As [`Machine::try_execute`].
+    /// Returns the same errors as [`Machine::try_execute`].
     pub fn take_checkpoint(&mut self, upto: Seq) -> io::Result<Option<StoredState>> {
         if upto == self.height() {
             self.save()?;
@@ -360,8 +363,8 @@ fn stored_state(
     let height = stored.height;
     let hash = header_hash(header);
     let state = State::new(config.clone(), header, stored.tree)?;
-    // The state of every ledger has the members of epoch 0. If they are missing, an incompatible
-    // program has written this state.
+    // Every valid state contains the member set of epoch 0. A state without that set was written by
+    // an incompatible program.
     if governance::member_set(state.leaves(), Epoch::ZERO).is_none()
         || header.ledger != config.ledger
         || header.height != height
@@ -373,19 +376,19 @@ fn stored_state(
     Ok(state)
 }
 
-/// Why the ledger needs more blocks after `state` even if no client sends a transaction. The
-/// possible reasons are that an epoch is about to end, a replaced key will expire, or the
-/// application needs a block at some time (K6).
+/// Finds the work in `state` that needs more blocks even if no client sends a transaction (K6). An
+/// epoch may be about to end, a replaced key may have to expire, or the application may ask for a
+/// block.
 fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> io::Result<PendingWork> {
     let unchanged = BlockState::new(state.leaves(), &state.tree);
     let closing = epochs.closes.filter(|last| *last > state.height()).map(|_| state.time());
-    // If the program does not know the rules, the process ends before the next block, so it does
-    // not matter when the application needs a block.
+    // If the program does not know the rules, the process exits before the next block. In that case
+    // there is no need to ask the application.
     let obligation = program.rules_in(state.leaves()).ok().and_then(|rules| {
         let application = &*program.application;
         let namespace = Namespace::new(&unchanged, application.name(), rules);
-        // If the application panics here, it panics on every replica. So all replicas agree that
-        // the application needs no block.
+        // If `obligation` panics, it panics on every replica. So all replicas agree that the
+        // application needs no block.
         panics::catch(|| application.obligation(state.time(), &namespace)).unwrap_or(None)
     });
     let key_end = next_key_end(state.leaves()).filter(|_| !mutant(Mutant::EndKeysWithoutBlock));
@@ -393,7 +396,7 @@ fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> io::Result<
     unchanged.into_changes().map(|_| PendingWork { obligation, closes: epochs.closes })
 }
 
-/// Whether a block has changed the members.
+/// Whether `changes` touches any member set.
 fn changes_members(changes: &Changes) -> bool {
     let first = changes.range(StateKey::MEMBER_SETS.to_vec()..).next();
     first.is_some_and(|(key, _)| key.starts_with(&StateKey::MEMBER_SETS))

@@ -1,4 +1,4 @@
-//! Catches application panics, so that a panic fails a single transaction and the replica keeps
+//! Catches application panics. Only the transaction that panicked fails, and the replica keeps
 //! running.
 
 use std::any::Any;
@@ -12,8 +12,8 @@ thread_local! {
     static DESCRIPTION: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// Whether [`catch`] would catch a panic on this thread. Panic hooks that end the process must call
-/// this function first.
+/// Whether [`catch`] would catch a panic on this thread. A panic hook must check this function
+/// before it terminates the process.
 pub fn is_caught() -> bool {
     CATCHES.get()
 }

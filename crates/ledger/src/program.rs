@@ -8,7 +8,7 @@ use quorate_crypto::{Ed25519Verifier, Verifier};
 use quorate_types::{Genesis, RuleSet, StateKey, raise, rules};
 use std::sync::Arc;
 
-/// The applications, rules and signature verifier with which a program executes ledgers.
+/// What a program needs to execute a ledger: applications, rules and a signature verifier.
 #[derive(Clone)]
 pub struct Program {
     /// The applications that a genesis may name.
@@ -79,7 +79,8 @@ pub(crate) fn read_version(leaf: &[u8]) -> u32 {
 }
 
 impl Versions {
-    /// The versions that `leaves` record. These are the leaves below [`StateKey::RULES_VERSIONS`].
+    /// Reads the rules versions from `leaves`. Pass the leaves whose keys begin with
+    /// [`StateKey::RULES_VERSIONS`].
     pub fn in_leaves(leaves: Vec<Leaf>, application: &str) -> Self {
         Self::in_state(&leaves.into_iter().map(|(key, value)| (key, value.into())).collect(), application)
     }
@@ -90,10 +91,10 @@ impl Versions {
 }
 
 impl Program {
-    /// Chooses the application that a genesis names.
+    /// Selects the application named by `genesis.app`.
     ///
     /// # Errors
-    /// If the program does not have exactly one application with this name.
+    /// If no application has that name, or several do.
     pub(crate) fn choose(self, genesis: &Genesis) -> Result<Chosen, LedgerError> {
         let Self { applications, newest_rules, verifier } = self;
         let mut named = applications.into_iter().filter(|application| application.name() == genesis.app);
@@ -116,7 +117,7 @@ impl Chosen {
     /// The rules for the next block, according to the state in `leaves`.
     ///
     /// # Errors
-    /// If the program does not know these rules.
+    /// If the program does not know the rules for the next block.
     pub(crate) fn rules_in(&self, leaves: &Leaves) -> Result<ActiveRules, UnknownRules> {
         let (held, known) = (Versions::in_state(leaves, self.application.name()), self.newest());
         let unknown = |application: &str, version, known| {

@@ -10,13 +10,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl GovernanceCall<'_> {
-    /// The state changes with which the raise `asked` activates the new rules for the next block.
-    /// `None` if a condition of the raise does not hold.
+    /// Executes the raise `asked`. Returns the state changes that activate the new rules from the
+    /// next block, or `None` if a precondition fails.
     ///
-    /// These conditions are the same in every version of the rules. Replicas with older programs
-    /// cannot verify the signatures in a raise. So replicas verify these signatures during
-    /// execution, instead of before they order the transaction. This function checks the signatures
-    /// last, so that an impossible raise costs little time.
+    /// The preconditions are the same in every version of the rules. Replicas with older programs
+    /// cannot verify the signatures in a raise. All replicas therefore skip those signatures before
+    /// ordering, and newer programs verify them during execution. This function checks the
+    /// signatures last, so that an impossible raise costs little time.
     pub(crate) fn raise(&self, asked: &Raise, state: &BlockState<'_>) -> Option<Changes> {
         let target = &asked.target;
         let known = target.application == raise::LEDGER || target.application == self.application;
@@ -51,8 +51,8 @@ impl GovernanceCall<'_> {
     }
 
     /// Whether `asked` has exactly the required number of operator approvals (A4). A ledger without
-    /// operators needs no approvals, since each member's signed declaration shows that the member's
-    /// administrator agrees.
+    /// operators needs no approvals. On such a ledger, the members' signed declarations show that
+    /// their administrators agree.
     fn has_approvals(&self, asked: &Raise, state: &BlockState<'_>) -> bool {
         if prefixed(state.leaves(), &StateKey::OPERATORS, &[]).next().is_none() {
             return asked.approvals.is_empty();
@@ -67,9 +67,9 @@ impl GovernanceCall<'_> {
     }
 }
 
-/// Whether each member has exactly one declaration, which states that the member's program knows
-/// the new rules. If the current epoch names a data directory for the member, the declaration must
-/// name the same directory.
+/// Whether `declarations` has exactly one entry for each member. A declaration states that the
+/// member's program knows the new rules. If the current epoch names a data directory for the
+/// member, the declaration must name the same directory.
 fn declares_everyone(members: &MemberSet, declarations: &[Declaration]) -> bool {
     let declares = |seat: &quorate_types::Seat| {
         let mut own = declarations.iter().filter(|declaration| declaration.vote == seat.member.vote);

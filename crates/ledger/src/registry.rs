@@ -30,7 +30,7 @@ pub(crate) fn registry_mode(leaf: Option<&[u8]>, config: &LedgerConfig) -> Regis
     leaf.and_then(|leaf| RegistryMode::from_byte(*leaf.first()?)).unwrap_or(config.registry)
 }
 
-/// The view timeouts that are in force in the state `leaves`.
+/// The view timeouts stored in `leaves`. Falls back to the genesis settings.
 pub(crate) fn view_timeouts(leaves: &impl Lookup, config: &LedgerConfig) -> ViewTimeouts {
     let changed = leaves.leaf(&StateKey::ViewTimeouts).and_then(|leaf| ViewTimeouts::from_bytes(leaf).ok());
     changed.unwrap_or(config.parameters.view_timeouts())
@@ -43,8 +43,8 @@ pub(crate) fn approvals(leaf: Option<&[u8]>, config: &LedgerConfig) -> u16 {
     changed.unwrap_or(config.approvals.max(1))
 }
 
-/// The first key of the person who owns the key `operator`. `record` is the stored record of
-/// `operator`. If there is no record, `operator` is itself the first key.
+/// Identifies the person who owns `operator`, by returning that person's first key. `record` is the
+/// stored record of `operator`. If there is no record, `operator` is itself the first key.
 pub(crate) fn person(record: Option<&[u8]>, operator: PublicKey) -> PublicKey {
     record.map_or(operator, |leaf| {
         OperatorRecord::from_bytes(leaf).expect("execution must have written a valid operator record").person
@@ -86,8 +86,8 @@ pub(crate) fn next_key_end(leaves: &Leaves) -> Option<LedgerTime> {
     ended_keys(leaves, LedgerTime(u64::MAX)).next().map(|(ends, _)| ends)
 }
 
-/// Removes replaced keys from the registry after they have expired. One call removes at most `most`
-/// keys.
+/// Removes replaced keys that have expired by `time` from the registry. `most` limits how many keys
+/// one call removes.
 pub(crate) fn remove_ended_keys(state: &mut BlockState<'_>, time: LedgerTime, most: usize) {
     for (ends, key) in ended_keys(state.leaves(), time).take(most) {
         state.set(StateKey::KeyEnd(ends, key).to_bytes(), None);

@@ -1,11 +1,11 @@
-//! Sessions, which make sure that at most one transaction with the same sender, session and number
-//! takes effect (C1).
+//! Sessions provide at-most-once execution. If several transactions share a sender, session and
+//! number, at most one takes effect (C1).
 //!
-//! A session is a leaf with a window of transaction numbers. Each session also has one *review*: a
-//! leaf whose key begins with a time. The first block at or after this time evicts the session if
-//! the session has been idle for `evict-after`. If the session was active more recently, the block
-//! reschedules the review for the time of the last activity plus `evict-after`. So transactions
-//! need not update the review of their session.
+//! Each session has a leaf that tracks a window of transaction numbers. A second leaf, the
+//! *review*, schedules an idle check. The review's key begins with its due time, and the first
+//! block to reach that time runs the check. If the session has been idle for `evict-after`, the
+//! block evicts it. If not, the block reschedules the review for `last_activity + evict-after`.
+//! Transactions therefore never have to update the review.
 
 use crate::leaves::{Leaves, Lookup, prefixed};
 use crate::namespace::BlockState;
@@ -28,7 +28,6 @@ fn read_count(leaf: &[u8]) -> u32 {
     leaf.try_into().map_or(0, u32::from_be_bytes)
 }
 
-/// Looks up the session of `sender` whose id is `session`.
 pub(crate) fn session(leaves: &impl Lookup, sender: PublicKey, session: SessionId) -> Option<SessionLeaf> {
     leaves.leaf(&StateKey::Session(sender, session)).map(read_session)
 }
@@ -52,8 +51,8 @@ fn due_reviews(
         .take_while(move |(due, _, _)| *due <= time)
 }
 
-/// Checks that a transaction is valid in a block whose time is `time`: `time ≤ valid_until ≤ time +
-/// max-validity`.
+/// Checks that `transaction` is valid at block time `time`. The condition is
+/// `time ≤ valid_until ≤ time + max-validity`.
 pub(crate) fn check_validity(
     transaction: &Transaction,
     time: LedgerTime,
@@ -87,16 +86,15 @@ pub(crate) fn check_number(
     }
 }
 
-/// The ledger time from which `sender` may again open a full burst of extra sessions. Extra
-/// sessions are those beyond the sender's limit. Zero if the sender has opened no extra session.
+/// The ledger time at which `sender` regains its full burst allowance of extra sessions. Extra
+/// sessions are those beyond `sessions-per-client`. Returns zero if `sender` has opened none.
 fn burst_again_at(leaves: &impl Lookup, sender: PublicKey) -> LedgerTime {
     let leaf = leaves.leaf(&StateKey::ExtraSessions(sender));
     LedgerTime(leaf.and_then(|leaf| leaf.try_into().ok()).map_or(0, u64::from_be_bytes))
 }
 
-/// Accounts for a new session that exceeds the sender's limit (`sessions-per-client`). The rules
-/// allow a burst of such extra sessions, and then one in each interval. Returns the new value of
-/// [`burst_again_at`].
+/// Applies the rate limit to a new session beyond `sessions-per-client`. The rules allow a burst of
+/// such extra sessions, and then one in each interval. Returns the new value of [`burst_again_at`].
 fn count_extra(
     burst_again_at: LedgerTime,
     time: LedgerTime,
@@ -121,7 +119,8 @@ pub(crate) fn check_extra(
     count_extra(burst_again_at(leaves, sender), time, active.extra_sessions).map(|_| ())
 }
 
-/// The sessions that a block uses. The block reads and writes each session only once.
+/// Caches the sessions that a block uses, so that the block reads and writes each session only
+/// once.
 #[derive(Debug)]
 pub(crate) struct Sessions {
     active: &'static RuleSet,
@@ -149,7 +148,7 @@ impl Sessions {
 
     /// Evicts the sessions that have been idle for `evict-after` at the block's time. Each block
     /// examines a limited number of sessions. This limit is greater than the number of sessions
-    /// that one block can open. If more reviews are due, the next block continues with them.
+    /// that one block can open. Any remaining reviews wait for the next block.
     pub(crate) fn evict_idle(&mut self, leaves: &Leaves, time: LedgerTime, parameters: &Parameters) {
         for (due, sender, id) in due_reviews(leaves, time).take(self.active.max_session_reviews) {
             self.reviews.push((StateKey::Review(due, sender, id).to_bytes(), false));
@@ -229,8 +228,8 @@ impl Sessions {
     }
 }
 
-/// Marks `number`, which must be in the window, as used, and moves `low` to the lowest unused
-/// number.
+/// Marks `number` as used, and advances `leaf.low` to the lowest unused number. `number` must be in
+/// the window.
 fn use_number(leaf: &mut SessionLeaf, number: Number) {
     if mutant(Mutant::RememberLastNumberOnly) {
         // A mutant is a deliberate bug that the tests must catch. This mutant remembers only the
@@ -257,7 +256,7 @@ fn use_number(leaf: &mut SessionLeaf, number: Number) {
     }
 }
 
-/// Shifts a bitmap by 1 to 7 bits towards its beginning.
+/// Shifts `bitmap` towards bit 0. `bits` is the distance, from 1 to 7.
 fn shift_down(bitmap: &mut [u8], bits: u32) {
     for at in 0..bitmap.len() {
         let above = bitmap.get(at + 1).copied().unwrap_or(0);

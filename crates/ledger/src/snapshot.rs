@@ -1,4 +1,4 @@
-//! Reads the keys of applications as of one block.
+//! Read-only access to application data as of one block.
 
 use crate::tree::{Leaf, Tree};
 use quorate_types::operation::StoredValue;
@@ -6,8 +6,8 @@ use quorate_types::{LedgerTime, Seq, StateKey, TopicLeaf, limits};
 use std::io;
 use std::sync::Arc;
 
-/// The state after one block. A snapshot holds no lock, so execution continues while a reader
-/// waits for the disk. Its methods fail like those of [`Tree`].
+/// The state after one block. A snapshot holds no lock, so execution continues while a reader waits
+/// for the disk. A snapshot's methods return the same errors as the methods of [`Tree`].
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     /// The height of the block.
@@ -43,8 +43,9 @@ impl Snapshot {
     }
 
     /// Lists the built-in application's keys that begin with `prefix` and are greater than `after`.
-    /// The page ends after `limit` keys, at [`limits::MAX_LIST_ENTRIES`], or once it has
-    /// [`limits::MAX_PAGE_BYTES`]. The values are empty unless `with_values` is set.
+    /// A page has at most `limit` keys, and never more than [`limits::MAX_LIST_ENTRIES`]. It also
+    /// ends once its size reaches [`limits::MAX_PAGE_BYTES`]. The values are empty unless
+    /// `with_values` is set.
     pub fn kv_page(
         &self,
         prefix: &[u8],

@@ -1,4 +1,4 @@
-//! The state after the last executed block, from which replicas answer reads.
+//! The state after the last executed block. Replicas answer reads from this state.
 
 use crate::admission::AdmissionControl;
 use crate::config::LedgerConfig;
@@ -24,8 +24,8 @@ pub struct State {
     time: LedgerTime,
     header_hash: Digest,
     pub(crate) tree: Tree,
-    /// A copy of the ledger's own leaves, such as clients and sessions. No method of this type reads
-    /// from disk.
+    /// A copy of the ledger's own leaves, such as clients and sessions. Thanks to this copy,
+    /// queries on `State` never read from disk.
     own: Leaves,
 }
 
@@ -45,7 +45,7 @@ impl SharedState {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The current state, for reads that may wait for the disk.
+    /// Takes a snapshot of the current state. Use it for reads that may block on disk I/O.
     pub fn snapshot(&self) -> Snapshot {
         self.read().snapshot()
     }
@@ -56,7 +56,8 @@ impl SharedState {
 }
 
 impl State {
-    /// The state after the block with `header`. Reads the ledger's own leaves from `tree`.
+    /// Creates the state as of the block that `header` describes. Reads the ledger's own leaves
+    /// from `tree`.
     pub(crate) fn new(config: Arc<LedgerConfig>, header: &Header, tree: Tree) -> std::io::Result<Self> {
         let own = tree.leaves(&StateKey::OWN, &[]).map(|leaf| leaf.map(|(key, value)| (key, value.into())));
         let own = own.collect::<Result<_, _>>()?;
@@ -70,9 +71,10 @@ impl State {
         })
     }
 
-    /// Completes the next block, whose changes the tree already has. `own_changes` is the part of
-    /// the block's changes that concerns the ledger's own leaves. `header` makes the block's header
-    /// from the new state root and these leaves. Returns the header with its hash.
+    /// Advances the state to the next block, and returns that block's header and header hash. The
+    /// caller must already have applied the block's changes to the tree. `own_changes` holds the
+    /// changes to the ledger's own leaves. The closure `header` builds the header from the new
+    /// state root and the updated leaves.
     pub(crate) fn advance(
         &mut self,
         own_changes: &Changes,
@@ -124,7 +126,7 @@ impl State {
         self.tree.root()
     }
 
-    /// This state, including the keys of the application.
+    /// Takes a snapshot, which can also read the application's keys.
     pub fn snapshot(&self) -> Snapshot {
         Snapshot { height: self.height, time: self.time, tree: self.tree.clone() }
     }
@@ -134,7 +136,7 @@ impl State {
         &self.own
     }
 
-    /// The members of an epoch, if it has begun or its first slot is known (G1).
+    /// The members of `epoch`, or `None` if that epoch has neither begun nor been scheduled (G1).
     pub fn member_set(&self, epoch: Epoch) -> Option<MemberSet> {
         governance::member_set(self.leaves(), epoch)
     }
@@ -145,12 +147,12 @@ impl State {
         governance::proposals(self.leaves())
     }
 
-    /// A session, if it is open.
+    /// Looks up one of `sender`'s sessions. Returns `None` if the session is not open.
     pub fn session(&self, sender: PublicKey, session: SessionId) -> Option<SessionLeaf> {
         sessions::session(self.leaves(), sender, session)
     }
 
-    /// How many sessions a sender has.
+    /// How many sessions `sender` has.
     pub fn session_count(&self, sender: PublicKey) -> u32 {
         sessions::session_count(self.leaves(), sender)
     }
@@ -165,7 +167,8 @@ impl State {
         registry::approvals(self.get(&StateKey::Approvals), &self.config)
     }
 
-    /// For each operator: the key, the name, and the first key of the person who owns the key.
+    /// Yields `(key, name, person)` for each operator. `person` is the owner's first key, which
+    /// identifies the owner.
     pub fn operators(&self) -> impl Iterator<Item = (PublicKey, String, PublicKey)> {
         prefixed(self.leaves(), &StateKey::OPERATORS, &[]).filter_map(|(key, name)| {
             let key = PublicKey(key.strip_prefix(&StateKey::OPERATORS)?.try_into().ok()?);
@@ -173,14 +176,13 @@ impl State {
         })
     }
 
-    /// The first key of the person who owns the key `operator`. The first key identifies the
-    /// person.
+    /// Identifies the person who owns `operator`, by returning that person's first key.
     pub fn person(&self, operator: PublicKey) -> PublicKey {
         registry::person(self.get(&StateKey::OperatorRecord(operator)), operator)
     }
 
-    /// The proposals to change clients and operators that still need approvals, including expired
-    /// proposals (A).
+    /// The access proposals that still need approvals, including expired ones (A). An access
+    /// proposal changes clients, operators or settings.
     pub fn access_proposals(&self) -> impl Iterator<Item = (TransactionId, PendingAccess)> {
         prefixed(self.leaves(), &StateKey::ACCESS_PROPOSALS, &[]).filter_map(|(key, leaf)| {
             let id = key.strip_prefix(&StateKey::ACCESS_PROPOSALS)?.try_into().ok()?;
@@ -222,7 +224,7 @@ impl State {
             .collect()
     }
 
-    /// One of the ledger's own leaves, if it exists.
+    /// Looks up `key` in the ledger's own namespace.
     ///
     /// # Panics
     /// If `key` belongs to an application. [`Snapshot::get`] reads such keys.

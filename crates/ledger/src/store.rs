@@ -1,9 +1,9 @@
-//! What the machine and the state store exchange.
+//! The types that `Machine` and the state store pass to each other.
 
 use crate::tree::Tree;
 use quorate_types::{BlockCertificate, Digest, Header, Seq};
 
-/// The state after a block. All nodes of its tree are in the log of pages.
+/// The state after a block. Every node of `tree` has been written to the page log.
 #[derive(Clone, Debug)]
 pub struct StoredState {
     /// The height of the last block applied to the state.
@@ -14,7 +14,7 @@ pub struct StoredState {
     pub tree: Tree,
 }
 
-/// The proof of a state: the header and the certificate of the last block applied to the state.
+/// Proves a state with the header and certificate of the block that produced it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateProof {
     /// The header, which has the state root.

@@ -1,4 +1,4 @@
-//! [`TestLedger`]: executes payloads of an application in a unit test.
+//! [`TestLedger`] runs an application in a unit test.
 
 use crate::application::{Application, Execution, TransactionContext};
 use crate::leaves::Leaves;
@@ -12,8 +12,8 @@ use std::sync::Arc;
 static NO_LEAVES: Leaves = Leaves::new();
 const IN_MEMORY: &str = "a tree in memory reads no pages";
 
-/// Executes payloads of an application like a replica does, but needs no replicas and no keys. A
-/// test can set the state, the ledger time and the sender.
+/// Executes an application's payloads as a replica would, but needs no cluster and no keys. A test
+/// can set the state, the ledger time and the sender.
 ///
 /// ```
 /// use quorate_ledger::{Application, Execution, Namespace, TestLedger, TransactionContext};
@@ -117,7 +117,7 @@ impl<A: Application> TestLedger<A> {
     }
 }
 
-/// The ledger's own rules, which limit the output.
+/// The ledger's own rules, which set the size limit for transaction outputs.
 fn ledger_rules() -> &'static quorate_types::RuleSet {
     rules::rules(rules::NEWEST).expect("the program must know its newest version of the rules")
 }

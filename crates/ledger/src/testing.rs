@@ -72,7 +72,6 @@ pub(crate) fn genesis() -> Genesis {
     }
 }
 
-/// A machine with its genesis.
 pub(crate) struct Ledger {
     pub(crate) genesis: Genesis,
     pub(crate) machine: Machine,

@@ -1,6 +1,7 @@
-//! The transfer of a certified state to a replica that lacks it (T2). The replica's peers cut the
-//! state into parts. The replica checks each part against the state root in a certified header, and
-//! notes which parts it has. A part that fits no frame comes in slices.
+//! Transfers a certified state to a replica that lacks it (T2). The replica's peers split the state
+//! into parts. The replica verifies each part against the state root in a certified header, and
+//! tracks which parts have arrived. A part that is too large for one network frame is sent in
+//! slices.
 
 pub mod slices;
 
@@ -16,7 +17,7 @@ use std::io;
 /// Keys with their values.
 pub type PartLeaves = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// A completely fetched state, ready for its installation.
+/// A state that is fully fetched and ready to install.
 #[derive(Clone, Debug)]
 pub struct Fetched {
     /// The header of the last block applied to the state.
@@ -27,27 +28,28 @@ pub struct Fetched {
     pub state: StoredState,
 }
 
-/// A transfer that a replica has read back from its records and verified again.
+/// An interrupted transfer, rebuilt from its `TransferRecord`s and verified again.
 #[derive(Clone, Debug)]
 pub struct ResumedTransfer {
     /// The header of the last block applied to the state.
     pub header: Header,
     /// The certificate for `header`.
     pub certificate: BlockCertificate,
-    /// What the records hold of the state.
+    /// Tracks which parts of the state the records contain.
     pub assembly: Assembly,
 }
 
-/// A record of a transfer in progress. The records are the only copy of the fetched leaves, so a
-/// running replica must lose none. They need not be durable, since a restarted replica fetches lost
-/// parts again.
+/// A log record of a transfer in progress. The records hold the only copy of the fetched leaves, so
+/// a replica must keep them all while it runs. The records need not survive a crash, since a
+/// restarted replica fetches lost parts again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransferRecord {
     /// A transfer has begun or has switched to a later state.
     Begin {
         /// The state's list of parts.
         parts: Box<StateParts>,
-        /// The indexes of the parts whose earlier records stay valid.
+        /// The indexes of the parts that need not be fetched again, because their earlier records
+        /// are still valid.
         kept: BTreeSet<usize>,
     },
     /// A verified part or slice. A whole part replaces the earlier slices of that part.
@@ -59,7 +61,7 @@ pub enum TransferRecord {
 /// A snapshot of a state, cut into parts. The leaves stay on disk until a peer asks for them.
 ///
 /// # Errors
-/// The methods fail like those of [`crate::tree::Tree`].
+/// The methods return the same errors as the methods of [`crate::tree::Tree`].
 #[derive(Debug)]
 pub struct PartedState {
     state: StoredState,
@@ -97,16 +99,16 @@ impl PartedState {
         self.parts.len().trailing_zeros() as usize
     }
 
-    /// The slice that begins at `from`: see [`crate::tree::Tree::slice`]. A whole part has no
-    /// siblings.
+    /// Returns the sibling hashes and leaves of the slice that begins at `from`; see
+    /// [`crate::tree::Tree::slice`]. If the slice covers a whole part, there are no sibling hashes.
     pub fn slice(&self, from: &Digest, max_bytes: usize) -> io::Result<Option<(Vec<Digest>, PartLeaves)>> {
         self.state.tree.slice(self.depth(), from, max_bytes)
     }
 }
 
-/// The depth at which a state of `bytes` bytes is cut into parts. This is the smallest depth at
-/// which the average part is no larger than [`limits::STATE_PART_BYTES`]. A cut at depth `d` makes
-/// `2^d` parts.
+/// The tree depth at which to cut a state into parts. `bytes` is the size of the state. Returns the
+/// smallest depth at which the average part is no larger than [`limits::STATE_PART_BYTES`]. A cut
+/// at depth `d` makes `2^d` parts.
 pub fn depth_for(bytes: usize) -> usize {
     (0..MAX_DEPTH).find(|depth| bytes >> depth <= limits::STATE_PART_BYTES).unwrap_or(MAX_DEPTH)
 }
@@ -129,16 +131,17 @@ pub enum TransferError {
     OtherPart(usize),
 }
 
-/// Tracks which parts of a state a replica has verified. The assembly keeps no leaves.
+/// Tracks which parts of a state a replica has verified. An `Assembly` does not store the leaves
+/// themselves.
 #[derive(Clone, Debug)]
 pub struct Assembly {
     height: Seq,
     parts: Vec<StatePart>,
     /// The parts that are complete.
     held: BTreeSet<usize>,
-    /// The parts that are incomplete, each with the key hash at which its next slice begins.
+    /// Maps each incomplete part to the key hash where the part's next slice begins.
     missing: BTreeMap<usize, Digest>,
-    /// Whether [`Mutant::AcceptOtherStatePart`] has let false leaves pass.
+    /// Whether the injected bug [`Mutant::AcceptOtherStatePart`] has accepted invalid leaves.
     spoiled: bool,
 }
 
@@ -171,13 +174,14 @@ impl Assembly {
         self.parts.len().trailing_zeros() as usize
     }
 
-    /// The incomplete parts in order. Each has its index and its cursor, which is the key hash at
-    /// which its next slice begins.
+    /// Yields `(index, cursor)` for each incomplete part, in order. The cursor is the key hash
+    /// where the part's next slice begins.
     pub fn missing(&self) -> impl Iterator<Item = (usize, Digest)> + '_ {
         self.missing.iter().map(|(index, cursor)| (*index, *cursor))
     }
 
-    /// The cursor of part `index`, if that part is incomplete.
+    /// The key hash where the next slice of part `index` begins. `None` unless the part is
+    /// incomplete.
     pub fn cursor(&self, index: usize) -> Option<Digest> {
         self.missing.get(&index).copied()
     }
@@ -187,7 +191,7 @@ impl Assembly {
         (self.held.len(), self.held.len() + self.missing.len())
     }
 
-    /// Verifies that `leaves` are the contents of part `index`, and notes the part as complete.
+    /// Verifies that `leaves` are the contents of part `index`, and marks the part as complete.
     ///
     /// # Errors
     /// If `leaves` does not match part `index`.
@@ -199,10 +203,10 @@ impl Assembly {
         Ok(())
     }
 
-    /// Verifies `slice`, and moves the cursor of its part to the end of the slice.
+    /// Verifies `slice`, and advances the part's cursor past the slice.
     ///
     /// # Errors
-    /// If `slice` is not a subtree of its part that begins at the cursor.
+    /// If `slice` does not begin at the part's cursor, or is not a subtree of the part.
     pub fn accept_slice(&mut self, slice: &StateSlice) -> Result<(), TransferError> {
         let (index, depth) = (slice.index as usize, self.depth());
         let bottom = depth + slice.siblings.len();
@@ -234,11 +238,12 @@ impl Assembly {
         }
     }
 
-    /// Switches the assembly to the later state that `header` and `parts` describe. Keeps the
-    /// complete parts that have not changed, if both states have the same number of parts.
+    /// Switches the assembly to the later state that `header` and `parts` describe. If the old and
+    /// new states have the same number of parts, the assembly keeps every complete part that is
+    /// unchanged.
     ///
     /// # Errors
-    /// As [`Assembly::new`]. The assembly is then unchanged.
+    /// Fails like [`Assembly::new`]. A failure leaves the assembly unchanged.
     pub fn retarget(&mut self, header: &Header, parts: Vec<StatePart>) -> Result<(), TransferError> {
         let mut next = Self::new(header, parts)?;
         if next.depth() == self.depth() && !self.spoiled {
@@ -267,8 +272,8 @@ impl Assembly {
         self.missing.is_empty()
     }
 
-    /// Forgets all parts if one of them is false, and returns whether it did. Only the deliberately
-    /// injected bug [`Mutant::AcceptOtherStatePart`] lets a false part in.
+    /// Resets the assembly if it has accepted an invalid part. Returns `true` after a reset. Only
+    /// the injected bug [`Mutant::AcceptOtherStatePart`] can cause an invalid part to be accepted.
     pub fn reset_if_spoiled(&mut self) -> bool {
         let spoiled = self.spoiled;
         if spoiled {

@@ -25,9 +25,9 @@ pub(super) struct Draft<'s, 'b> {
     /// The member sets of the current epoch and, if known, the next epoch. `None` until a change
     /// needs them.
     members: Option<[Option<MemberSet>; 2]>,
-    /// The keys of the members of the next epoch. Computed on first use.
+    /// The keys of the next epoch's members. Computed on first use.
     next_keys: OnceCell<BTreeSet<PublicKey>>,
-    /// The operators that have left.
+    /// The operators that this request has removed.
     left: BTreeSet<PublicKey>,
     /// Whether the set of operators or the required number of approvals has changed.
     is_council_changed: bool,
@@ -73,7 +73,6 @@ impl<'s, 'b> Draft<'s, 'b> {
         self.set(&StateKey::KeyRecord(key), Some(record.to_bytes()));
     }
 
-    /// Applies `change` to the draft.
     pub(super) fn make(&mut self, change: &AccessChange) -> Result<(), Refusal> {
         match change {
             AccessChange::AddClient(client) => self.add_client(client),
@@ -144,7 +143,8 @@ impl<'s, 'b> Draft<'s, 'b> {
     }
 
     /// Checks the name and the key of a new client or operator. Refuses weak and malformed keys. An
-    /// attacker could forge signatures for a weak key. A malformed key verifies no signature.
+    /// attacker could forge signatures for a weak key. With a malformed key, no signature would
+    /// ever be valid.
     fn check_new(&self, named: &NamedKey) -> Result<(), Refusal> {
         let is_long = named.name.len() > self.call.active.max_member_name_bytes;
         if named.name.is_empty() || is_long || has_controls(&named.name) {
@@ -194,7 +194,7 @@ impl<'s, 'b> Draft<'s, 'b> {
         Ok(())
     }
 
-    /// A5: ends the proposals of the operators that leave.
+    /// Cancels the pending proposals of removed operators (A5).
     fn end_proposals(&mut self) {
         if self.left.is_empty() {
             return;
@@ -219,8 +219,7 @@ impl<'s, 'b> Draft<'s, 'b> {
         self.changes.extend(ended);
     }
 
-    /// The first key of the person who owns the key `operator`. The first key identifies the
-    /// person.
+    /// Identifies the person who owns `operator`, by returning that person's first key.
     fn person(&self, operator: PublicKey) -> PublicKey {
         person(self.get(&StateKey::OperatorRecord(operator)).as_deref(), operator)
     }
@@ -258,7 +257,7 @@ impl<'s, 'b> Draft<'s, 'b> {
     }
 
     /// A6: applies `change` to the record of the client's newest key. If the previous key is still
-    /// valid, applies `change` to its record too. All other keys of the client have ended.
+    /// valid, applies `change` to its record too. The client's older keys have already expired.
     fn change_client(&mut self, key: PublicKey, change: impl Fn(&mut KeyRecord)) -> Result<(), Refusal> {
         let known = [StateKey::Client(key), StateKey::KeyRecord(key)];
         if !self.is_open() && known.iter().all(|place| self.get(place).is_none()) {
@@ -274,7 +273,8 @@ impl<'s, 'b> Draft<'s, 'b> {
             if record.ends.is_some_and(|ends| ends <= self.call.time) {
                 break;
             }
-            // With an open registry, any key can be named as a client, even the key of an operator.
+            // With an open registry, a request can treat any key as a client key, even an
+            // operator's key.
             if self.get(&StateKey::Operator(key)).is_some() {
                 return Err(Refusal::StillOperator);
             }
@@ -336,8 +336,8 @@ impl<'s, 'b> Draft<'s, 'b> {
 }
 
 /// Whether a name or address has control characters, which could hide other text on a terminal.
-/// Execution must refuse the same characters in every release. This check does, because Unicode's
-/// set of control characters is fixed. The program that signs a request is stricter, and refuses
+/// Execution must refuse the same characters in every release. Unicode's set of control characters
+/// is fixed, so this check never changes. The program that signs a request is stricter, and refuses
 /// some other characters too.
 fn has_controls(text: &str) -> bool {
     text.chars().any(char::is_control)

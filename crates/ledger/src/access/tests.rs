@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const HOUR: u64 = 3_600_000;
 
-/// A ledger with operators 10, 11 and 12, of whom `approvals` must approve a change.
+/// A ledger with operators 10, 11 and 12. Each test chooses how many of them must approve a change.
 struct Council {
     ledger: Ledger,
     /// The next transaction number of each sender.
@@ -130,7 +130,7 @@ impl Council {
         }
     }
 
-    /// A ledger whose members may be too few to tolerate a faulty one.
+    /// Creates a ledger that allows `faults` to drop to 0.
     fn crash_only(approvals: u16) -> Self {
         Self::of(Genesis { allow_crash_only: true, ..genesis() }, approvals, 3)
     }
@@ -147,7 +147,7 @@ impl Council {
         state.get(&StateKey::KeyRecord(key(id))).map(|leaf| KeyRecord::from_bytes(leaf).expect("a record"))
     }
 
-    /// The error with which a gateway would refuse a transaction from `sender`, if any.
+    /// The error, if any, that a gateway would return for a transaction from `sender`.
     fn admitted(&self, admission: &AdmissionControl, sender: u8) -> Option<ErrorCode> {
         let signed = self.ledger.transaction((sender, 7, 0), vec![put("k", "v")]);
         admission.check(&signed.transaction, Wall(self.ledger.time())).error_code()
@@ -365,7 +365,7 @@ fn a_rotation_needs_the_signature_of_the_new_key() {
         Err(Refusal::BadProof),
         "the signature names the old key too"
     );
-    // The members verify the signature of at most one key rotation per client and block.
+    // In each block, replicas verify at most one rotation signature per client.
     let payloads = [other, council.rotation(1, 21, false)];
     let both = payloads.map(|payload| council.transaction(1, governance::APP, payload));
     assert_eq!(council.run(both.into()), [Err(Refusal::BadProof), Err(Refusal::RotatedTooOften)]);
@@ -441,7 +441,8 @@ fn an_operator_cannot_end_its_own_key_by_replacing_it_as_a_client() {
     assert!(!council.writes(10) && council.writes(21));
 }
 
-/// The genesis can list clients without names. Their replaced keys must stay retired too.
+/// The genesis can list clients without names. Like any other client, an unnamed client can never
+/// reuse a replaced key.
 #[test]
 fn a_replaced_key_of_a_client_without_name_never_returns() {
     let nobody = NamedKey { name: String::new(), key: key(1) };

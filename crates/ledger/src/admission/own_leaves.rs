@@ -18,7 +18,7 @@ pub(super) struct OwnLeaves {
 }
 
 impl OwnLeaves {
-    /// Copies the ledger's own leaves from a state.
+    /// Copies the entries of `leaves` that are in the ledger's own namespace.
     pub(super) fn of(leaves: &Leaves) -> Self {
         let mut own = Self::default();
         for (key, value) in leaves.iter().take_while(|(key, _)| StateKey::is_own(key)) {

@@ -45,8 +45,9 @@ fn c1_admission_reads_the_later_of_ledger_time_and_wall_clock() {
     assert_eq!(of(time + VALIDITY + 1, time + 1), Admission::Ok);
 }
 
-/// An idle ledger makes no blocks, and only blocks evict sessions. So if the gateway refused this
-/// transaction, the sender could never open a session again.
+/// An idle ledger makes no blocks, and only blocks evict sessions. So the gateway must admit a
+/// sender at its session limit when an eviction is due. If it refused, the sender could never open
+/// a session again.
 #[test]
 fn c1_a_full_sender_is_admitted_when_the_next_block_evicts() {
     let mut ledger = Ledger::new();
@@ -93,8 +94,8 @@ fn shortest_checks(clients: u32) -> [std::time::Duration; 2] {
     shortest
 }
 
-/// If a check looked at all clients, it would take about 200 times as long. The limit leaves room
-/// for a busy machine.
+/// A check that scanned all clients would be about 200 times slower on the larger ledger. The test
+/// allows a factor of 5, in case the machine is busy.
 #[test]
 fn many_clients_do_not_slow_admission_down() {
     let (few, many) = (shortest_checks(100), shortest_checks(20_000));
@@ -116,7 +117,8 @@ proptest! {
             let result = &block.results[0];
             prop_assert_eq!(predicted == Admission::Ok, result.is_outcome(), "{:?} {:?}", predicted, result);
             control.executed(&block);
-            // After several of these empty blocks, idle sessions are evicted.
+            // These empty blocks advance ledger time, so the ledger eventually evicts idle
+            // sessions.
             control.executed(&ledger.block(ledger.time() + EVICT / 8, vec![]));
             let current = ledger.machine.state().admission_control();
             prop_assert_eq!((control.time, &control.leaves), (current.time, &current.leaves));

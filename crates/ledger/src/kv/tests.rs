@@ -177,7 +177,7 @@ fn holds(name: &str) -> Operation {
     Operation::Holds { name: name.into() }
 }
 
-/// Executes one transaction `after` milliseconds after the last block.
+/// Executes `what` in a new block, advancing ledger time by `after` milliseconds.
 fn later(
     ledger: &mut Ledger,
     after: u64,
@@ -299,8 +299,8 @@ fn a_key_is_absent_from_its_expiry_on() {
     assert_eq!((owes(&ledger), ledger.snapshot().kv_get(b"d").unwrap()), (None, None));
     let listed = ledger.snapshot().kv_page(b"", None, 2, true).unwrap().entries;
     assert_eq!(listed.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), [b"b", b"c"]);
-    // Each write and each `expire` examines one expiry that is due. The expired key `d` leaves the
-    // state, and the keys that were set again stay.
+    // Each write and each `expire` processes one due expiry entry. The ledger removes the expired
+    // key `d`, but keeps the keys that were set again.
     let leaf = |ledger: &Ledger| ledger.snapshot().get(&StateKey::Kv(b"d")).unwrap().is_some();
     assert!(leaf(&ledger));
     assert_eq!(outputs(&at(&mut ledger, 20, 3, vec![expire("none", 1); 3])), [DONE_NEW; 3]);
@@ -313,8 +313,8 @@ fn a_key_is_absent_from_its_expiry_on() {
     assert_eq!(never, failed(FailReason::LimitExceeded, 0, &[]));
 }
 
-/// An application may postpone the expiry of a key with each request. These requests must not each
-/// add a leaf to the state.
+/// An application may postpone a key's expiry on every request. The state must not grow by one leaf
+/// per request.
 #[test]
 fn postponed_expiries_leave_few_leaves() {
     let mut ledger = Ledger::new();
@@ -359,8 +359,8 @@ fn leases(ledger: &Ledger) -> usize {
     ledger.snapshot().tree.keys(&prefix, &[]).collect::<Result<Vec<_>, _>>().unwrap().len()
 }
 
-/// If clients name each lease after a job, they never use a name again. So the state must not keep
-/// ended leases.
+/// Clients that name each lease after a job never reuse a name. The state would grow forever if it
+/// kept expired leases.
 #[test]
 fn ended_leases_leave_the_state_from_version_2_on() {
     for (mut ledger, expected) in
@@ -373,8 +373,8 @@ fn ended_leases_leave_the_state_from_version_2_on() {
             leased(&later(&mut ledger, 200, (sender, session, number), acquire(&name, 1, 1)));
         }
         let left = leases(&ledger);
-        // Five leases are valid at the same time. Each transaction adds one lease, and examines
-        // two.
+        // Five leases are valid at the same time. Each transaction adds one lease and checks two
+        // leases for expiry.
         assert!((expected - 7..=expected).contains(&left), "{left} leases are left");
     }
 }

@@ -16,13 +16,13 @@ fn void(reason: VoidReason) -> TransactionResult {
     TransactionResult::Void { reason }
 }
 
-/// Batches whose execution leads to puts, appends, failures and void inclusions.
+/// Builds batches with a mix of puts, appends, failing transactions and void transactions.
 fn history(ledger: &Ledger, blocks: u64) -> Vec<Option<Arc<HashedBatch>>> {
     let mut all = Vec::new();
     for block in 0..blocks {
         let time = CREATED + block * 7;
-        // In every group of five blocks, one block has the null batch and another has a transaction
-        // in which sender 3 reuses a number.
+        // One block in five has the null batch. In another of the five, sender 3 reuses a
+        // transaction number.
         let number = block - block / 5;
         let transactions: Vec<SignedTransaction> = (1..5)
             .map(|sender: u8| {
@@ -140,8 +140,8 @@ fn f4_a_second_inclusion_is_void_and_no_second_outcome() {
     assert_eq!(ledger.snapshot().topic(b"t").unwrap().unwrap().length, 1);
 }
 
-/// F4: a void inclusion neither commits nor fails a transaction, so a later block may still commit
-/// the same transaction.
+/// F4: a transaction that is void in one block has no outcome yet, so a later block may still
+/// commit it.
 #[test]
 fn f4_a_void_inclusion_leaves_the_state_as_it_was() {
     let mut ledger = Ledger::new();
@@ -153,8 +153,8 @@ fn f4_a_void_inclusion_leaves_the_state_as_it_was() {
     }
 }
 
-/// F15: the transactions T and T' have the same number, and T' is executed. Then gateways refuse T,
-/// and if a block includes T nevertheless, this inclusion is void.
+/// F15: transactions T and T' have the same number. Once T' has executed, gateways refuse T. If a
+/// block includes T anyway, T is void.
 #[test]
 fn f15_the_other_transaction_with_a_used_number_never_takes_effect() {
     let mut ledger = Ledger::new();
@@ -210,7 +210,7 @@ fn equal_batches_make_equal_ledgers_byte_for_byte() {
     assert!(one.snapshot().topic(b"t").unwrap().unwrap().length > 40);
 }
 
-/// Takes a checkpoint, and opens it with an empty cache as a restarted replica does.
+/// Takes a checkpoint and reopens it with an empty cache, which simulates a restart.
 fn checkpoint(machine: &mut Machine, log: &MemoryLog, upto: u64) -> StoredState {
     let stored = machine.take_checkpoint(Seq::new(upto)).unwrap().unwrap();
     StoredState { tree: log.reopen(&stored.tree, TreeSizes::TINY), ..stored }
@@ -319,7 +319,8 @@ fn a_failed_checkpoint_leaves_the_old_state_and_fails_later_reads() {
     assert!(ledger.machine.take_checkpoint(Seq::new(2)).is_err());
     assert_eq!(all_leaves(&old.tree), old_leaves);
     log.disk().full = false;
-    // The process must stop. Until then, no reader may see a partly written tree.
+    // After a failed write, the process must exit. Until it does, readers must not see the partly
+    // written tree.
     assert!(ledger.snapshot().kv_get(b"k").is_err());
 }
 
@@ -417,8 +418,8 @@ fn k6_the_built_in_application_needs_no_block() {
     assert_eq!(ledger.block(ledger.time(), vec![signed]).pending_work.obligation, None);
 }
 
-/// Guards against execution time that is superlinear in the batch size. The limit is many times the
-/// usual duration.
+/// Guards against execution time that is superlinear in the batch size. The time limit is many
+/// times the usual running time.
 #[test]
 #[allow(clippy::disallowed_types, reason = "the test measures, execution does not")]
 fn two_thousand_transactions_execute_in_a_fraction_of_a_second() {

@@ -22,7 +22,7 @@ fn a_ledger_follows_the_first_rules_until_they_are_raised() {
     assert_eq!(version(&ledger), rules::FIRST);
     assert_eq!(ledger.ask_to_raise(1, &ledger.raise_to(raise::LEDGER, 2)), committed());
     assert_eq!(version(&ledger), 2);
-    // The same raise has no effect in a later block, since the ledger follows this version already.
+    // Repeating the raise has no effect, since the ledger already follows version 2.
     assert_eq!(ledger.ask_to_raise(2, &ledger.raise_to(raise::LEDGER, 2)), malformed());
 }
 
@@ -144,7 +144,8 @@ fn a_program_that_is_too_old_returns_an_error_and_changes_nothing() {
     assert_eq!(behind.machine.check_rules_of(&stored).unwrap_err().to_string(), why);
     assert_eq!(behind.machine.install(stored, &header).unwrap_err(), unknown);
     assert_eq!((behind.machine.height().get(), behind.machine.check_rules()), (0, Ok(())));
-    // The old program still executes the block with the raise, but cannot execute the next one.
+    // The old program executes the block that contains the raise, but cannot execute the next
+    // block.
     behind.ask_to_raise(1, &behind.raise_to(raise::LEDGER, 2));
     assert_eq!(behind.machine.check_rules().unwrap_err().to_string(), why);
 }

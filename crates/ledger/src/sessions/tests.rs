@@ -156,8 +156,8 @@ fn c1_eviction_does_bounded_work_in_each_block_and_continues_in_the_next() {
     assert_eq!(sessions_and_reviews(&ledger), (0, 0));
 }
 
-/// A short-lived client program opens a new session each time it runs. The interval between extra
-/// sessions, in ledger time, limits how often such a program can run.
+/// A short-lived client program opens a new session each time it runs. Once the burst is used up,
+/// the rate limit on extra sessions determines how often such a program can run.
 #[test]
 fn a_sender_may_open_a_burst_of_extra_sessions_and_then_one_every_ten_seconds() {
     const BURST: u64 = 1_024;
@@ -198,7 +198,7 @@ fn the_count_of_extra_sessions_leaves_the_state_with_the_last_session() {
 }
 
 /// A simple model of the rule in C1, with sets of numbers instead of windows. The model omits
-/// evictions, because the test spans too little ledger time for any to occur.
+/// evictions, because the test ends before any session can time out.
 #[derive(Default)]
 struct Model {
     used: BTreeMap<(u8, u64), BTreeSet<u64>>,

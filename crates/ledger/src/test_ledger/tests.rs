@@ -3,7 +3,7 @@ use crate::testing::{Ledger, genesis, key, program_of};
 use quorate_types::{Genesis, StateKey, TransactionResult};
 
 /// An application whose payloads are text: `set KEY`, `refuse KEY` or `output LENGTH`. Every
-/// payload writes a key, and `refuse` then fails.
+/// payload writes a key. A `refuse` payload fails after the write.
 #[derive(Clone)]
 struct Echo;
 

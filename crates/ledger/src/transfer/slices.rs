@@ -1,5 +1,6 @@
-//! Divides a part of a state along the tree (T2). A slice is a subtree of a part. Its siblings
-//! prove it under the hash of the part. A replica fetches the slices of a part from left to right.
+//! Splits a state part into slices (T2). A slice is a subtree of the part. Each slice comes with
+//! sibling hashes, which form a Merkle proof against the part's hash. A replica fetches the slices
+//! of a part from left to right.
 
 use super::PartLeaves;
 use quorate_crypto::sha256;
@@ -16,17 +17,18 @@ fn with_prefix(bits: impl Iterator<Item = bool>) -> Digest {
     hash
 }
 
-/// The lowest key hash that part `index` covers in a state that is cut at `depth`.
+/// The lowest key hash in part `index`. `depth` is the depth of the parts in the tree.
 pub fn start_of(depth: usize, index: usize) -> Digest {
     with_prefix((0..depth).rev().map(|shift| index >> shift & 1 == 1))
 }
 
-/// Whether the range of a subtree at `depth` begins at `from`.
+/// Whether `from` is the lowest key hash of some subtree at `depth`.
 pub fn begins_at(depth: usize, from: &Digest) -> bool {
     depth <= StateSlice::MAX_DEPTH && (depth..StateSlice::MAX_DEPTH).all(|at| !bit(from, at))
 }
 
-/// The key hash that follows `slice`, or `None` if the slice ends its part at `depth`.
+/// The key hash where the next slice begins, or `None` if `slice` is the last slice of its part.
+/// `depth` is the depth of the part in the tree.
 pub(super) fn cursor_after(depth: usize, slice: &StateSlice) -> Option<Digest> {
     let last_left = (depth..depth + slice.siblings.len()).rfind(|at| !bit(&slice.from, *at))?;
     Some(with_prefix((0..last_left).map(|at| bit(&slice.from, at)).chain([true])))
@@ -36,8 +38,9 @@ fn hashed(leaves: &PartLeaves) -> Vec<(Digest, Digest)> {
     leaves.iter().map(|(key, value)| (key_hash(key), sha256(value))).collect()
 }
 
-/// The hash to which `slice` leads at `depth`. Returns `None` if a key lies outside the slice or
-/// occurs twice. The caller must have checked the depth of the slice with [`begins_at`].
+/// Computes a part's hash from the leaves and sibling hashes in `slice`. `depth` is the depth of
+/// the part in the tree. Returns `None` if a key lies outside the slice or occurs twice. The caller
+/// must have checked the depth of the slice with [`begins_at`].
 pub(super) fn part_hash(depth: usize, slice: &StateSlice) -> Option<Digest> {
     let bottom = depth + slice.siblings.len();
     let mut hashes = hashed(&slice.leaves);

@@ -9,8 +9,8 @@ fn header(height: u64, root: Digest) -> Header {
     Header { state_root: root, ..Header::for_tests(LedgerId([1; 32]), Seq::new(height)) }
 }
 
-/// Builds a state with `keys` keys at block `height`, and returns it with that block's header. The
-/// first `changed` keys get a non-default value.
+/// Builds a state at block `height`, and returns it with that block's header. `keys` is the number
+/// of keys. Keys below `changed` get a non-default value.
 fn state(height: u64, keys: u32, changed: u32) -> (StoredState, Header) {
     let value = |key: u32| if key < changed { vec![1; 40] } else { key.to_be_bytes().to_vec() };
     let leaves: PartLeaves = (0..keys).map(|key| (key.to_be_bytes().to_vec(), value(key))).collect();

@@ -1,8 +1,8 @@
 use super::*;
 use proptest::prelude::*;
 
-/// Generates an arbitrary change. The keys come from a small range, so that often several changes
-/// concern the same key.
+/// Generates an arbitrary change. The keys come from a small range, so several changes often affect
+/// the same key.
 fn any_change() -> impl Strategy<Value = AccessChange> {
     let id = || prop_oneof![1..4_u8, 10..16_u8, 20..26_u8];
     prop_oneof![

@@ -26,8 +26,8 @@ fn member_addresses_change_without_a_new_epoch() {
     assert_eq!(seat(&council, 0), ("a:1".to_owned(), "https://a".to_owned()));
     let block = council.ledger.block(council.ledger.time(), vec![]);
     assert_eq!(block.header.members_hash, hash, "no proof covers the addresses");
-    // While a membership change waits for its checkpoint, a new address goes into the member sets
-    // of both epochs.
+    // While a membership change waits for its checkpoint, an address change applies to both the
+    // current and the next epoch.
     let leave = Governance::Propose {
         change: Change { remove: Some("r3".to_owned()), add: None, faults: 0 },
         ready: None,
@@ -147,8 +147,8 @@ fn an_approved_but_impossible_proposal_is_tried_once_for_each_block() {
     let approve = || Governance::Approve { proposal, ready: None }.to_payload();
     let both = [11, 12].map(|id| council.transaction(id, governance::APP, approve()));
     assert_eq!(council.run(both.into()), [Err(Refusal::KeyInUse); 2]);
-    // A proposal that could not be applied is evaluated again in the same block if another request
-    // has changed the state in between.
+    // The final approval of `leave` fails at first. A retry in the same block succeeds, because
+    // `join` has added an operator in between.
     let (leave, _) = council.propose(10, vec![AccessChange::RemoveOperator(key(12))]);
     assert_eq!(council.decide_by([10, 11], vec![AccessChange::SetApprovals(3)]), Ok(()));
     let (join, _) = council.propose(10, vec![add_operator(13)]);

@@ -1,9 +1,9 @@
-//! Execution on a disk that fails.
+//! Tests how execution handles disk failures.
 
 use super::*;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Writes a key in block 1, and reads it from then on.
+/// An application that writes a key in block 1 and reads the key in every transaction.
 struct Reader {
     catches_unwinds: bool,
     saw_absence: Arc<AtomicBool>,
@@ -45,7 +45,8 @@ impl Application for Reader {
     }
 }
 
-/// Each run fails a single read, so no later failure can hide that the machine has ignored it.
+/// Each run injects only one read error. With more, the machine could ignore the first error and
+/// still pass by reporting a later one.
 #[test]
 fn d3_a_failed_read_is_neither_an_absent_key_nor_a_panic_of_the_application() {
     for catches_unwinds in [false, true] {
