@@ -90,8 +90,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// N2: checks everything about a batch that does not depend on the state. Execution checks the
-    /// rest.
+    /// N2: performs the batch checks that do not depend on the ledger's state. The remaining checks
+    /// happen during execution.
     pub(crate) fn check_batch(
         &mut self,
         now: Now,
@@ -136,8 +136,8 @@ impl<S: Signer> Replica<S> {
         (2 * self.config.parameters.max_clock_skew_ms).saturating_add(timeout)
     }
 
-    /// The highest slot with a proposal, apart from `seq`. Only the newest proposal shows whether
-    /// the primary's clock is behind (N2).
+    /// The highest slot other than `seq` that has a proposal. A replica uses only the newest
+    /// proposal to decide whether the primary's clock is behind (N2).
     fn highest_other_proposal(&self, seq: Seq) -> Seq {
         let others =
             self.slots.iter().rev().find(|(other, slot)| **other != seq && !slot.pre_prepares.is_empty());
@@ -272,7 +272,6 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Counts a PREPARE or COMMIT in the tally of its slot.
     pub(crate) fn count_vote(&mut self, signed: &SignedStatement) -> Tallied {
         let (Statement::Prepare { view, seq, digest } | Statement::Commit { view, seq, digest }) =
             signed.statement
@@ -347,8 +346,8 @@ impl<S: Signer> Replica<S> {
         self.send_vote(Statement::Commit { view, seq, digest }, out);
     }
 
-    /// Sends the votes that are due in all slots. The replica cannot vote during the handshake, so
-    /// it must send these votes afterwards.
+    /// Sends the outstanding votes in all slots. Called after the handshake, during which the
+    /// replica cannot vote.
     pub(crate) fn advance_all(&mut self, now: Now, out: &mut Outbox) {
         let seqs: Vec<Seq> = self.slots.keys().copied().collect();
         for seq in seqs {
@@ -392,8 +391,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// D7: whether a reservation made before a restart keeps this replica from proposing or
-    /// preparing the next slot.
+    /// D7: whether this replica must not propose or prepare the next slot, because it reserved that
+    /// slot before a restart.
     pub(crate) fn is_abstaining(&self) -> bool {
         self.safety.abstains(
             self.view.number(),
@@ -401,11 +400,13 @@ impl<S: Signer> Replica<S> {
         )
     }
 
-    /// D7: reserves the next slots, so that PRE-PREPAREs and PREPAREs for them may be sent before
-    /// they are durable. Makes each new reservation long before the last one is used up. After a
-    /// restart, a replica abstains in the slots that it had reserved. To keep that abstention
-    /// short, it reserves only a few slots at a time, and not the whole window. In a one-member
-    /// cluster, no peer waits for votes, so the replica reserves no slots.
+    /// D7: reserves the next slots. In a reserved slot, the replica may send a PRE-PREPARE or
+    /// PREPARE before the vote is durable. The replica extends the reservation long before it runs
+    /// out.
+    ///
+    /// After a restart, the replica must abstain in all reserved slots. It therefore reserves only
+    /// a few slots at a time, rather than the whole window. In a one-member cluster it reserves
+    /// none, since no peer is waiting for its votes.
     pub(crate) fn reserve(&mut self, out: &mut Outbox) {
         const RESERVED_SLOTS: u64 = 32;
         if !self.view.is_active() || !self.can_vote() {

@@ -12,8 +12,8 @@ use quorate_types::{
 };
 use std::collections::BTreeMap;
 
-/// The signatures of members on one block or checkpoint, each with the header hash that the member
-/// has signed.
+/// The votes for one block or checkpoint. Maps each member to the header hash that it signed, and
+/// to its signature.
 pub(crate) type Tally = BTreeMap<ReplicaId, (Digest, Signature)>;
 
 /// Holds recent certificates, and the ATTESTs for blocks that are not certified yet.
@@ -23,12 +23,12 @@ pub(crate) struct Attestations {
     pub(crate) tallies: BTreeMap<Seq, Tally>,
     /// Recent certificates, for peers that lack them.
     pub(crate) certificates: BTreeMap<Seq, BlockCertificate>,
-    /// Every block up to this one counts as certified. For each such block, this replica has either
-    /// the block's own certificate or the certificate of a later block, which proves all earlier
-    /// blocks.
+    /// Every block up to this height counts as certified. For each such block, this replica has
+    /// either the block's own certificate or the certificate of a later block. A certificate also
+    /// proves all earlier blocks.
     certified: Seq,
-    /// The lowest block for which this replica has reported that members computed different
-    /// results. The block may be certified by now: see [`Replica::two_results_at`].
+    /// The lowest block that this replica has reported as having conflicting results. The block may
+    /// have been certified since the report: see [`Replica::two_results_at`].
     pub(crate) two_results: Option<Seq>,
 }
 
@@ -37,8 +37,8 @@ impl Attestations {
         self.certified
     }
 
-    /// The highest block whose certificate this replica has. That certificate also proves all
-    /// blocks below.
+    /// The highest block for which this replica holds a certificate. That certificate also proves
+    /// all earlier blocks.
     pub(crate) fn proven(&self) -> Seq {
         let highest = self.certificates.last_key_value().map_or(Seq::ZERO, |(height, _)| *height);
         highest.max(self.certified)
@@ -73,7 +73,7 @@ impl Attestations {
     pub(crate) fn prove_by_links(&mut self, checkpoint: Seq) {
         let far_below = checkpoint.minus(limits::RECENT_BLOCKS as u64);
         // Drops the certificates up to `far_below`, even if `certified` is lower. Only a peer that
-        // is far behind can lack them, and such a peer fetches blocks with their certificates.
+        // is far behind can lack them. Such a peer gets them when it fetches the blocks.
         self.certificates.retain(|height, _| *height > far_below);
         if far_below <= self.certified {
             return;
@@ -118,9 +118,8 @@ impl<S: Signer> Replica<S> {
         seq <= self.disputed && !mutant(Mutant::AttestChangedResult)
     }
 
-    /// K4: if the certificate of block `seq` arrived before this replica executed the block,
-    /// compares the certified header hash with this replica's hash, `own`. Returns true if the
-    /// block still needs a certificate.
+    /// K4: compares `own`, this replica's header hash for block `seq`, with any certificate that
+    /// arrived before execution. Returns true if the block still needs a certificate.
     fn check_certified(&mut self, seq: Seq, own: Digest, out: &mut Outbox) -> bool {
         let block = self.slots.get(&seq).and_then(|slot| slot.block.clone());
         if let Some(block) = block.as_ref().filter(|block| block.header_hash != own) {
@@ -141,8 +140,8 @@ impl<S: Signer> Replica<S> {
     /// M8: re-attests the uncertified blocks that were executed before a restart.
     pub(crate) fn attest_recovered(&mut self, out: &mut Outbox) {
         if let BaseProof::Checkpoint(certificate) = self.progress.local_proof() {
-            // An earlier run may have recorded this certificate in the log, and stopped before it
-            // added the certificate to the block store. So the host stores the certificate again.
+            // An earlier run may have stopped after logging the certificate, but before adding it
+            // to the block store. So ask the host to store it again.
             out.push(Effect::StoreCertificate(certificate.clone()));
         }
         let uncertified: Vec<(Seq, Digest)> = self
@@ -223,8 +222,8 @@ impl<S: Signer> Replica<S> {
         certificate: BlockCertificate,
         out: &mut Outbox,
     ) -> Verdict {
-        // M8: a certificate of CHECKPOINTs also proves the block, like a certificate of ATTESTs.
-        // For some blocks a member has only a certificate of CHECKPOINTs.
+        // M8: a checkpoint certificate proves its block just as q ATTESTs do. For some blocks, it
+        // is the only certificate that a member has.
         let as_block = self.certify_by(&certificate, out);
         if certificate.kind == CertificateKind::Attest {
             return as_block;

@@ -20,12 +20,11 @@ const SMALL_BLOCK_DIVISOR: usize = 32;
 pub(crate) struct BatchTimer {
     /// Whether the primary has collected requests for long enough.
     over: bool,
-    /// When collecting began, and how many requests waited at the last check.
+    /// When the primary started collecting requests, and how many were waiting at the last check.
     since: Option<(Monotonic, usize)>,
     /// The number of requests in the primary's last proposal.
     last: usize,
-    /// The slot of the proposal whose commit latency is being measured, and the time of that
-    /// proposal.
+    /// The slot whose commit latency is being measured, and when it was proposed.
     timed: Option<(Seq, Monotonic)>,
     /// The smoothed time from proposal to commit.
     commit_time: Duration,
@@ -39,8 +38,8 @@ impl BatchTimer {
         self.timed = self.timed.or(Some((seq, now)));
     }
 
-    /// Updates `commit_time` once the proposal in `timed` has committed. All slots up to `seq` are
-    /// committed.
+    /// Updates `commit_time` once the proposal in `timed` has committed. `seq` is the slot up to
+    /// which everything has committed.
     fn note_committed(&mut self, seq: Seq, now: Monotonic) {
         if let Some((_, at)) = self.timed.take_if(|(timed, _)| *timed <= seq) {
             self.commit_time = (self.commit_time * 3 + now.since(at)) / 4;
@@ -49,14 +48,15 @@ impl BatchTimer {
 }
 
 impl<S: Signer> Replica<S> {
-    /// N1: keeps proposing as long as enough requests are waiting and the number of uncommitted
-    /// proposals is below the ledger's parameter `depth`. A large block costs as many votes and
-    /// syncs as a small one. So a primary under load collects requests, while an idle one proposes
-    /// a single request at once.
+    /// N1: proposes batches while enough requests are waiting. The ledger parameter `depth` limits
+    /// the number of uncommitted proposals.
+    ///
+    /// A large block needs no more votes or syncs than a small one. A busy primary therefore waits
+    /// to collect requests, whereas an idle primary proposes even a single request at once.
     pub(crate) fn propose(&mut self, now: Now, out: &mut Outbox) {
         self.batch_timer.note_committed(self.progress.committed(), now.monotonic);
-        // Certified blocks from a later view may arrive before the NEW-VIEW of that view. Their
-        // slots are committed and need no proposal.
+        // Certified blocks from a later view may arrive before the NEW-VIEW of that view. The slots
+        // of those blocks are already committed and need no proposal.
         self.next_proposal = self.next_proposal.max(self.progress.committed().next());
         if self.is_primary()
             && self.view.is_active()
@@ -84,8 +84,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Whether the primary may propose some of the waiting requests now. Requests that exceed their
-    /// sender's fair share of a batch go into separate blocks, one block at a time, so that they do
-    /// not delay the requests of other senders (C5).
+    /// sender's fair share of a batch go into separate blocks. The primary proposes those blocks
+    /// one at a time, to avoid delaying other senders (C5).
     fn has_more_to_propose(&self) -> bool {
         self.pool.count_within_share() > 0 || (self.pool.has_ready() && self.uncommitted_proposals() == 0)
     }
@@ -172,8 +172,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Whether the ledger time `time` has been reached, according to either this replica's clock or
-    /// the time of the last block. The block's time can be ahead of the clock (N11).
+    /// Whether this replica's clock or the last block's timestamp has reached `time`. The timestamp
+    /// can be ahead of the clock (N11).
     pub(crate) fn is_due(&self, time: LedgerTime, now: Now) -> bool {
         time <= self.progress.ledger_time().max(LedgerTime(now.wall.0))
     }

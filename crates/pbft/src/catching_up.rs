@@ -27,7 +27,7 @@ impl<S: Signer> Replica<S> {
         self.progress.stable_checkpoint() > self.progress.executed() || beyond >= self.quorums().weak()
     }
 
-    /// Sends the next FETCH of blocks if it is due, and notes when this replica has caught up.
+    /// Requests the next blocks when a FETCH is due, and detects when this replica has caught up.
     pub(crate) fn catch_up(&mut self, now: Now, out: &mut Outbox) {
         const FETCH_DELAY: Duration = Duration::from_millis(10);
         if self.halted {
@@ -52,7 +52,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Asks a peer for more blocks, unless enough slots wait for execution.
+    /// Asks a peer for more blocks, unless enough slots are already queued for execution.
     fn fetch_blocks(&mut self, now: Now, out: &mut Outbox) {
         self.timers.set(Timer::Fetch, now.monotonic.plus(self.config.tuning.fetch));
         if self.is_before_epoch()
@@ -69,8 +69,8 @@ impl<S: Signer> Replica<S> {
         // peer may have pruned the blocks. If this replica always followed the hint, it would never
         // ask another peer.
         let hint = self.peers.fetch.hint.take().filter(|peer| !self.peers.lacks(*peer, from));
-        // To avoid getting stuck on one peer, this replica ignores a hint for the peer that it
-        // asked last, unless a block has arrived since then.
+        // If no block has arrived since the last FETCH, ignore a hint to ask the same peer again.
+        // Following the hint could leave this replica stuck on one peer.
         let fruitless = self.peers.fetch.asked.filter(|_| !self.peers.fetch.brought);
         let hint = hint.filter(|peer| Some(*peer) != fruitless);
         if let Some(peer) = hint.or_else(|| self.next_source(from)) {
@@ -111,7 +111,7 @@ impl<S: Signer> Replica<S> {
         self.progress.committed() < self.config.members.after()
     }
 
-    /// The next peer that may have the block `from`, round-robin.
+    /// Picks the next peer, in round-robin order, that may still have block `from`.
     fn next_source(&mut self, from: Seq) -> Option<ReplicaId> {
         let n = self.n();
         for _ in 0..n {

@@ -16,8 +16,8 @@ use quorate_types::{
 };
 use std::collections::BTreeMap;
 
-/// The CHECKPOINTs above the stable checkpoint, and for each member the height of its highest
-/// CHECKPOINT beyond the window (K5).
+/// The CHECKPOINT votes above the stable checkpoint. For votes beyond the window, only each
+/// member's highest height is kept (K5).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Checkpoints {
     pub(crate) tallies: BTreeMap<Seq, Tally>,
@@ -113,7 +113,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// K5: starts to catch up once f + 1 members have signed checkpoints beyond this replica's
-    /// window, because at least one of these members is correct.
+    /// window. At least one of these members is correct.
     fn notice_being_behind(&mut self, out: &mut Outbox) {
         let end = self.window_end();
         let beyond = self.checkpoints.beyond.values().filter(|seq| **seq > end).count();
@@ -156,7 +156,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// K2: records the certificate, then moves the stable checkpoint and the window. The local
-    /// checkpoint follows once this replica has executed the block and stored it durably.
+    /// checkpoint advances later, once this replica has executed the certified block and stored it
+    /// durably.
     pub(crate) fn adopt_checkpoint(&mut self, certificate: BlockCertificate, out: &mut Outbox) {
         let seq = certificate.height;
         // A halted replica keeps its checkpoint and its data, so that the operator can examine
@@ -212,8 +213,8 @@ impl<S: Signer> Replica<S> {
         if seq < self.progress.stable_checkpoint() {
             hit("a checkpoint on the way of a transfer is stable");
         }
-        // The checkpoint that opens an epoch needs no record: the first record of the log, the
-        // anchor, says how the previous epoch ended.
+        // The checkpoint that opens an epoch needs no record of its own. The log's first record,
+        // the anchor, already says how the previous epoch ended.
         let certificate = match &proof {
             BaseProof::Checkpoint(certificate) => {
                 out.record(Record::LocalCheckpoint(certificate.clone()));
@@ -277,7 +278,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// K3: forgets everything up to the local checkpoint, in memory and in the log.
+    /// K3: discards everything up to `local_checkpoint` from memory and from the log.
     fn truncate(&mut self, local_checkpoint: Seq, out: &mut Outbox) {
         self.slots.retain(|seq, _| *seq > local_checkpoint);
         let attests_from = self.attestations.certified().next().min(local_checkpoint);

@@ -1,4 +1,4 @@
-//! Commits a slot on q COMMITs or a commit certificate (N7, N8), and passes committed slots to
+//! Commits a slot once it has q COMMITs or a commit certificate (N7, N8). Passes committed slots to
 //! execution in order (N9). `send_commit`, which sends this replica's own COMMIT, is in
 //! `agreement.rs`.
 
@@ -52,9 +52,9 @@ impl<S: Signer> Replica<S> {
         self.safety.executed_digest(seq).or(committed).is_some_and(|known| known != *digest)
     }
 
-    /// The view in which a slot was committed, if this replica has a commit certificate. A block
-    /// certificate names no view. Callers need the view to detect contradictions: a different batch
-    /// that was prepared in an earlier view does not contradict the commit (N9).
+    /// The view in which slot `seq` was committed. `None` without a commit certificate, since a
+    /// block certificate names no view. Callers need the view to detect contradictions. A different
+    /// batch does not contradict the commit if it was prepared in an earlier view (N9).
     pub(crate) fn view_of_commit(&self, seq: Seq) -> Option<View> {
         let certificate = self.slots.get(&seq).and_then(|slot| slot.commit_certificate.as_ref());
         certificate.map(|certificate| certificate.view)
@@ -63,8 +63,8 @@ impl<S: Signer> Replica<S> {
     /// N9: whether a NEW-VIEW proposes a different batch for a slot that this replica has executed.
     /// If so, this replica does not enter the view. If the slot was committed in an earlier view,
     /// more than f members are faulty, and this replica halts. If this replica knows of no commit
-    /// in an earlier view, it does not halt, because the slot may have been committed in a later
-    /// view, or in `view` itself if a faulty primary sent two NEW-VIEWs.
+    /// in an earlier view, it does not halt. The slot may then have been committed in a later view.
+    /// It may even have been committed in `view`, if a faulty primary sent two NEW-VIEWs.
     pub(crate) fn reproposes_another(
         &mut self,
         view: View,
@@ -82,8 +82,8 @@ impl<S: Signer> Replica<S> {
         !slots.is_empty()
     }
 
-    /// N9: whether a certificate names a batch other than the committed one. If so, more than f
-    /// members are faulty, and this replica halts.
+    /// N9: whether the certified `digest` differs from the batch committed in slot `seq`. If so,
+    /// more than f members are faulty, and this replica halts.
     pub(crate) fn contradicts_committed(&mut self, seq: Seq, digest: Digest, out: &mut Outbox) -> bool {
         let contradicts = self.committed_another(seq, &digest);
         if contradicts {

@@ -4,13 +4,13 @@
 use quorate_types::{Members, Parameters, ReplicaId};
 use std::time::Duration;
 
-/// Who this replica and the other members are, and the settings of the protocol.
+/// This replica's identity, the member set and the protocol settings.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Config {
     pub me: ReplicaId,
     pub members: Members,
-    /// Whether this replica may vote with its data directory in this epoch (L2). If not, it follows
-    /// the ledger without voting.
+    /// Whether this replica's data directory is admitted for voting in this epoch (L2). If not, the
+    /// replica follows the ledger without voting.
     pub may_vote: bool,
     pub parameters: Parameters,
     pub tuning: Tuning,
@@ -18,13 +18,13 @@ pub struct Config {
     pub nonce: [u8; 32],
 }
 
-/// Times and sizes that each replica may choose for itself. These settings affect performance but
-/// never safety.
+/// Timeouts and size limits that each replica may choose for itself. These settings affect
+/// performance but never safety.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Tuning {
-    /// How often a replica sends STATUS while it lacks nothing (R1).
+    /// How often a replica sends STATUS when it is not missing any messages (R1).
     pub status_idle: Duration,
-    /// How often a replica sends STATUS while it lacks something (R1).
+    /// How often a replica sends STATUS when it may be missing messages (R1).
     pub status_busy: Duration,
     /// If work is pending and a replica makes no progress for this long, it assumes that it lacks
     /// messages (R1).
@@ -34,8 +34,7 @@ pub struct Tuning {
     /// How long a request waits before a replica forwards it to all members, and how often the
     /// replica forwards it again (C2).
     pub forward: Duration,
-    /// If a peer does not answer a FETCH of blocks for this long, a replica asks the next peer
-    /// (T1).
+    /// How long a replica waits for requested blocks before it asks the next peer (T1).
     pub fetch: Duration,
     /// How many waiting requests are enough for a block (N1). Each uncommitted block after the
     /// first multiplies this number by four. If set to zero, the primary never waits for more

@@ -18,8 +18,8 @@ use quorate_types::{
 use std::sync::Arc;
 
 impl<S: Signer> Replica<S> {
-    /// V7: the new primary sends NEW-VIEW once it has q VIEW-CHANGEs for exactly its view, as well
-    /// as the batches that it must re-propose (O).
+    /// V7: sends NEW-VIEW if this replica is the new primary and is ready. It needs q VIEW-CHANGEs
+    /// for exactly the new view, and every batch that it must re-propose.
     pub(crate) fn try_new_view(&mut self, now: Now, out: &mut Outbox) {
         if self.view.is_active() || !self.is_primary() || !self.can_vote() {
             return;
@@ -62,7 +62,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// V7: signs the NEW-VIEW that follows from the VIEW-CHANGEs in `chosen`. Then enters the view
+    /// V7: builds a NEW-VIEW from the VIEW-CHANGEs in `chosen` and signs it. Then enters the view
     /// and broadcasts the NEW-VIEW.
     fn send_new_view(&mut self, now: Now, chosen: Vec<Arc<ViewChange>>, out: &mut Outbox) {
         let reproposals = reproposals::compute_reproposals(&chosen);
@@ -156,7 +156,7 @@ impl<S: Signer> Replica<S> {
             return Verdict::Ignored(Ignored::Invalid);
         };
         // Keeps only the NEW-VIEW of the lowest view, so that a faulty primary of a much higher
-        // view cannot displace the NEW-VIEW that is due.
+        // view cannot displace the NEW-VIEW that this replica needs next.
         let pending = self.view.pending_new_view();
         if pending.is_some_and(|pending| pending.view() < new_view.view()) {
             return Verdict::Ignored(Ignored::TooFarAhead);
@@ -171,15 +171,14 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// V8: enters the view. Records the NEW-VIEW, adopts its checkpoint and its proposals (O), then
-    /// sends PREPARE for each slot of O whose batch this replica has.
+    /// V8: enters the view. Records `new_view` and adopts its checkpoint and proposals. Then sends
+    /// PREPARE for each re-proposed batch that this replica holds.
     fn enter_view(&mut self, now: Now, new_view: Arc<NewView>, reproposals: &Reproposals, out: &mut Outbox) {
         self.note_adoption(reproposals);
         self.view.enter(new_view.clone());
         self.timers.cancel(Timer::NewView);
         // V7: records the batches first. A crash may leave only a prefix of the new records in the
-        // log, and a log that contains a NEW-VIEW must also contain the batches that the NEW-VIEW
-        // proposes.
+        // log. The log must never contain a NEW-VIEW without its batches.
         for (seq, digest) in reproposals.slots() {
             self.record_batch(seq, digest, out);
         }
@@ -224,7 +223,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// The proposals of O become the PRE-PREPAREs of the new view and replace all earlier ones.
+    /// Replaces all earlier PRE-PREPAREs with the proposals of `new_view`.
     pub(crate) fn adopt_proposals(&mut self, new_view: &NewView, reproposals: &Reproposals) {
         for slot in self.slots.values_mut() {
             slot.pre_prepares.clear();
@@ -237,8 +236,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Reassigns requests to slots. A request in O or in a committed batch gets the slot of that
-    /// batch. The other requests wait for a proposal.
+    /// Reassigns requests to slots. A request in a re-proposed or committed batch gets the slot of
+    /// that batch. The other requests wait for a proposal.
     pub(crate) fn reassign_requests(&mut self) {
         self.pool.unassign_all();
         let mut marks = Vec::new();
@@ -266,8 +265,8 @@ impl<S: Signer> Replica<S> {
         *view == self.view.number() && seq > *min && seq <= min.plus(proposals.len() as u64)
     }
 
-    /// V8, V9: sends PREPARE for a slot of O once this replica has the batch. The null batch needs
-    /// no fetching.
+    /// V8, V9: sends PREPARE for the re-proposed slot `seq` once this replica has the batch. The
+    /// null batch needs no fetching.
     pub(crate) fn prepare_reproposed(&mut self, now: Now, seq: Seq, out: &mut Outbox) {
         if !self.view.is_active()
             || !self.can_vote()

@@ -2,10 +2,10 @@
 //! for the next epoch, from the stored state.
 //!
 //! A replica learns the last slot of its epoch when it executes the block that changes the members.
-//! The last slot is the first checkpoint at or above that block. Before they execute that block,
-//! members may have voted on slots beyond the epoch's last slot and even committed them. These
-//! votes are void (F1). A replica executes a slot only after it has executed all slots up to the
-//! preceding checkpoint. By then the replica knows whether the epoch ended at that checkpoint.
+//! The last slot is the first checkpoint at or above that block. Members that do not know the last
+//! slot yet may vote on later slots, and even commit them. Such votes are void (F1). A replica
+//! executes a slot only after it has executed all slots up to the preceding checkpoint. By then the
+//! replica knows whether the epoch ended at that checkpoint.
 
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
@@ -16,12 +16,12 @@ use quorate_types::probes::hit;
 use quorate_types::{Now, PendingWork, ReplicaId, Seq, Status};
 
 impl<S: Signer> Replica<S> {
-    /// Notes the ledger time at which the executed state needs another block, and the last slot of
-    /// this epoch.
+    /// Records when the executed state needs its next block and, if known, which slot ends this
+    /// epoch.
     pub(crate) fn apply_pending_work(&mut self, pending_work: PendingWork, out: &mut Outbox) {
         self.obligation = pending_work.obligation;
-        // In the state with which this epoch began, `pending_work.closes` still names the last slot
-        // of the previous epoch. The filter ignores that slot.
+        // In this epoch's initial state, `pending_work.closes` still names the last slot of the
+        // previous epoch. The filter ignores that slot.
         let closes = pending_work.closes.filter(|last| *last > self.config.members.after());
         if self.closes.is_some() || closes.is_none() {
             return;
@@ -33,8 +33,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Voids the commits beyond the epoch's last slot. This replica keeps the prepared certificates
-    /// of those slots, and lists them in its VIEW-CHANGEs until it ends the epoch. Without these
-    /// certificates, members that do not know yet which slot is the last could see two batches
+    /// of those slots, and lists them in its VIEW-CHANGEs until it ends the epoch. Other members
+    /// may not know yet where the epoch ends. Without the certificates, they could see two batches
     /// committed in one slot (V2, V7).
     pub(crate) fn void_slots_beyond_end(&mut self) {
         let Some(last) = self.closes else { return };
@@ -72,9 +72,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Stores the state with which this epoch began. An earlier run may have stopped before it
-    /// could store this state. New members need this state: older states and blocks have
-    /// certificates of earlier epochs, which new members cannot verify (T1).
+    /// Stores this epoch's initial state, in case an earlier run stopped before storing it. New
+    /// members need that state. They cannot verify older states or blocks, whose certificates
+    /// belong to earlier epochs (T1).
     pub(crate) fn store_opening(&self, out: &mut Outbox) {
         let seq = self.config.members.after();
         if seq > Seq::ZERO && self.progress.local_checkpoint() == seq && self.progress.executed() >= seq {

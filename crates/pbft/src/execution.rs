@@ -54,8 +54,8 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// A9: adopts the ledger's new range of view timeouts. If this replica was using the old
-    /// range's initial timeout, it switches to the new range's initial timeout.
+    /// A9: adopts `timeouts` as the range for the view timeout. If the current timeout equals the
+    /// old initial value, it changes to the new initial value.
     pub(crate) fn on_view_timeouts(&mut self, timeouts: ViewTimeouts) -> Verdict {
         let parameters = &mut self.config.parameters;
         let first = parameters.view_timeout();
@@ -66,8 +66,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// T1: drops the [overtaken](Self::overtaken) slots. This replica fetches them later as
-    /// certified blocks. If it kept the slots, they and their ATTESTs would pile up while it
-    /// catches up.
+    /// certified blocks. Dropping the slots keeps them and their ATTESTs from piling up during
+    /// catch-up.
     pub(crate) fn drop_overtaken_slots(&mut self) {
         let overtaken = self.overtaken();
         if overtaken.is_empty() {

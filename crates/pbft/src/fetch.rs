@@ -35,8 +35,8 @@ impl<S: Signer> Replica<S> {
             }
             Fetch::Blocks { from: first } => {
                 // Only the block store knows the size of the answer. Most answers are far smaller
-                // than `limits::FETCH_BYTES`, so each answer is charged to the peer's budget as a
-                // quarter of that limit.
+                // than `limits::FETCH_BYTES`, so charge the peer's budget only a quarter of that
+                // limit.
                 if !self.may_give(now, from, limits::FETCH_BYTES / 4) {
                     return Verdict::Ignored(Ignored::OverBudget);
                 }
@@ -55,8 +55,9 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// T2: supplies a part of the state, at once or with the peer's next budget. If the replica
-    /// dropped the request instead, the peer would wait for a timeout after each budget.
+    /// T2: sends peer `to` the requested part of the state. If the peer's byte budget is used up,
+    /// defers the request until the budget is refilled. Dropping the request would make the peer
+    /// wait for a timeout whenever its budget ran out.
     fn supply_state(&mut self, now: Now, to: ReplicaId, fetch: Fetch, out: &mut Outbox) -> Verdict {
         if self.may_give(now, to, limits::STATE_PART_BYTES) {
             out.push(Effect::SupplyState { to, fetch });

@@ -21,8 +21,8 @@ pub(crate) struct StartupHandshake {
     nonce: [u8; 32],
     pub(crate) complete: bool,
     replies: BTreeSet<ReplicaId>,
-    /// True if no earlier run has voted in this epoch. In that case a primary keeps its view after
-    /// the start (V11).
+    /// True if no earlier run has voted in this epoch. A primary then need not leave its view at
+    /// startup (V11).
     pub(crate) first_start: bool,
 }
 
@@ -68,8 +68,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// D6: answers HELLO with statements that the peer `from` has signed. Of the statements that
-    /// this replica holds, it returns those with the highest view and slot, and the latest COMMITs.
+    /// D6: answers HELLO with statements that the peer `from` has signed. The answer contains the
+    /// peer's highest VIEW-CHANGE or NEW-VIEW, its highest vote and its latest COMMITs.
     pub(crate) fn on_hello(&mut self, from: ReplicaId, hello: &Hello, out: &mut Outbox) -> Verdict {
         let reply = HelloReply {
             nonce: hello.nonce,
@@ -81,7 +81,7 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// D6: returns the latest COMMITs from `peer`, at most as many as the window has slots.
+    /// D6: returns the latest COMMITs from `peer`. The window size limits their number.
     fn commits_of(&self, peer: ReplicaId) -> Vec<SignedStatement> {
         let window = usize::try_from(self.config.parameters.window).unwrap_or(usize::MAX);
         let epoch = self.epoch();
@@ -99,8 +99,7 @@ impl<S: Signer> Replica<S> {
         commits
     }
 
-    /// D6: a peer has returned statements that this replica has signed. Compares these statements
-    /// with the log.
+    /// D6: checks the log against `reply`, in which a peer returns this replica's own statements.
     pub(crate) fn on_hello_reply(
         &mut self,
         now: Now,
@@ -129,11 +128,11 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// D6: whether this replica has signed the statement `signed` and then lost it along with part
-    /// of its log. A statement of a later epoch or a higher view proves such a loss. A vote in the
-    /// current view for a slot above [`Self::settled`] also proves a loss, if the log lacks the
-    /// vote and no reservation covers it. Older votes prove nothing, since the replica itself drops
-    /// them from the log (F11).
+    /// D6: whether this replica's own statement `signed` proves that part of the log was lost. A
+    /// statement from a later epoch or a higher view always proves a loss. So does a vote of the
+    /// current view that is neither logged nor covered by a reservation. The vote's slot must be
+    /// above both [`Self::settled`] and `given_up`, because the replica itself drops older votes
+    /// from the log (F11).
     fn has_forgotten(&self, signed: &SignedStatement) -> bool {
         match signed.epoch.cmp(&self.epoch()) {
             Ordering::Greater => return true,

@@ -1,4 +1,5 @@
-//! The inputs of a replica. All statements in them are verified: see `quorate_crypto::verify_all`.
+//! The inputs of a replica. The signed statements in an input have already been verified: see
+//! `quorate_crypto::verify_all`.
 
 use crate::transfer::Installed;
 use quorate_crypto::{CheckedMessage, CheckedRecord, HashedTransaction, Verified};
@@ -16,7 +17,7 @@ pub enum Input {
     Message { from: ReplicaId, message: Verified<CheckedMessage> },
     /// The deadline that [`crate::Replica::next_deadline`] returned has been reached.
     Deadline,
-    /// The host has heard nothing from the current primary for too long, while requests wait (V1).
+    /// Requests are waiting, and the host has not heard from the current primary for too long (V1).
     PrimarySilent,
     /// The host has heard from the primary again.
     PrimaryHeard,
@@ -49,8 +50,8 @@ pub struct Execution {
     pub time: LedgerTime,
     /// The transaction numbers that this block used up (C1).
     pub consumed: Vec<TransactionNonce>,
-    /// The ledger time at which the state needs another block, if any (K6). Also the last slot of
-    /// the epoch, if a change of members has determined that slot (G1).
+    /// When the state needs its next block, if ever (K6). Also names the epoch's last slot once a
+    /// membership change has fixed it (G1).
     pub pending_work: PendingWork,
 }
 
@@ -70,17 +71,17 @@ pub struct Recovered {
     /// The block store has the certificate of every block up to this one.
     pub certified: Seq,
     /// The header hashes of blocks up to `executed`, in order. The list starts at the lower of
-    /// `certified` and the log's local checkpoint. With these hashes the replica repeats its
-    /// ATTESTs for uncertified blocks (M8), and compares its blocks with checkpoints (K4).
+    /// `certified` and the log's local checkpoint. The replica uses the hashes to attest
+    /// uncertified blocks again (M8), and to compare its blocks with checkpoints (K4).
     pub headers: Vec<(Seq, Digest)>,
-    /// The ledger time at which the executed state needs another block, if any (K6). Also the last
-    /// slot of the epoch, if it is known (G1). `closes` must not name the last slot of an earlier
-    /// epoch.
+    /// When the executed state needs its next block, if ever (K6). Also names the epoch's last
+    /// slot, if known (G1). `pending_work.closes` must not refer to an earlier epoch.
     pub pending_work: PendingWork,
     /// This replica may have signed wrong headers up to this height. It signs no ATTEST or
     /// CHECKPOINT at or below this height (K4).
     ///
-    /// A replica that has given up a damaged state names its stable checkpoint here. It may have
-    /// reported the blocks up to there, and has dropped its votes on some of them (D4).
+    /// If the replica has discarded a damaged state, this field holds its stable checkpoint. The
+    /// replica may already have reported the blocks up to that checkpoint. It has also dropped its
+    /// votes for some of those blocks (D4).
     pub disputed: Seq,
 }

@@ -6,8 +6,8 @@ use quorate_types::limits;
 use quorate_types::mutants::{Mutant, mutant};
 
 impl<S: Signer> Replica<S> {
-    /// Checks the order of the numbers in [`Progress`](crate::progress::Progress). Debug builds
-    /// also check the size of every collection.
+    /// Checks the ordering invariant of [`Progress`](crate::progress::Progress). Debug builds also
+    /// check the size of every collection.
     ///
     /// # Panics
     /// If an invariant is violated. A violation indicates a bug in this replica, so the replica
@@ -33,7 +33,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Every collection that can grow through messages from peers, with its size and its bound (S).
+    /// The name, size and upper bound of each collection that peers' messages can grow (S).
     pub fn sizes(&self) -> impl Iterator<Item = (&'static str, usize, usize)> + use<S> {
         let window = usize::try_from(self.config.parameters.window).unwrap_or(usize::MAX);
         let every = usize::try_from(self.config.parameters.checkpoint_every).unwrap_or(usize::MAX);
@@ -41,8 +41,8 @@ impl<S: Signer> Replica<S> {
         // The maximum number of slots that a replica keeps above its local checkpoint. The bound
         // covers six windows of votes and, during a catch-up, the blocks from four FETCH responses.
         // Two responses may still await execution. The other two may be executed but still lie
-        // above the local checkpoint: one because only its last block has a certificate, and the
-        // other because its blocks did not become durable before a restart.
+        // above the local checkpoint. In one of them, only the last block may have a certificate.
+        // The blocks of the other may not have become durable before a restart.
         let held = 6 * window + 4 * limits::FETCH_BLOCKS;
         let attests =
             self.attestations.tallies.values().map(std::collections::BTreeMap::len).max().unwrap_or(0);

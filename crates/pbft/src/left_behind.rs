@@ -14,16 +14,16 @@ use quorate_types::{Monotonic, Now, ReplicaId, Status, Suspicion, View};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How many views a replica may suspect on behalf of one waiting member. After that, it may suspect
-/// only one more view in each interval of [`INTERVAL_TIMEOUTS`]. The cap limits the harm that a
-/// faulty member can do by pretending to wait.
+/// How many views a replica may suspect on behalf of one waiting member. Once the cap is reached,
+/// the replica may suspect only one more view per interval (see [`INTERVAL_TIMEOUTS`]). The cap
+/// limits the harm that a faulty member can do by pretending to wait.
 const MAX_VIEW_CHANGES: u32 = 4;
-/// The length of the interval in which a replica may suspect one more view, as a multiple of the
-/// longest view timeout.
+/// How long a replica that has reached `MAX_VIEW_CHANGES` must wait to suspect another view. The
+/// unit is the maximum view timeout.
 const INTERVAL_TIMEOUTS: u32 = 16;
 
-/// The members that wait in the next view, each with that view and the time at which it began to
-/// wait.
+/// The members that are waiting in the next view. Records each member's view and when its wait
+/// began.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LeftBehind {
     waiting: BTreeMap<ReplicaId, (View, Monotonic)>,
@@ -50,8 +50,8 @@ impl LeftBehind {
 crate::measured::alike!(LeftBehind);
 
 impl<S: Signer> Replica<S> {
-    /// V13: notes from a member's STATUS whether the member waits in the next view. Once the member
-    /// has waited for the longest view timeout, this replica suspects the present view.
+    /// V13: uses `status` to track whether member `from` is waiting in the next view. Once the
+    /// member has waited for the maximum view timeout, this replica suspects the current view.
     pub(crate) fn note_left_behind(&mut self, now: Now, from: ReplicaId, status: &Status, out: &mut Outbox) {
         if !self.view.is_active() || status.active || status.view != self.view.number().next() {
             self.left_behind.waiting.remove(&from);

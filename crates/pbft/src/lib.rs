@@ -1,13 +1,13 @@
 //! PBFT (Castro and Liskov, OSDI'99; TOCS 2002) with signed messages, as a state machine without
 //! IO.
 //!
-//! [`Replica::handle`] takes an [`Input`], in which every statement is verified, and fills an
-//! [`Outbox`]. [`release`] syncs the outbox's records to the log and then returns the outbox's
-//! effects. The caller passes the current time with each input, and passes [`Input::Deadline`] at
-//! the time that [`Replica::next_deadline`] returns.
+//! [`Replica::handle`] takes an [`Input`] and fills an [`Outbox`]. The caller must already have
+//! verified every signed statement in the input. [`release`] syncs the outbox's records to the log
+//! and then returns the outbox's effects. The caller passes the current time with each input. It
+//! also passes [`Input::Deadline`] at the time that [`Replica::next_deadline`] returns.
 //!
 //! `n` members tolerate `f` faulty ones. A quorum has `q` members, which is `2f + 1` if
-//! `n = 3f + 1`. Clauses such as N3 or V7, and table D, are in `docs/protocol.md`. Links to private
+//! `n = 3f + 1`. Labels such as N3, V7 and "table D" refer to `docs/protocol.md`. Links to private
 //! items work in `cargo doc --document-private-items`.
 //!
 //! # The normal case
@@ -19,18 +19,18 @@
 //!    broadcasts it with a PRE-PREPARE.
 //! 3. Upon receiving a PRE-PREPARE: [`on_proposal`](Replica::on_proposal) checks the batch, records
 //!    it, and broadcasts PREPARE.
-//! 4. With PREPAREs of `q − 1` backups, of which this replica may be one:
-//!    [`advance_prepared`](Replica::advance_prepared) records them as a prepared certificate, and
-//!    [`send_commit`](Replica::send_commit) broadcasts COMMIT.
-//! 5. With COMMITs of `q` members, of which this replica may be one:
+//! 4. Once `q − 1` backups have sent PREPARE (this replica counts too):
+//!    [`advance_prepared`](Replica::advance_prepared) records the votes as a prepared certificate,
+//!    and [`send_commit`](Replica::send_commit) broadcasts COMMIT.
+//! 5. Once `q` members have sent COMMIT (this replica counts too):
 //!    [`commit_slot`](Replica::commit_slot) commits the slot, and
 //!    [`execute_committed`](Replica::execute_committed) hands it to execution, in order.
 //! 6. Upon execution: [`on_executed`](Replica::on_executed) broadcasts ATTEST with the hash of the
 //!    block's header.
-//! 7. With ATTESTs of `q` members for one header: [`certify`](Replica::certify) makes the block
-//!    certificate. The host then answers the clients.
+//! 7. Once `q` members have attested the same header: [`certify`](Replica::certify) builds the
+//!    block certificate. The host then answers the clients.
 //! 8. At each checkpoint: [`send_checkpoint`](Replica::send_checkpoint) broadcasts CHECKPOINT once
-//!    the blocks up to the checkpoint are durable. With CHECKPOINTs of `q` members:
+//!    the blocks up to the checkpoint are durable. Once `q` members have sent CHECKPOINT,
 //!    [`adopt_checkpoint`](Replica::adopt_checkpoint) moves the window.
 //!
 //! # The view change
@@ -41,27 +41,27 @@
 //! 2. When `n − q + 1` members suspect the view or have left it, or when the primary leaves it:
 //!    [`start_view_change`](Replica::start_view_change) stops voting and broadcasts VIEW-CHANGE
 //!    with all prepared certificates above the stable checkpoint.
-//! 3. When the new primary has VIEW-CHANGEs of `q` members for its view:
+//! 3. When the new primary has VIEW-CHANGEs from `q` members for its view:
 //!    [`try_new_view`](Replica::try_new_view) computes which batches it must propose again
 //!    ([`compute_reproposals`](reproposals::compute_reproposals)), and broadcasts NEW-VIEW.
 //! 4. Upon receiving a NEW-VIEW: [`on_new_view`](Replica::on_new_view) repeats that computation on
 //!    the same VIEW-CHANGEs and compares the result with the proposals in the NEW-VIEW.
 //!    [`enter_view`](Replica::enter_view) then sends PREPARE for each reproposed batch, and the
-//!    normal case goes on.
-//! 5. When no NEW-VIEW comes in time: [`on_new_view_timeout`](Replica::on_new_view_timeout) doubles
-//!    the timeout and leaves for the next view.
+//!    normal case resumes.
+//! 5. When no NEW-VIEW arrives in time: [`on_new_view_timeout`](Replica::on_new_view_timeout)
+//!    doubles the timeout and moves on to the next view.
 //!
 //! # Who decides what
 //!
-//! - **What is durable before a COMMIT leaves:** the whole prepared certificate, the batch and the
+//! - **What is durable before a COMMIT is sent:** the whole prepared certificate, the batch and the
 //!   COMMIT itself (table D). [`advance_prepared`](Replica::advance_prepared) and
 //!   [`SafetyRules::sign`](safety_rules::SafetyRules::sign) record them. [`release`] makes the
 //!   records durable before it returns the COMMIT.
 //! - **What ends a view:** either `n − q + 1` members suspect it or have left it, or its primary
 //!   leaves it. [`consider_view_change`](Replica::consider_view_change) decides after every input.
-//!   A replica also leaves a view on its own: when no NEW-VIEW came in time
-//!   ([`on_new_view_timeout`](Replica::on_new_view_timeout)), and when it is the primary and has
-//!   restarted ([`complete_handshake`](Replica::complete_handshake)).
+//!   A replica also leaves a view on its own if no NEW-VIEW arrives in time
+//!   ([`on_new_view_timeout`](Replica::on_new_view_timeout)). A primary leaves its view after a
+//!   restart ([`complete_handshake`](Replica::complete_handshake)).
 //! - **Who signs votes:** only [`SafetyRules::sign`](safety_rules::SafetyRules::sign). It panics
 //!   rather than sign a statement that contradicts an earlier one.
 //! - **Who admits a transaction:** the host in `quorate-engine`, which checks the transaction

@@ -1,6 +1,6 @@
-//! Deliberate mistakes (`quorate_types::mutants`). Each can be switched on to check that some test
-//! notices it. This module holds the mistakes that need methods of their own. It is never compiled
-//! into a release.
+//! Deliberately injected bugs (`quorate_types::mutants`). Each bug can be switched on to check that
+//! some test catches it. This module holds the bugs that need their own methods. It is never
+//! compiled into a release.
 
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
@@ -11,7 +11,7 @@ use quorate_types::{Message, Record, ViewChange};
 use std::sync::Arc;
 
 impl<S: Signer> Replica<S> {
-    /// The mistake m15: a replica sends a second VIEW-CHANGE for the same view after its stable
+    /// Injected bug m15: a replica sends a second VIEW-CHANGE for the same view after its stable
     /// checkpoint has moved.
     pub(crate) fn rebuild_view_change(&mut self, out: &mut Outbox) {
         let (view, checkpoint) = (self.view.number(), self.progress.stable_checkpoint());
@@ -26,7 +26,7 @@ impl<S: Signer> Replica<S> {
         out.broadcast(Message::ViewChange(view_change));
     }
 
-    /// The mistakes m23, m24 and m52: on a NEW-VIEW, the replica executes slots again, rolls
+    /// Injected bugs m23, m24 and m52: on a NEW-VIEW, the replica executes slots again, rolls
     /// execution back, or resets the timeout.
     pub(crate) fn misread_new_view(&mut self, reproposals: &Reproposals, out: &mut Outbox) {
         let executed = self.progress.executed();

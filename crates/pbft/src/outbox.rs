@@ -1,7 +1,7 @@
 //! Everything that a replica sends, or asks its host to do, goes through an [`Outbox`]. Nothing
-//! leaves the outbox before the records on which it depends are durable (D1). There is one
-//! exception: PRE-PREPAREs and PREPAREs may leave before their own records are durable, if a
-//! durable reservation names their view and slots (D7).
+//! leaves the outbox before the records on which it depends are durable (D1). The only exception is
+//! a PRE-PREPARE or PREPARE whose view and slot are covered by a durable reservation. Such a vote
+//! may be sent before its own record is durable (D7).
 
 use crate::two_results::TwoResults;
 use crate::verdict::Evidence;
@@ -14,8 +14,8 @@ use quorate_types::{
 };
 use std::sync::Arc;
 
-/// The work that a replica gives its host after an input: first records to make durable, then
-/// effects for the host to perform.
+/// The work that a replica gives its host after an input. The host first makes the records durable
+/// and then performs the effects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[must_use]
 pub struct Outbox {
@@ -26,7 +26,7 @@ pub struct Outbox {
     /// Whether an effect depends on the records. If not, the records may wait for a later sync
     /// (D7).
     urgent: bool,
-    /// D7: this replica's PRE-PREPAREs and PREPAREs. They may leave at once if a durable
+    /// D7: this replica's PRE-PREPAREs and PREPAREs. They may be sent at once if a durable
     /// reservation covers them. Each message is paired with the index at which it belongs in
     /// `effects`.
     early: Vec<(usize, Message)>,
@@ -42,8 +42,8 @@ pub enum Effect {
         to: ReplicaId,
         message: Message,
     },
-    /// Execute the next slot. `None` is the null batch, with which a view change fills a slot that
-    /// has no prepared batch. The host answers with [`crate::Input::Executed`].
+    /// Execute the next slot. A `batch` of `None` is the null batch. A view change uses it to fill
+    /// slots that have no prepared batch. The host answers with [`crate::Input::Executed`].
     Execute {
         seq: Seq,
         batch: Option<Arc<HashedBatch>>,
@@ -53,10 +53,10 @@ pub enum Effect {
     MakeDurable {
         seq: Seq,
     },
-    /// K1: store the state after block `seq` in place of the state stored before. Peers accept a
-    /// state only with its certificate (T1), so the host stores the certificate too. The replica
-    /// does not wait until the state is stored: after a restart the host loads the last stored
-    /// state and executes the later blocks again.
+    /// K1: replace the stored state with the state as of block `seq`. Peers accept a state only
+    /// with its certificate (T1), so the host stores the certificate too. The replica does not wait
+    /// until the state is stored. After a restart, the host loads the last stored state and
+    /// executes the later blocks again.
     StoreState {
         seq: Seq,
         /// The certificate of the block, if it is known.
@@ -71,14 +71,14 @@ pub enum Effect {
         to: ReplicaId,
         from: Seq,
     },
-    /// T2: send the peer `to` the part of a checkpoint's state that `fetch` asks for.
+    /// T2: send peer `to` one part of a checkpoint's state. `fetch` says which part.
     SupplyState {
         to: ReplicaId,
         fetch: Fetch,
     },
-    /// T3: wait until all slots that went to execution earlier are executed. Then replace the
-    /// executed state with the fetched state, which is the state after block `seq`. The host
-    /// answers with [`crate::Input::Installed`].
+    /// T3: wait until all previously queued slots have been executed. Then replace the executed
+    /// state with the fetched state, which is the state after block `seq`. The host answers with
+    /// [`crate::Input::Installed`].
     InstallState {
         seq: Seq,
     },
@@ -119,8 +119,8 @@ pub enum Report {
     LocalCheckpoint {
         seq: Seq,
     },
-    /// K5: this replica is so far behind that peers cannot repair single slots any more. It fetches
-    /// certified blocks instead.
+    /// K5: this replica is so far behind that peers cannot resend the messages of its missing
+    /// slots. It fetches certified blocks instead.
     CatchingUp {
         from: Seq,
         to: Seq,
@@ -150,8 +150,8 @@ pub enum Report {
     /// V5: this replica must change to a higher view, but the view number is at its maximum. That
     /// can only happen if more than f members are faulty. This replica has stopped voting.
     ViewsExhausted,
-    /// D6: peers hold votes that this replica has signed but that are missing from its log. After
-    /// this event, this replica follows the ledger without voting.
+    /// D6: this replica's log lacks votes that peers have received from it. From then on, the
+    /// replica follows the ledger without voting.
     Amnesia,
     /// D6: enough peers have answered HELLO. This replica may vote.
     HelloComplete,
@@ -160,10 +160,10 @@ pub enum Report {
 /// Why a view change began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ViewChangeReason {
-    /// V1: a blocking set of members (`n − q + 1`) suspects the view or has left it. This replica
-    /// may be one of them.
+    /// V1: at least `n − q + 1` members suspect the view or have left it. This replica may be one
+    /// of them.
     Suspicion,
-    /// V5: a blocking set of other members has left for higher views.
+    /// V5: at least `n − q + 1` other members have moved on to higher views.
     Joined,
     /// V1: the primary has left its own view.
     Abdication,
@@ -342,8 +342,8 @@ impl Outbox {
         self.records.push(record);
     }
 
-    /// D7: adds the record of a message that may leave early. The record becomes durable with the
-    /// next urgent record at the latest.
+    /// D7: adds `record` without forcing a sync, because its message may be sent before the record
+    /// is durable. At the latest, the record is synced together with the next urgent one.
     pub(crate) fn record_in_time(&mut self, record: Record) {
         self.records.push(record);
     }
@@ -354,8 +354,8 @@ impl Outbox {
         self.early.push((self.effects.len(), message));
     }
 
-    /// K3: replaces the whole log by `records`. They must include everything that this outbox has
-    /// recorded so far.
+    /// K3: replaces the whole log with `records`, which must include everything recorded in this
+    /// outbox so far.
     pub(crate) fn compact(&mut self, records: Vec<Record>) {
         self.records.clear();
         self.compaction = Some(records);

@@ -16,20 +16,22 @@ use std::collections::{BTreeMap, VecDeque};
 pub(crate) struct Peers {
     /// The latest STATUS of each peer.
     pub(crate) status: BTreeMap<ReplicaId, Status>,
-    /// When each peer was last sent repairs.
+    /// When this replica last resent missing messages to each peer.
     pub(crate) repaired: BTreeMap<ReplicaId, Monotonic>,
     /// The FETCH budget of each peer: the start of the current interval, and how many bytes this
     /// replica has since sent in answer to the peer's FETCHes.
     pub(crate) fetched: BTreeMap<ReplicaId, (Monotonic, usize)>,
-    /// The requests for a state that wait for the next budget of their peer.
+    /// Each peer's deferred state-transfer requests. They wait until the peer's byte budget is
+    /// refilled.
     pub(crate) deferred: BTreeMap<ReplicaId, Vec<Fetch>>,
     /// When each peer was last sent certified blocks that it had not asked for.
     pub(crate) supplied: BTreeMap<ReplicaId, Monotonic>,
-    /// R2: a few messages of each peer for views or slots that this replica has not reached.
+    /// R2: messages for views or slots that this replica has not reached yet. Only a few are kept
+    /// per peer.
     pub(crate) future: BTreeMap<ReplicaId, VecDeque<CheckedMessage>>,
-    /// The highest PRE-PREPARE, PREPARE or COMMIT of each peer, to answer its HELLO (D6).
+    /// Each peer's highest PRE-PREPARE, PREPARE or COMMIT. Used to answer the peer's HELLO (D6).
     pub(crate) highest_vote: BTreeMap<ReplicaId, SignedStatement>,
-    /// The highest VIEW-CHANGE or NEW-VIEW of each peer, to answer its HELLO (D6).
+    /// Each peer's highest VIEW-CHANGE or NEW-VIEW. Used to answer the peer's HELLO (D6).
     pub(crate) highest_view: BTreeMap<ReplicaId, SignedStatement>,
     /// For each peer that has removed blocks: the first block that it still has.
     pub(crate) pruned: BTreeMap<ReplicaId, Seq>,
@@ -37,16 +39,16 @@ pub(crate) struct Peers {
     pub(crate) fetch: BlockFetch,
 }
 
-/// Which peer this replica asks for blocks, and whether blocks have come. At most one FETCH of
-/// blocks is under way (T1).
+/// Tracks which peer this replica asks for blocks, and whether any have arrived. At most one
+/// request for blocks is in flight (T1).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct BlockFetch {
     /// The peer to ask next.
     pub(crate) next_peer: u16,
     /// Whether the input being handled has delivered a block.
     pub(crate) progressed: bool,
-    /// A peer that is so far ahead that this replica must fetch blocks. At that distance, peers
-    /// cannot repair single slots.
+    /// A peer that is so far ahead that this replica must fetch blocks. Resending the messages of
+    /// individual slots cannot close such a gap.
     pub(crate) hint: Option<ReplicaId>,
     /// The peer that was asked last.
     pub(crate) asked: Option<ReplicaId>,
@@ -79,7 +81,7 @@ impl Peers {
         of_view.filter_map(|(peer, status)| Some((*peer, status.suspicion?)))
     }
 
-    /// Whether the latest STATUS of `peer` suspects `view` (V1).
+    /// Whether `peer` suspects `view`, according to its latest STATUS (V1).
     pub(crate) fn suspects(&self, peer: ReplicaId, view: View) -> bool {
         self.status.get(&peer).is_some_and(|status| status.view == view && status.suspicion.is_some())
     }

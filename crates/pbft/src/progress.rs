@@ -29,7 +29,6 @@ impl Progress {
         self.stable.base()
     }
 
-    /// The proof of the stable checkpoint.
     pub(crate) fn stable_proof(&self) -> &BaseProof {
         &self.stable
     }
@@ -40,7 +39,6 @@ impl Progress {
         self.local.base()
     }
 
-    /// The proof of the local checkpoint.
     pub(crate) fn local_proof(&self) -> &BaseProof {
         &self.local
     }
@@ -85,25 +83,25 @@ impl Progress {
         self.local = proof;
     }
 
-    /// K1: blocks up to `seq` are durable.
+    /// K1: records that the blocks up to `seq` are durable.
     pub(crate) fn make_durable(&mut self, seq: Seq) {
         self.durable = self.durable.max(seq);
     }
 
-    /// N9: slot `seq` is committed and goes to execution.
+    /// N9: records that slot `seq` has been committed and handed to execution.
     pub(crate) fn commit(&mut self, seq: Seq) {
         assert_eq!(seq, self.committed.next(), "N9: slots must be committed in order, each once");
         self.committed = seq;
     }
 
-    /// N9: block `seq` is executed. `time` is the block's time.
+    /// N9: records that block `seq`, whose timestamp is `time`, has been executed.
     pub(crate) fn execute(&mut self, seq: Seq, time: LedgerTime) {
         assert_eq!(seq, self.executed.next(), "N9: slots must be executed in order, each once");
         assert!(seq <= self.committed, "N9: {seq} was executed without being committed");
         (self.executed, self.ledger_time) = (seq, time);
     }
 
-    /// T3: a fetched state, which is durable, replaces the executed one.
+    /// T3: records that a fetched state at height `seq` has durably replaced the executed state.
     pub(crate) fn install(&mut self, seq: Seq, time: LedgerTime) {
         assert!(seq > self.committed, "T3: an installed state must be above all committed slots");
         (self.executed, self.committed, self.ledger_time) = (seq, seq, time);
@@ -152,7 +150,7 @@ impl Progress {
         );
     }
 
-    /// The deliberate mistake m24: execution goes back to `seq`.
+    /// Injected bug m24: rolls execution back to `seq`.
     #[cfg(feature = "mutants")]
     pub(crate) fn roll_back(&mut self, seq: Seq) {
         (self.executed, self.committed) = (seq, seq);

@@ -33,8 +33,8 @@ impl<S: Signer> Replica<S> {
             self.replay(record.into_inner(), &mut recorded);
         }
         self.attach_batches(&recorded);
-        // Replaying the log also counted this replica's own CHECKPOINT votes. Drop those for
-        // checkpoints that later records made stable.
+        // Replaying the log also counted this replica's own CHECKPOINT votes. Drop the votes for
+        // checkpoints that are already stable.
         let stable_checkpoint = self.progress.stable_checkpoint();
         self.checkpoints.tallies.retain(|seq, _| *seq > stable_checkpoint);
         self.safety.forget_settled(self.settled());
@@ -60,7 +60,8 @@ impl<S: Signer> Replica<S> {
         self.close_epoch(out);
     }
 
-    /// D4: the last stable slot whose block this replica may have executed and then set aside.
+    /// D4: the height up to which this replica may have executed blocks and later set them aside.
+    /// Never exceeds the stable checkpoint.
     pub(crate) fn given_up(&self) -> Seq {
         self.disputed.min(self.progress.stable_checkpoint())
     }
@@ -182,7 +183,7 @@ impl<S: Signer> Replica<S> {
         self.safety.truncate(seq, seq);
     }
 
-    /// Adds recorded batches to the slots that name their digests.
+    /// Attaches each batch in `recorded` to the slots that refer to its digest.
     fn attach_batches(&mut self, recorded: &BTreeMap<Digest, Arc<HashedBatch>>) {
         for slot in self.slots.values_mut() {
             let named: Vec<Digest> = slot
@@ -213,9 +214,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// C2, V10: puts the requests of recorded proposals back into the pool. After a power cut at
-    /// all members, these records may be the only copy of the requests: a client that already has
-    /// the outcome of a request does not send the request again.
+    /// C2, V10: puts the requests of recorded proposals back into the pool. If all members lose
+    /// power, the records may be the only copy of the requests. A client does not resend a request
+    /// once it has received the outcome.
     fn hold_recorded_requests(&mut self, now: Now) {
         let end = self.closes.unwrap_or(Seq::MAX);
         for (seq, slot) in

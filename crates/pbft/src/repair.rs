@@ -1,5 +1,5 @@
-//! Repair of lost messages (R1): each replica says in STATUS what it has, and peers send what the
-//! replica lacks.
+//! Retransmission of lost messages (R1). Each replica reports what it holds in a STATUS, and its
+//! peers resend what is missing.
 
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How many ATTESTs or certificates a replica sends in answer to one STATUS. A peer that lacks more
-/// fetches certified blocks.
+/// How many ATTESTs or certificates a replica sends in answer to one STATUS. If a peer lacks more
+/// than that, it fetches certified blocks.
 const ATTESTS_PER_STATUS: usize = 16;
 
 /// The bytes charged to the repair budget for each statement, header or certificate signature.
@@ -58,9 +58,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// N9: whether the executed slot `seq` has been reproposed in the current view, but this
-    /// replica has not yet prepared it in that view. Other members may need this replica's COMMIT
-    /// to execute the slot. To send that COMMIT, this replica needs their PREPAREs.
+    /// N9: whether this replica still has to prepare the executed slot `seq`, because the current
+    /// view re-proposed it. Other members may need this replica's COMMIT to execute the slot. To
+    /// send that COMMIT, this replica needs their PREPAREs.
     fn owes_commit(&self, seq: Seq, slot: &Slot) -> bool {
         let prepared =
             slot.prepared.as_ref().is_some_and(|certificate| certificate.view == self.view.number());
@@ -84,14 +84,13 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// R1: broadcasts STATUS, and asks again for batches that have not come.
+    /// R1: broadcasts STATUS, and asks again for batches that have not arrived.
     pub(crate) fn on_status_timer(&mut self, now: Now, out: &mut Outbox) {
         out.broadcast(Message::Notice(Notice::Status(self.own_status())));
         let tuning = &self.config.tuning;
         let next = if self.something_missing(now) { tuning.status_busy } else { tuning.status_idle };
         self.timers.set(Timer::Status, now.monotonic.plus(next));
-        // Forgets which batches were requested, so that this replica asks again for those that did
-        // not come.
+        // Forget which batches were requested, so that the missing ones are requested again.
         self.peers.requested_batches.clear();
         self.view.forget_missing_batches();
         self.reconsider_proposals(now, out);
@@ -169,7 +168,7 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// Whether at least [`REPAIR_INTERVAL`] has passed since this replica last sent repairs to
+    /// Whether at least [`REPAIR_INTERVAL`] has passed since this replica last resent messages to
     /// `peer`. If so, starts a new interval.
     pub(crate) fn may_repair(&mut self, peer: ReplicaId, now: Now) -> bool {
         let last = self.peers.repaired.get(&peer).copied();
@@ -218,7 +217,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Sends peer `to` what it still needs to execute its next slots: this replica's own
-    /// statements, certificates and batches. Stops after the slot that uses up the byte budget.
+    /// statements, certificates and batches. When the byte budget runs out, finishes the current
+    /// slot and stops.
     fn repair_slots(&self, to: ReplicaId, status: &Status, out: &mut Outbox) {
         let mut budget = self.config.tuning.repair_bytes;
         let first = status.executed.next();
@@ -248,8 +248,9 @@ impl<S: Signer> Replica<S> {
             status.view == self.view.number() && status.active && self.view.is_active() && self.can_vote();
         if let Some(held) = held.filter(|held| held.committed) {
             // The peer has committed the slot, but perhaps in an earlier view. Other members may
-            // need the peer's COMMIT of this view, and the peer needs PREPAREs to send it. So this
-            // replica resends its votes until the peer has enough PREPAREs.
+            // need the peer's COMMIT in the current view. The peer can send that COMMIT only after
+            // it has collected PREPAREs. So this replica resends its votes until the peer has
+            // enough PREPAREs.
             let enough = held.prepares.count_ones() as usize >= self.quorums().strong();
             return if enough || !same_view { 0 } else { self.resend_votes(to, seq, slot, Some(held), out) };
         }
@@ -392,14 +393,15 @@ impl<S: Signer> Replica<S> {
     }
 }
 
-/// Whether `me` is one of the f + 1 members that resend the proposal of `seq` to `to`. These
-/// members change from slot to slot, so that all members share the work.
+/// Whether `me` is one of the f + 1 members that resend the proposal for slot `seq` to peer `to`.
+/// These members change from slot to slot, so that all members share the work.
 fn is_relay(me: ReplicaId, to: ReplicaId, seq: Seq, n: u16, faults: u16) -> bool {
     let (n, me, to) = (u64::from(n), u64::from(me.get()), u64::from(to.get()));
     if me == to {
         return false;
     }
-    // The place of `me` among the other members, counted upwards from `to`: 0 to n - 2.
+    // The index of `me` among the members other than `to`, from 0 to n - 2. The member after `to`
+    // has index 0.
     let place = (me + n - to - 1) % n;
     (place + seq.get() % (n - 1)) % (n - 1) <= u64::from(faults)
 }

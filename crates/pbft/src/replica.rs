@@ -26,8 +26,8 @@ use quorate_types::{
 };
 use std::collections::BTreeMap;
 
-/// The protocol state of one replica (S). It depends only on the arguments of [`Replica::start`]
-/// and of the calls of [`Replica::handle`].
+/// The protocol state of one replica (S). It depends only on the arguments passed to
+/// [`Replica::start`] and [`Replica::handle`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Replica<S> {
     pub(crate) config: Config,
@@ -66,12 +66,12 @@ pub struct Replica<S> {
     pub(crate) disputed: Seq,
     /// Whether this replica fetches certified blocks, or waits for a state (K5, T1).
     pub(crate) catching_up: bool,
-    /// The height of the fetched state that the host is installing, if any. Meanwhile no slot goes
-    /// to execution (T3).
+    /// The height of the fetched state that the host is installing, if any. No slot is handed to
+    /// execution during the installation (T3).
     pub(crate) installing: Option<Seq>,
     /// The slot that this replica must have executed before it answers linearizable reads (N9, F2).
-    /// It is the highest slot that had a certificate in the log at startup, or the last slot of the
-    /// previous epoch, whichever is higher.
+    /// It is computed at startup as the maximum of three slots: the highest with a logged
+    /// certificate, the last of the previous epoch, and `given_up`.
     pub(crate) read_index_floor: Seq,
     /// The present [`Position`], and when it last changed. If the position has not changed for a
     /// long time although work is pending, this replica sends STATUS more often (R1).
@@ -81,8 +81,8 @@ pub struct Replica<S> {
     pub(crate) window_moved: bool,
 }
 
-/// The numbers that show progress. If none of them changes for a while although work is pending,
-/// this replica assumes that it lacks messages (R1).
+/// A snapshot of the replica's progress counters. If none of them changes for a while although work
+/// is pending, this replica assumes that it lacks messages (R1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Position {
     executed: Seq,
@@ -107,13 +107,13 @@ impl<S: Signer> Replica<S> {
         replica
     }
 
-    /// The parameters that the members agreed on. They come from the genesis, except for the view
-    /// timeouts, which have their current values.
+    /// The parameters that the members agreed on. The view timeouts have their current values. All
+    /// other parameters come from the genesis.
     pub fn parameters(&self) -> &Parameters {
         &self.config.parameters
     }
 
-    /// The senders of the requests that wait at this replica.
+    /// The senders that have requests in this replica's pool.
     pub fn senders(&self) -> impl Iterator<Item = &PublicKey> {
         self.pool.senders()
     }
@@ -154,7 +154,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Handles `input`. The caller may pass any input, whatever state the replica is in. Adds
-    /// records and effects to `out`, and returns whether the input was of use.
+    /// records and effects to `out`. The returned verdict says what the replica did with the input.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) -> Verdict {
         let verdict = match input {
             Input::Requests(requests) => self.on_requests(now, requests, out),
@@ -422,9 +422,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// The slot `seq`, created if it does not exist. `None` if the slot is not above the local
-    /// checkpoint, or is beyond the window. During catch-up, also returns `None` for slots far
-    /// above `executed`, because the replica later fetches them as blocks.
+    /// Returns slot `seq`, creating it if necessary. Returns `None` if `seq` is at or below the
+    /// local checkpoint, or beyond the window. During catch-up, also returns `None` for slots far
+    /// above the last executed one. The replica later fetches those slots as blocks.
     pub(crate) fn slot_mut(&mut self, seq: Seq) -> Option<&mut Slot> {
         let near = self.progress.executed().plus(2 * limits::FETCH_BLOCKS as u64);
         let transferred = seq <= self.progress.stable_checkpoint() && seq > near;

@@ -20,13 +20,13 @@ pub(crate) struct Reproposals {
 }
 
 impl Reproposals {
-    /// Each slot of O with its digest.
+    /// Each re-proposed slot with its digest.
     pub(crate) fn slots(&self) -> impl Iterator<Item = (Seq, Digest)> + '_ {
         let first = self.min.base();
         self.proposals.iter().zip(1u64..).map(move |(digest, offset)| (first.plus(offset), *digest))
     }
 
-    /// The last slot of O, or `min` if O is empty.
+    /// The last re-proposed slot, or the checkpoint `min` if there is none.
     pub(crate) fn last(&self) -> Seq {
         self.min.base().plus(self.proposals.len() as u64)
     }
@@ -59,9 +59,9 @@ pub(crate) fn is_valid(view_change: &ViewChange, members: &Members, parameters: 
     signed.epoch == epoch && proven && increasing && view_change.prepared.iter().all(entry)
 }
 
-/// V7: computes the reproposals, O. `min` is the highest checkpoint in `view_changes`. O has a
-/// digest for each slot above `min`. The digest comes from the slot's prepared certificate with the
-/// highest view. A slot without a certificate gets the null batch.
+/// V7: computes the proposals of a new view. They start above the highest checkpoint in
+/// `view_changes`. Each slot gets the digest that was prepared in the highest view. A slot without
+/// a prepared certificate gets the null batch.
 ///
 /// # Panics
 /// If there is no VIEW-CHANGE.
@@ -93,11 +93,12 @@ pub(crate) fn compute_reproposals(view_changes: &[Arc<ViewChange>]) -> Reproposa
     Reproposals { min, proposals }
 }
 
-/// V7: selects q VIEW-CHANGEs, this replica's own among them. This replica must hold every batch
-/// that the selection obliges it to propose again. A certificate can name a batch that no member
-/// supplies. Such a certificate must not stop the cluster. So if a batch is missing, this function
-/// drops the VIEW-CHANGE with that certificate and tries another member's instead (F9). If that
-/// fails too, it returns the missing batches.
+/// V7: selects q VIEW-CHANGEs, this replica's own among them. The selection determines which
+/// batches to re-propose, and this replica must hold them all.
+///
+/// A certificate can name a batch that no member supplies. To keep the cluster from stalling, this
+/// function drops a VIEW-CHANGE whose batch is missing and tries another member's instead (F9). If
+/// that fails too, it returns the missing batches.
 pub(crate) fn select_view_changes(
     me: ReplicaId,
     candidates: &[Arc<ViewChange>],
@@ -154,8 +155,8 @@ pub(crate) fn verify_new_view(
     }
     let reproposals = compute_reproposals(named);
     if mutant(Mutant::AcceptPartialReproposals) && reproposals.min.base() == *min {
-        // The deliberate mistake m28, which the tests must find: the NEW-VIEW's set of reproposals
-        // (O) may leave out prepared slots.
+        // Injected bug m28, which the tests must catch: accept a NEW-VIEW that omits prepared
+        // slots.
         let subset = proposals
             .iter()
             .all(|digest| *digest == null_batch_digest() || reproposals.proposals.contains(digest));

@@ -9,8 +9,8 @@ use quorate_types::{
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// How many requests per batch are shared out among the senders when several are active. Each
-/// sender may contribute at least [`MIN_SHARE_REQUESTS`].
+/// When several senders are active, they split this many places in a batch evenly. Each sender gets
+/// at least [`MIN_SHARE_REQUESTS`] places.
 const SHARED_BATCH_REQUESTS: usize = 512;
 const MIN_SHARE_REQUESTS: usize = 16;
 
@@ -18,8 +18,8 @@ const MIN_SHARE_REQUESTS: usize = 16;
 const RECENT_SENDER_TIME: Duration = Duration::from_secs(1);
 /// While several senders are active, the quota of each sender is divided by this number.
 const SHARED_QUOTA_DIVISOR: usize = 4;
-/// How many times this replica may excuse the primary for delaying one request, instead of
-/// suspecting it. The excuse is that the request's sender has many other requests waiting (V10).
+/// How many times this replica tolerates a delay of the same request before it suspects the
+/// primary. A delay is tolerated only if the request's sender has a large backlog (V10).
 const MAX_EXCUSES: u8 = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -32,7 +32,8 @@ struct Request {
     /// The slot whose accepted proposal contains the request.
     in_slot: Option<Seq>,
     forwarded: Monotonic,
-    /// How many times the primary has been excused for delaying this request.
+    /// How many times this replica has tolerated a delay of this request (see
+    /// `RequestPool::excuse`).
     excused: u8,
 }
 
@@ -73,8 +74,8 @@ impl RecentSenders {
     }
 }
 
-/// The requests that wait for execution. A batch takes the oldest request first and then serves the
-/// senders round-robin (N1).
+/// The requests that wait for execution. Each batch starts with the oldest request and is then
+/// filled from the senders in round-robin order (N1).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct RequestPool {
     /// The requests, numbered in the order of arrival. Other fields refer to a request by this
@@ -90,7 +91,7 @@ pub(crate) struct RequestPool {
     all_ready: BTreeSet<u64>,
     /// Senders that used up their share of the last batch, while most others sent less.
     greedy: BTreeSet<PublicKey>,
-    /// The order in which senders are served. It continues from batch to batch.
+    /// The round-robin queue of senders. Each batch resumes where the previous one stopped.
     round: VecDeque<PublicKey>,
     by_peer: BTreeMap<ReplicaId, usize>,
     by_expiry: BTreeSet<(LedgerTime, u64)>,
@@ -99,8 +100,8 @@ pub(crate) struct RequestPool {
 }
 
 impl RequestPool {
-    /// Adds a request, unless its sender, the peer or the pool is at its limit. `peer` is the
-    /// member that forwarded the request.
+    /// Adds `transaction`, unless the pool is full or a quota is used up. Quotas apply to the
+    /// sender and to `peer`, the member that forwarded the request.
     pub(crate) fn insert(
         &mut self,
         transaction: HashedTransaction,
@@ -141,11 +142,10 @@ impl RequestPool {
         }
     }
 
-    /// Whether to excuse the primary once more for letting the request `id` wait, because the
-    /// sender's own backlog causes the delay. The primary is excused if the sender has more than
-    /// [`MIN_SHARE_REQUESTS`] requests waiting, and the primary proposed one of the sender's
-    /// requests less than `within` ago. The number of excuses is limited, so that a faulty primary
-    /// cannot pass over this one request for ever.
+    /// Whether to tolerate the delay of request `id` once more, because its sender's own backlog
+    /// explains it. Two conditions must hold. The sender has more than [`MIN_SHARE_REQUESTS`]
+    /// requests waiting, and the primary served the sender less than `within` ago. Each request is
+    /// excused only a limited number of times, so that a faulty primary cannot skip it forever.
     pub(crate) fn excuse(&mut self, id: &TransactionId, now: Monotonic, within: Duration) -> bool {
         let Some(request) = self.by_id.get(id).and_then(|order| self.requests.get_mut(order)) else {
             return false;
@@ -239,8 +239,8 @@ impl RequestPool {
     }
 
     /// Gives the next turn to the sender of the oldest unproposed request. Backups suspect the
-    /// primary if this request waits too long (V10). If batches are small and views short,
-    /// round-robin alone could skip that request in view after view.
+    /// primary if this request waits too long (V10). With small batches and short-lived views,
+    /// plain round-robin might never reach that request.
     fn oldest_goes_first(&mut self) {
         let oldest = self.all_ready.first().map(|order| &self.requests[order]);
         if let Some(sender) = oldest.map(|request| request.transaction.signed().transaction.sender)
@@ -299,8 +299,8 @@ impl RequestPool {
                 skipped.push_back(sender);
                 continue;
             }
-            // `unready` removes the sender from the round if no other request of the sender is
-            // ready.
+            // `unready` removes the sender from `round` again if this was its last unproposed
+            // request.
             self.round.push_back(sender);
             self.requests.get_mut(&order).expect("an indexed request must be in the pool").in_slot =
                 Some(seq);
@@ -314,7 +314,7 @@ impl RequestPool {
             self.round.push_front(sender);
         }
         taken.retain(|_, taken| has_its_share(taken));
-        // If most senders use up their share, none of them counts as greedy.
+        // If most senders use up their share of the batch, none of them counts as greedy.
         let few = taken.len() * 2 < senders;
         self.greedy = if few { taken.into_keys().collect() } else { BTreeSet::new() };
         batch
@@ -356,12 +356,10 @@ impl RequestPool {
         }
     }
 
-    /// The senders of all requests.
     pub(crate) fn senders(&self) -> impl Iterator<Item = &PublicKey> {
         self.senders.keys()
     }
 
-    /// Removes all requests from `sender`.
     pub(crate) fn remove_sender(&mut self, sender: &PublicKey) {
         let nonce = |session, number| TransactionNonce {
             sender: *sender,
@@ -393,8 +391,8 @@ impl RequestPool {
     /// C2: returns up to `max_requests` unproposed requests that have not been forwarded since
     /// `until`, oldest first, and marks them as forwarded at `now`.
     ///
-    /// If these requests exceed `max_bytes`, those that were forwarded least recently go first. So
-    /// a few large requests cannot keep the others back.
+    /// If the requests exceed `max_bytes` in total, the least recently forwarded ones take
+    /// priority. A few large requests therefore cannot starve the others.
     pub(crate) fn forward_overdue(
         &mut self,
         until: Monotonic,
@@ -428,8 +426,8 @@ impl RequestPool {
         !self.all_ready.is_empty()
     }
 
-    /// The number of unproposed requests, not counting the requests of senders that used up their
-    /// share of the last batch.
+    /// How many requests are unproposed. Excludes senders that used up their share of the last
+    /// batch.
     pub(crate) fn count_within_share(&self) -> usize {
         let beyond_share = self.greedy.iter().filter_map(|sender| self.ready.get(sender)).map(BTreeSet::len);
         self.all_ready.len() - beyond_share.sum::<usize>()

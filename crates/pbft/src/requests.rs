@@ -34,8 +34,8 @@ impl<S: Signer> Replica<S> {
         verdict
     }
 
-    /// C2: forwards new requests at once: to the primary, or to all members while this replica
-    /// suspects the primary or is between two views.
+    /// C2: forwards new requests to the primary at once. If this replica suspects the primary or is
+    /// changing views, it broadcasts them instead.
     fn forward_at_once(&mut self, transactions: Vec<SignedTransaction>, out: &mut Outbox) {
         if !self.view.is_active() || self.doubts_primary() {
             for forward in self.forwards(transactions) {
@@ -48,8 +48,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Divides `transactions` among FORWARDs that are no larger than a batch. A peer would close the
-    /// connection if it got a larger message (M4).
+    /// Splits `transactions` into FORWARD messages, each at most the size of a batch. A peer would
+    /// close the connection if it received a larger message (M4).
     pub(crate) fn forwards(&self, transactions: Vec<SignedTransaction>) -> Vec<Message> {
         let mut groups: Vec<Vec<SignedTransaction>> = Vec::new();
         let mut room = 0;
@@ -67,8 +67,8 @@ impl<S: Signer> Replica<S> {
         groups.into_iter().map(Message::Forward).collect()
     }
 
-    /// C2: takes in requests that a peer forwards. If the peer is not the primary, this replica
-    /// forwards the requests at once, like those of its own clients.
+    /// C2: handles requests forwarded by peer `from`. Unless `from` is the primary, this replica
+    /// passes them on at once, as it does for its own clients.
     pub(crate) fn on_forward(
         &mut self,
         now: Now,
@@ -106,7 +106,8 @@ impl<S: Signer> Replica<S> {
     /// Broadcasts the unproposed requests that have not been forwarded since `until`.
     pub(crate) fn forward_older(&mut self, until: Monotonic, now: Now, out: &mut Outbox) {
         const MAX_FORWARDED: usize = 256;
-        // More than one batch of repetitions would delay the proposals of an overloaded ledger.
+        // Resend at most one batch's worth of bytes. Under overload, more would delay the
+        // proposals.
         let most = (MAX_FORWARDED, self.config.parameters.block_max_bytes as usize);
         let overdue = self.pool.forward_overdue(until, now.monotonic, most);
         for forward in self.forwards(overdue) {
@@ -114,8 +115,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// C2: removes the requests of an executed block, and all other requests with a transaction
-    /// number that the block used up.
+    /// C2: removes the requests of the executed block `seq` from the pool. Also removes any other
+    /// request whose nonce is in `consumed`.
     pub(crate) fn release_requests(
         &mut self,
         now: Now,
@@ -134,9 +135,9 @@ impl<S: Signer> Replica<S> {
         self.drop_expired(now);
     }
 
-    /// F15: removes expired requests. Expiry is checked against ledger time, and also against this
-    /// replica's clock minus twice the allowed skew. If such requests stayed in the pool, they
-    /// would keep the request timer running, although no primary can serve them.
+    /// F15: removes expired requests. The cutoff is the ledger time, or the local time minus twice
+    /// the allowed clock skew, whichever is later. No primary can serve an expired request, so the
+    /// request must not keep the request timer running.
     pub(crate) fn drop_expired(&mut self, now: Now) {
         let by_clock = LedgerTime(now.wall.0).minus_millis(2 * self.config.parameters.max_clock_skew_ms);
         self.pool.remove_expired(self.progress.ledger_time().max(by_clock));

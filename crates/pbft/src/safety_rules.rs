@@ -1,10 +1,10 @@
 //! The safety rules: the only place that signs this replica's votes.
 //!
 //! Every vote goes through [`SafetyRules::sign`], which panics rather than sign a vote that
-//! contradicts an earlier one. Such a vote would be a bug of this replica and never a peer's fault,
-//! because the callers check every number that comes from a peer before the number reaches this
-//! file. `sign` also records PREPARE, COMMIT and CHECKPOINT. For other kinds of vote, the caller
-//! writes the necessary records. Sending a vote is always up to the caller.
+//! contradicts an earlier one. Such a vote would be a bug in this replica. A peer cannot cause it,
+//! because callers validate every number from a peer before passing it to this module. `sign` also
+//! records PREPARE, COMMIT and CHECKPOINT. For other kinds of vote, the caller writes the necessary
+//! records. Sending a vote is always up to the caller.
 //!
 //! The node itself signs everything else: READ-MARKs and READYs (`node/src/api/members.rs`), and
 //! declarations (`node/src/api/rules.rs`).
@@ -21,12 +21,14 @@
 //! Why D7 is safe: a prepared certificate has the primary's PRE-PREPARE and PREPAREs of q−1
 //! backups. If two certificates of one view and slot named different digests, some correct member
 //! would have signed votes for both digests. No correct member signs both. Within one run it
-//! remembers its votes. Its log may lack a vote from an earlier run, but a reservation covering
-//! that vote was durable before the vote was sent. The reservation stops the member from voting
-//! again in that slot and view. A COMMIT still waits until the certificate and the batch are
-//! durable (table D). A VIEW-CHANGE therefore names everything that was committed, and a view
-//! change ignores PREPAREs outside of certificates (V2, V7). In views above the reservation's view,
-//! the replica may vote freely, because it enters them only with a durable VIEW-CHANGE or NEW-VIEW.
+//! remembers its votes. Its log may lack a vote from an earlier run, but it sent that vote only
+//! under a durable reservation. The reservation stops the member from voting again in that slot and
+//! view.
+//!
+//! A COMMIT still waits until the certificate and the batch are durable (table D). A VIEW-CHANGE
+//! therefore names everything that was committed. A view change ignores any PREPARE that is not
+//! part of a certificate (V2, V7). In views above the reservation's view, the replica may vote
+//! freely, because it enters them only with a durable VIEW-CHANGE or NEW-VIEW.
 
 use crate::outbox::Outbox;
 use quorate_crypto::Signer;
@@ -82,8 +84,8 @@ impl<S: Signer> SafetyRules<S> {
 
     /// D2: signs a statement. If this replica has signed the same statement before, returns the
     /// same bytes. Adds the record of a PREPARE, COMMIT or CHECKPOINT to `out`. The caller then
-    /// adds the effect that sends the vote. The caller records PRE-PREPARE, VIEW-CHANGE and
-    /// NEW-VIEW with their contents. ATTEST needs no record (table D).
+    /// adds the effect that sends the vote. For a PRE-PREPARE, VIEW-CHANGE or NEW-VIEW, the caller
+    /// must record the whole message. ATTEST needs no record (table D).
     ///
     /// # Panics
     /// If the statement violates a rule. That would be a bug in this replica.
@@ -106,7 +108,7 @@ impl<S: Signer> SafetyRules<S> {
     }
 
     /// D7: reserves the slots up to `up_to` in the present view. Once the reservation is durable,
-    /// PRE-PREPAREs and PREPAREs for these slots may leave before their own records are durable.
+    /// PRE-PREPAREs and PREPAREs for these slots may be sent before their own records are durable.
     pub(crate) fn reserve(&mut self, up_to: Seq, out: &mut Outbox) {
         let reservation = Reservation { epoch: self.epoch, view: self.view, up_to };
         if self.reservation() < Some(reservation) {
@@ -236,8 +238,8 @@ impl<S: Signer> SafetyRules<S> {
         }
     }
 
-    /// N10, V2: ends voting in all views below `view` for ever. Voting in `view` begins only when
-    /// the NEW-VIEW of `view` arrives.
+    /// N10, V2: permanently stops voting in all views below `view`. Voting in `view` begins only
+    /// when the NEW-VIEW of `view` arrives.
     pub(crate) fn leave_for(&mut self, view: View) {
         assert!(view > self.view, "a replica must not go to view {view} after view {}", self.view);
         self.view = view;
@@ -288,8 +290,8 @@ impl<S: Signer> SafetyRules<S> {
         self.votes.retain(|(seq, kind), _| *kind == StatementKind::Attest || *seq > settled);
     }
 
-    /// Forgets all votes and digests up to the local checkpoint, except ATTESTs from `attests_from`
-    /// on.
+    /// Forgets all votes and digests up to `local_checkpoint`, but keeps the ATTESTs at or above
+    /// `attests_from`.
     pub(crate) fn truncate(&mut self, local_checkpoint: Seq, attests_from: Seq) {
         self.forget_settled(local_checkpoint);
         self.votes.retain(|(seq, kind), _| *kind != StatementKind::Attest || *seq >= attests_from);

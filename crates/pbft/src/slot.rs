@@ -66,8 +66,8 @@ impl Slot {
         self.pre_prepares.iter().find(|proposed| proposed.view == view && proposed.digest == *digest)
     }
 
-    /// N5: the prepared certificate, if this replica has the PRE-PREPARE of `view`, its batch and
-    /// q−1 PREPAREs by backups. `strong` is q.
+    /// N5: builds a prepared certificate for `view`, if possible. That takes the PRE-PREPARE, its
+    /// batch and PREPAREs from q−1 backups. `strong` is the quorum size q.
     pub(crate) fn build_prepared_certificate(
         &self,
         (epoch, view, seq): (Epoch, View, Seq),
@@ -114,8 +114,8 @@ impl Slot {
         self.prepared.as_ref().map(|certificate| certificate.digest)
     }
 
-    /// V9: the digest of a batch that this replica lacks and needs: the committed one, one that the
-    /// primary of `view` proposed, or one for which a quorum has voted.
+    /// V9: the digest of a batch that this replica must fetch. A batch is needed if it is
+    /// committed, was proposed in `view`, or has a quorum of votes.
     pub(crate) fn missing_batch(&self, view: View, strong: usize) -> Option<Digest> {
         let lacking = |digest: Digest| (!self.holds_batch(&digest)).then_some(digest);
         let certified = self.commit_certificate.as_ref().map(|certificate| certificate.digest);

@@ -1,5 +1,5 @@
-//! What a replica reports about itself to the prefilter of its host, to `quorate status` and to
-//! metrics.
+//! The status that a replica reports about itself. It is used by the host's message prefilter, by
+//! `quorate status` and by the metrics.
 
 use quorate_types::{Epoch, ReplicaId, Seq, Suspicion, View};
 
@@ -16,7 +16,7 @@ pub struct ReplicaStatus {
     pub stable_checkpoint: Seq,
     /// The highest checkpoint whose state this replica can restore from its disk.
     pub local_checkpoint: Seq,
-    /// The highest slot with a proposal, or else the last executed one.
+    /// The highest slot that has a proposal or has been executed.
     pub proposed: Seq,
     /// The highest slot with a prepared certificate, or else the last executed one.
     pub prepared: Seq,
@@ -29,7 +29,7 @@ pub struct ReplicaStatus {
     pub certified: Seq,
     /// The lowest uncertified block for which replicas computed different results.
     pub two_results: Option<Seq>,
-    /// The requests that wait at this replica for execution (C2).
+    /// How many requests are waiting for execution at this replica (C2).
     pub pool_requests: usize,
     pub pool_bytes: usize,
     /// Whether requests wait for execution at this replica, or a proposal waits for its commit.
@@ -47,8 +47,8 @@ pub struct ReplicaStatus {
     pub needs_state: bool,
     /// The host is installing a fetched state (T3).
     pub installing: bool,
-    /// Whether this replica may answer linearizable reads with its executed height (X1). The
-    /// replica must first execute every slot for which its log held a certificate at the start (N9,
+    /// Whether this replica may report its executed height for linearizable reads (X1). After
+    /// startup, the replica must first execute every slot that had a certificate in its log (N9,
     /// F2).
     pub may_serve_read_index: bool,
 }
@@ -65,7 +65,7 @@ pub enum Phase {
     /// Follows the ledger without voting: its log has lost votes (L1), or the members have not
     /// admitted its data directory to this epoch (L2).
     Learner,
-    /// Has stopped voting for ever: a certificate contradicts its state or a committed slot (K4,
-    /// N9), or no higher view is left.
+    /// Has permanently stopped voting. Either a certificate contradicts its state or a committed
+    /// slot (K4, N9), or the view number has reached its maximum.
     Halted,
 }

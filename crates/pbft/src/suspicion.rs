@@ -29,8 +29,8 @@ impl<S: Signer> Replica<S> {
         out.broadcast(Message::Notice(Notice::Status(self.own_status())));
     }
 
-    /// Whether this replica suspects the view for a reason that blames the primary. Suspecting the
-    /// view because too few members can vote in it does not count (D7, V13).
+    /// Whether this replica suspects the primary itself. Returns false if the replica suspects the
+    /// view only because too few members can vote (D7, V13).
     pub(crate) fn doubts_primary(&self) -> bool {
         self.view.suspicion().is_some_and(Suspicion::is_of_primary)
     }
@@ -71,8 +71,8 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// V10: the request timer has expired. The expiry counts only if the view and the oldest work
-    /// are still those for which the timer was set.
+    /// V10: handles an expiry of the request timer. Ignores the expiry if the view or the oldest
+    /// pending work has changed since the timer was set.
     pub(crate) fn on_request_timeout(&mut self, now: Now, out: &mut Outbox) -> Verdict {
         let bound = self.timed_work().map(|work| RequestTimer { view: self.view.number(), work });
         // Clear the work that the timer was tracking, so that `update_request_timer` restarts the
@@ -107,9 +107,9 @@ impl<S: Signer> Replica<S> {
             return;
         }
         match wanted {
-            // A missing checkpoint is no fault of the primary. But a NEW-VIEW supplies whatever the
-            // members still need in order to execute the window and sign its checkpoint. So the
-            // view must end if the checkpoint takes too long.
+            // A missing checkpoint is not the primary's fault. But a NEW-VIEW supplies whatever the
+            // members still need in order to execute the window's slots and sign the checkpoint. So
+            // the view must end if the checkpoint takes too long.
             Some(RequestTimer { work: TimedWork::Window(_), .. }) => {
                 let longest = self.config.parameters.view_timeout_max();
                 self.timers.set(Timer::Request, now.monotonic.plus(longest));
@@ -141,13 +141,13 @@ impl<S: Signer> Replica<S> {
         self.view.is_active() && !self.catching_up && !self.halted
     }
 
-    /// V10: whether the primary is the only possible reason why requests wait.
+    /// V10: whether a delay of requests could only be the primary's fault.
     pub(crate) fn may_time_primary(&self) -> bool {
         self.follows_primary() && !self.window_waits() && !self.execution_is_full()
     }
 
-    /// V10: whether the only thing holding up this replica's pending requests is the checkpoint
-    /// that must move the window.
+    /// V10: whether pending requests are blocked only because the window is full until the next
+    /// checkpoint.
     fn waits_for_checkpoint(&self) -> bool {
         let executed_all = self.progress.executed() == self.progress.committed();
         self.follows_primary() && executed_all && self.window_waits() && self.pool.len() > 0

@@ -1,6 +1,6 @@
 //! A cluster of bare replicas for tests. Messages wait in a queue until a test delivers or drops
-//! them. [`release`] makes records durable. Execution only hashes each batch into a chain of
-//! headers.
+//! them. [`release`] makes records durable. Executing a batch only appends a header to a hash
+//! chain.
 
 use crate::{
     Config, Effect, Execution, Input, Log, Outbox, Recovered, Replica, Report, Tuning, Verdict, release,
@@ -101,7 +101,7 @@ pub(crate) struct Node {
     /// Whether this member computes different results from the other members, as a member with
     /// another version of an application might.
     otherwise: bool,
-    /// Whether the member may vote with its store in this epoch (L2).
+    /// Whether the member's data directory is admitted for voting in this epoch (L2).
     pub(crate) may_vote: bool,
     /// Whether the member has no state, not even the one that opened the epoch.
     pub(crate) blank: bool,
@@ -134,7 +134,7 @@ pub(crate) struct Cluster {
     cache: Cache,
 }
 
-/// The last block of the epoch, if the state after block `seq` names it.
+/// The epoch's last block, if it is already known once block `seq` has been executed.
 fn closes(change: Option<(Seq, Seq)>, seq: Seq) -> Option<Seq> {
     change.filter(|(change, _)| *change <= seq).map(|(_, last)| last)
 }
@@ -278,8 +278,8 @@ impl Cluster {
                 self.nodes[usize::from(member)].certificates.insert(certificate.height, certificate);
             }
             Effect::SupplyBlocks { to, from } => self.supply(member, to, from),
-            // The replicas of this test cluster store no state. Tests only see which states they
-            // would store.
+            // This test cluster stores no states. It only records the requested heights, for tests
+            // to inspect.
             Effect::StoreState { seq, .. } => self.nodes[usize::from(member)].stored.push(seq),
             Effect::SupplyState { .. } | Effect::InstallState { .. } => {}
             Effect::Report(report) => self.nodes[usize::from(member)].reports.push(report),
@@ -376,7 +376,6 @@ impl Cluster {
         self.input(to, Input::Message { from: id(from), message })
     }
 
-    /// Delivers the message at `index` in the queue.
     pub(crate) fn deliver_at(&mut self, index: usize) {
         if let Some((from, to, message)) = self.queue.remove(index) {
             let _ = self.hand(from.get(), to.get(), message);

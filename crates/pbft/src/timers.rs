@@ -6,9 +6,9 @@ use quorate_types::Monotonic;
 /// The timers. Each variant says what its expiry means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Timer {
-    /// The oldest work has waited too long (V10). The work is an unexecuted request, a block that
-    /// the state requires by the current time (a due obligation, K6), or the checkpoint that must
-    /// move a full window.
+    /// The oldest pending work has waited too long (V10). That work can be an unexecuted request,
+    /// or a block that is due at a set ledger time (K6). If the window is full, it is the next
+    /// checkpoint.
     Request,
     /// No NEW-VIEW came in time (V6).
     NewView,
@@ -26,7 +26,8 @@ pub(crate) enum Timer {
     Gather,
     /// The primary did not propose waiting requests in time (V12).
     Order,
-    /// A peer has a new budget for its deferred requests for a state (T2).
+    /// A peer's byte budget has been refilled, so its deferred state-transfer requests can be
+    /// served (T2).
     Supply,
 }
 

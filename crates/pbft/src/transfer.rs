@@ -19,8 +19,8 @@ pub struct Installed {
     pub seq: Seq,
     pub header_hash: Digest,
     pub time: LedgerTime,
-    /// The ledger time at which the state needs another block, if any (K6). Also the last slot of
-    /// the epoch, if a change of members has determined that slot (G1).
+    /// When the state needs its next block, if ever (K6). Also names the epoch's last slot once a
+    /// membership change has fixed it (G1).
     pub pending_work: PendingWork,
     /// The verified certificate for `header_hash`.
     pub certificate: BlockCertificate,
@@ -49,8 +49,8 @@ impl<S: Signer> Replica<S> {
             return Verdict::Ignored(Ignored::TooFarAhead);
         }
         self.installing = Some(seq);
-        // The host performs this effect after the stable checkpoint is durable in the log (D1) and
-        // all slots that went to execution earlier are executed.
+        // Before performing this effect, the host waits until the stable checkpoint is durable in
+        // the log (D1). It also finishes executing all previously queued slots.
         out.push(Effect::InstallState { seq });
         Verdict::Accepted
     }

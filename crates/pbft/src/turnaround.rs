@@ -3,8 +3,8 @@
 //! The request timer alone would let a primary delay every request until just before the timer
 //! expires. So this file sets a shorter limit: a multiple of the measured time from proposal to
 //! commit. Faulty members can inflate the measurements of at most f correct members, for two
-//! reasons. The correct members form a quorum on their own, and f + 1 members relay each proposal
-//! to any member that lacks the proposal. Prime (Amir et al., DSN'08) and Aardvark (Clement et al.,
+//! reasons. First, the correct members form a quorum on their own. Second, f + 1 members relay each
+//! proposal to any member that lacks it. Prime (Amir et al., DSN'08) and Aardvark (Clement et al.,
 //! NSDI'09) limit a primary in a similar way.
 
 use crate::outbox::Outbox;
@@ -19,24 +19,24 @@ use quorate_types::{Monotonic, Now, Seq, Suspicion, TransactionId, View};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// The limit is 8 times the smoothed commit time or 4 times the worst recent one, whichever is
-/// longer.
+/// The primary's time limit is 8 times the smoothed commit latency or 4 times the worst recent
+/// latency, whichever is longer.
 const SMOOTHED_FACTOR: u32 = 8;
 const WORST_FACTOR: u32 = 4;
-/// A proposal with at least this many transactions shows that many requests wait for the primary.
-/// Each such proposal raises the limit's multiplier by one.
+/// A proposal with at least this many transactions indicates that the primary has a backlog. Each
+/// such proposal adds one to the multiplier of the primary's time limit.
 const BUSY_BATCH_TRANSACTIONS: usize = 32;
 /// The maximum number of busy proposals that count towards extending the limit. A busy proposal has
 /// at least [`BUSY_BATCH_TRANSACTIONS`] transactions.
 const MAX_BUSY_BATCHES: usize = 64;
-/// How many commits are measured before the limit applies. The number is small, so that the limit
-/// soon applies to a primary that is slow from the start.
+/// How many commits are measured before the primary's time limit applies. The number is small, so
+/// that the limit soon applies to a primary that is slow from the start.
 const MIN_SAMPLES: u32 = 2;
 /// The largest value of [`Turnaround::multiplier`].
 const MAX_MULTIPLIER: u32 = 64;
 
-/// The measured commit times, and the work that the order timer waits for. The order timer expires
-/// when the primary takes too long to propose that work.
+/// The measured commit latencies and the state of the order timer. The order timer expires when the
+/// primary takes too long to propose pending work.
 #[derive(Clone, Debug)]
 pub(crate) struct Turnaround {
     /// The accepted proposal whose commit latency is being measured.
@@ -48,12 +48,12 @@ pub(crate) struct Turnaround {
     /// The times at which the most recent busy proposals were accepted (see
     /// `BUSY_BATCH_TRANSACTIONS`).
     busy: VecDeque<Monotonic>,
-    /// The base factor for the limit. The proposals in `busy` add to this factor. The factor
-    /// doubles after each view that ended because of a slow primary. Without the doubling, a load
-    /// that slows down all replicas could end one view after the other.
+    /// The base multiplier of the primary's time limit. The proposals in `busy` add to it. It
+    /// doubles whenever a view ends because the primary was slow. Without the doubling, heavy load
+    /// on all replicas could cause one view change after another.
     multiplier: u32,
-    /// The start of the current period in which the primary could have proposed pending work but
-    /// has not.
+    /// When the wait for the primary began. `None` while the primary has nothing that it could
+    /// propose.
     open_since: Option<Monotonic>,
     /// The view and the work that the order timer tracks, and when the wait began. An expiry is
     /// stale if the view or the work has changed.
@@ -106,13 +106,14 @@ impl Turnaround {
         (self.samples >= MIN_SAMPLES && measured < timeout).then_some(measured)
     }
 
-    /// Doubles the limit. Called when this replica leaves a view whose primary it found too slow.
+    /// Doubles the primary's time limit. Called when this replica leaves a view while suspecting
+    /// the primary of being slow.
     pub(crate) fn double_limit(&mut self) {
         self.multiplier = (self.multiplier * 2).min(MAX_MULTIPLIER);
     }
 
-    /// Halves the limit. Called when the primary has served many requests without being suspected
-    /// (V6).
+    /// Halves the primary's time limit. Called when the primary has served many requests without
+    /// being suspected (V6).
     pub(crate) fn halve_limit(&mut self) {
         self.multiplier = (self.multiplier / 2).max(1);
     }
@@ -154,8 +155,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// V12: sets the order timer for the oldest request that the primary could have proposed and
-    /// has not, or for a slot that the primary has skipped.
+    /// V12: sets the order timer. It tracks either a slot that the primary has skipped, or the
+    /// oldest request that the primary could already have proposed.
     pub(crate) fn update_order_timer(&mut self, now: Now, out: &mut Outbox) {
         self.note_timed_commit(now);
         let unordered = if self.may_expect_proposals() { self.unordered() } else { None };
@@ -229,8 +230,8 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// Whether `what` is a request that waits because its sender has many other requests, and not
-    /// because the primary is slow.
+    /// Whether `what` is a request that is delayed by its sender's own backlog rather than by a
+    /// slow primary.
     fn excuses(&mut self, what: Unordered, since: Monotonic, now: Now) -> bool {
         match what {
             Unordered::Request(id) => self.pool.excuse(&id, now.monotonic, now.monotonic.since(since)),

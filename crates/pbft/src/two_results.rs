@@ -35,9 +35,9 @@ fn sides(tally: &Tally, weak: usize) -> Option<Vec<Vec<ReplicaId>>> {
 }
 
 impl<S: Signer> Replica<S> {
-    /// The lowest uncertified block with two results. Later blocks build on this one and differ
-    /// too. `None` if this replica has halted, because the report of the halt already names the
-    /// cause.
+    /// The lowest uncertified block with conflicting results. Later blocks build on it, so their
+    /// results conflict too. Returns `None` if this replica has halted, since it has already
+    /// reported the cause.
     pub(crate) fn two_results(&self) -> Option<TwoResults> {
         let seq = self.two_results_at()?;
         let sides = sides(self.attestations.tallies.get(&seq)?, self.quorums().weak())?;
@@ -67,8 +67,8 @@ impl<S: Signer> Replica<S> {
         out.report(Report::TwoResults(TwoResults { seq, sides }));
     }
 
-    /// Called after a new certificate. If the certificate settles the result of the reported block,
-    /// looks for a later block with two results.
+    /// Called when a new certificate arrives. If the certificate resolves the reported conflict,
+    /// looks for a later block with conflicting results.
     pub(crate) fn compare_later_results(&mut self, out: &mut Outbox) {
         if self.attestations.two_results.is_none() || self.two_results_at().is_some() {
             return;

@@ -24,8 +24,8 @@ pub enum Ignored {
     Duplicate,
     /// The rules do not allow this sender to send this message.
     WrongSender,
-    /// The message breaks a rule that every correct replica follows, but the message cannot prove
-    /// the fault to other members.
+    /// The message breaks a protocol rule, but cannot serve as proof of the fault for other
+    /// members.
     Invalid,
     /// The time of the proposal is too far ahead of this replica's clock (N2).
     Clock,
@@ -35,7 +35,7 @@ pub enum Ignored {
     Unasked,
     /// The peer is in a later epoch (G2).
     OtherEpoch,
-    /// The peer has used up its budget for answers (R1).
+    /// The peer has used up its byte budget for FETCH responses (R1).
     OverBudget,
     /// The replica cannot accept a fetched state, because it has halted or is already installing
     /// one (T3).
@@ -45,7 +45,7 @@ pub enum Ignored {
 /// Proof that a member is faulty.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Evidence {
-    /// Two statements of one member that contradict each other: equivocation.
+    /// Equivocation: one member signed two contradictory statements.
     Contradiction(Box<(SignedStatement, SignedStatement)>),
     /// A signed NEW-VIEW or VIEW-CHANGE whose content breaks the rules.
     InvalidViewStatement(SignedStatement),

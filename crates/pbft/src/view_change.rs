@@ -45,8 +45,8 @@ impl<S: Signer> Replica<S> {
         (self.suspecting() >= blocking).then_some((next, ViewChangeReason::Suspicion))
     }
 
-    /// V5: the highest view that at least `blocking` other members have reached or passed with
-    /// their latest VIEW-CHANGEs. `None` unless that view is above this replica's view.
+    /// V5: the highest view v such that at least `blocking` other members have sent a VIEW-CHANGE
+    /// for v or above. Returns `None` unless v is above this replica's view.
     fn joined_view(&self, blocking: usize) -> Option<View> {
         let mut views: Vec<View> = self
             .view
@@ -199,7 +199,7 @@ impl<S: Signer> Replica<S> {
         bitmap(latest.filter(|(_, held)| held.view() >= self.view.number()).map(|(sender, _)| *sender))
     }
 
-    /// V6: no NEW-VIEW came in time. Doubles the timeout, up to its maximum, and leaves for the
+    /// V6: no NEW-VIEW came in time. Doubles the timeout, up to its maximum, and moves on to the
     /// next view.
     pub(crate) fn on_new_view_timeout(&mut self, now: Now, out: &mut Outbox) {
         if self.view.is_active() || !self.can_vote() {
@@ -211,12 +211,12 @@ impl<S: Signer> Replica<S> {
 
     /// V6: doubles the timeout if it was too short for the view that this replica is leaving. The
     /// timeout was too short if the NEW-VIEW came in time, but nothing new was executed before the
-    /// request timer expired. If the timeout stayed too short, slow members could leave one view
-    /// after the other for ever.
+    /// request timer expired. If the timeout stayed too short, slow members could keep changing
+    /// views forever.
     ///
     /// The request timer also expires if a faulty primary opens its view and then orders nothing.
-    /// So the timeout doubles only if the request timer expired in an earlier view too, and nothing
-    /// new was executed since then.
+    /// So one expiry is not enough to double the timeout. The timer must also have expired in an
+    /// earlier view, with nothing new executed since.
     fn judge_timeout(&mut self) {
         let Some(reproposed) = self.end_of_reproposals().filter(|_| self.view.is_active()) else { return };
         let timed_out = matches!(self.view.suspicion(), Some(Suspicion::RequestTimeout | Suspicion::BadTime));
@@ -227,9 +227,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// The last slot that the NEW-VIEW of this view proposes again. If the NEW-VIEW proposes no
-    /// slot again, returns the slot of the NEW-VIEW's checkpoint. `None` if this replica has no
-    /// NEW-VIEW of this view.
+    /// The last slot that the current view's NEW-VIEW re-proposes. If it re-proposes nothing,
+    /// returns the height of its checkpoint. Returns `None` if this replica lacks the NEW-VIEW.
     fn end_of_reproposals(&self) -> Option<Seq> {
         match &self.view.new_view()?.statement.statement {
             Statement::NewView { view, min, proposals, .. } if *view == self.view.number() => {

@@ -88,7 +88,7 @@ impl ViewState {
         &self.view_changes
     }
 
-    /// This replica's latest VIEW-CHANGE, which it sends again with the same bytes (V2).
+    /// This replica's latest VIEW-CHANGE, kept so that it can be resent unchanged (V2).
     pub(crate) fn own_view_change(&self) -> Option<&Arc<ViewChange>> {
         self.own_view_change.as_ref()
     }
@@ -98,8 +98,7 @@ impl ViewState {
         self.new_view.as_ref()
     }
 
-    /// A NEW-VIEW that waits because this replica lacks some of the VIEW-CHANGEs that it names
-    /// (V8).
+    /// A NEW-VIEW that cannot be checked yet, because some of its VIEW-CHANGEs are missing (V8).
     pub(crate) fn pending_new_view(&self) -> Option<&Arc<NewView>> {
         self.pending_new_view.as_ref()
     }
@@ -132,7 +131,6 @@ impl ViewState {
         self.view_changes.insert(view_change.statement.signer, view_change);
     }
 
-    /// V2: keeps this replica's own VIEW-CHANGE.
     pub(crate) fn keep_own_view_change(&mut self, view_change: Arc<ViewChange>) {
         self.keep_view_change(view_change.clone());
         self.own_view_change = Some(view_change);
@@ -154,7 +152,7 @@ impl ViewState {
         self.missing_batches.insert(seq, digest) != Some(digest)
     }
 
-    /// V7: notes that a missing batch has come.
+    /// V7: records that the missing batch for slot `seq` has arrived.
     pub(crate) fn found_batch(&mut self, seq: Seq) {
         self.missing_batches.remove(&seq);
     }
@@ -169,7 +167,7 @@ impl ViewState {
         self.missing_batches.retain(|seq, _| *seq > checkpoint);
     }
 
-    /// V1: suspects the view. The count of executions without suspicion (V6) starts again at zero.
+    /// V1: suspects the view, and resets the streak that `extend_streak` counts (V6).
     pub(crate) fn suspect(&mut self, suspicion: Suspicion) {
         self.suspicion = Some(suspicion);
         self.progress_streak = 0;
@@ -180,15 +178,15 @@ impl ViewState {
         self.suspicion = None;
     }
 
-    /// V6: the oldest request was executed while this replica suspected the primary. The count of
-    /// executions without suspicion starts again at zero.
+    /// V6: resets the streak that `extend_streak` counts. Called when the oldest request is
+    /// executed while this replica suspects the primary.
     pub(crate) fn break_streak(&mut self) {
         self.progress_streak = 0;
     }
 
-    /// V6: the oldest request was executed without suspicion. After `needed` such executions in a
-    /// row, halves the timeout, down to `least`. Returns whether this execution completes such a
-    /// streak.
+    /// V6: called when the oldest request is executed and this replica does not suspect the
+    /// primary. After `needed` such calls in a row, halves the timeout and returns true. The
+    /// timeout never drops below `least`.
     pub(crate) fn extend_streak(&mut self, needed: u64, least: Duration) -> bool {
         self.progress_streak += 1;
         let complete = self.progress_streak >= needed;
@@ -199,9 +197,9 @@ impl ViewState {
         complete
     }
 
-    /// V6: notes how a view ended, when this replica leaves it. `timed_out` says whether the
-    /// request timer expired, and `idle` whether the view ordered nothing new. Returns whether the
-    /// request timer expired in an earlier view and no view has ordered anything new since then.
+    /// V6: records how the current view ended. `timed_out` says whether the request timer expired.
+    /// `idle` says whether the view ordered nothing new. Returns whether the request timer expired
+    /// in an earlier view and no view has ordered anything new since then.
     pub(crate) fn note_end(&mut self, timed_out: bool, idle: bool) -> bool {
         let before = self.timed_out && idle;
         self.timed_out = timed_out || before;
@@ -249,7 +247,7 @@ impl ViewState {
         self.new_view = Some(new_view);
     }
 
-    /// The mistake m52: a NEW-VIEW resets the timeout.
+    /// Injected bug m52: a NEW-VIEW resets the timeout.
     #[cfg(feature = "mutants")]
     pub(crate) fn reset_timeout(&mut self, timeout: Duration) {
         self.timeout = timeout;

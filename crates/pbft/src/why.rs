@@ -35,7 +35,7 @@ pub struct Waits {
     /// The members that suspect this view, and why. The list includes this replica if it suspects
     /// the view.
     pub suspicions: Vec<(ReplicaId, Suspicion)>,
-    /// The running timers that can end a wait, each with the time until it expires.
+    /// The running timers that can end a wait, and the time left on each.
     pub timers: Vec<(WaitTimer, Duration)>,
 }
 
@@ -48,7 +48,7 @@ pub struct SlotWait {
     pub by: Vec<ReplicaId>,
 }
 
-/// What a slot waits for, in the order of the protocol.
+/// The step that a slot is waiting for. The variants are listed in protocol order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum SlotStep {
     /// The PRE-PREPARE of the primary.
@@ -83,7 +83,7 @@ pub enum WaitTimer {
     Request,
     /// The replica suspects the primary of being slow (V12).
     Order,
-    /// The replica leaves for the next view (V6).
+    /// The replica moves on to the next view (V6).
     NewView,
     /// The replica asks another peer for blocks (T1).
     Fetch,

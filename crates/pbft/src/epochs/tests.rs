@@ -75,9 +75,9 @@ fn g2_slots_committed_before_the_change_was_known_are_void() {
         assert!(highest_decided(&cluster, member) <= LAST.get(), "void slots are not committed");
         assert_eq!(cluster.nodes[usize::from(member)].closed, [LAST]);
     }
-    // V2: VIEW-CHANGEs still name the prepared batches above the last slot of the epoch. If those
-    // batches were omitted, members that do not know yet which slot is the last could see two
-    // batches committed in one slot.
+    // V2: VIEW-CHANGEs still name the prepared batches above the last slot of the epoch. Some
+    // members may not know yet where the epoch ends. If the batches were omitted, those members
+    // could see two batches committed in one slot.
     let prepared = |cluster: &Cluster| {
         let replica = cluster.nodes[2].replica.as_ref().expect("the replica runs");
         replica.slots.range(LAST.next()..).filter(|(_, slot)| slot.prepared.is_some()).count()
@@ -154,8 +154,8 @@ fn g2_an_epoch_begins_after_the_last_block_of_the_one_before() {
     }
     let epochs: Vec<Epoch> = cluster.sent.iter().map(|signed| signed.epoch).collect();
     assert!(epochs.iter().all(|epoch| *epoch == Epoch::new(1)));
-    // The primary crashes before this epoch has a stable checkpoint. VIEW-CHANGEs then begin at the
-    // last block of the previous epoch.
+    // The primary crashes before this epoch has a stable checkpoint. VIEW-CHANGEs then use the
+    // previous epoch's last block as their checkpoint.
     cluster.crash(1);
     cluster.request(2, transaction(2, 0));
     let moved = cluster.run_until(Duration::from_secs(20), |cluster| cluster.executed(0) == LAST.get() + 7);
@@ -304,7 +304,7 @@ fn t3_the_state_that_opens_an_epoch_needs_no_certificate_of_it() {
         cluster.nodes[3].closed.is_empty(),
         "this slot ended the previous epoch, and the present epoch goes on"
     );
-    // K4: the fetched state does not belong to the last block of the previous epoch, so the replica
+    // K4: the fetched state does not match the last block of the previous epoch, so the replica
     // halts.
     cluster.nodes[3].log.durable = vec![anchor(BaseProof::Genesis)];
     cluster.start(3);

@@ -71,8 +71,8 @@ fn a_power_cut_at_all_members_loses_nothing() {
         cluster.crash(member);
     }
     for member in 0..4 {
-        // A host writes blocks after the log, so a power cut can lose the last blocks. The log
-        // still has their batches.
+        // A host writes the log first and the blocks later, so a power cut can lose the last
+        // blocks. The log still has their batches.
         cluster.nodes[usize::from(member)].blocks.truncate(4);
         cluster.nodes[usize::from(member)].certificates.clear();
         cluster.start(member);
@@ -86,8 +86,8 @@ fn a_power_cut_at_all_members_loses_nothing() {
 
 /// Two members have prepared and committed a request. The third has received nothing about it, and
 /// the primary is gone for good. A client that got its answer before the power cut does not submit
-/// the request again, and may send other requests that depend on the first one. So the request must
-/// still be executed.
+/// the request again. It may even send further requests that depend on it. So the original request
+/// must still be executed.
 #[test]
 fn v10_requests_prepared_before_a_power_cut_are_executed() {
     let mut cluster = Cluster::new(4);
@@ -303,8 +303,8 @@ fn v8_a_new_view_of_a_distant_view_does_not_displace_the_pending_one() {
 
 /// Member 3 holds a proposal from view 0 and is cut off during the view change. In view 1, the
 /// others commit the null batch in the same slot. Member 3 learns of the commit through the commit
-/// certificate. No member is faulty. Returns the commit certificate, and late PREPAREs of two
-/// members for the proposal of view 0.
+/// certificate. No member is faulty. Returns the commit certificate and two delayed PREPAREs for
+/// the view 0 proposal.
 fn decided_without_member_3(cluster: &mut Cluster) -> (Message, [Message; 2]) {
     cluster.request(0, transaction(1, 0));
     let to_3 = |_, to, message: &Message| to == id(3) && matches!(message, Message::Proposal(_));

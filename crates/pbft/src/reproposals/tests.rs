@@ -59,7 +59,7 @@ fn change(sender: u16, height: u64, prepared: Vec<PreparedCertificate>) -> Arc<V
 }
 
 /// Computes the NEW-VIEW for the VIEW-CHANGEs in `named`, and applies `alter` to it. Returns
-/// whether the NEW-VIEW is accepted from `signer`.
+/// whether the result passes verification with `signer` as its sender.
 fn taken(signer: u16, named: &[Arc<ViewChange>], alter: impl FnOnce(&mut Statement)) -> bool {
     let reproposals = compute_reproposals(named);
     let mut statement = Statement::NewView {

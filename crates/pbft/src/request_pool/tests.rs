@@ -55,8 +55,8 @@ fn n1_batches_are_cut_round_robin_and_oldest_first() {
 #[test]
 fn v10_round_robin_never_passes_over_the_oldest_request() {
     let mut pool = pool(&[(1, 0), (2, 0), (3, 0)]);
-    // In each view the oldest request gets a slot, and its sender goes to the end of the round.
-    // Then a view change takes the slot away again.
+    // In each view the oldest request gets a slot, and its sender goes to the back of the
+    // round-robin queue. Then a view change takes the slot away again.
     for view in 0..3 {
         assert_eq!(names(&pool.cut_batch(Seq::new(1), 1, usize::MAX)), [(1, 0)], "view {view}");
         pool.unassign_all();
@@ -158,8 +158,8 @@ fn c2_waiting_requests_are_forwarded_again_when_due() {
     assert_eq!(pool.forward_overdue(later, later, (9, usize::MAX)).len(), 2);
 }
 
-/// V10, V12: a primary that lets a request wait is excused while it proposes other requests of the
-/// same sender, but not for ever.
+/// V10, V12: a backup tolerates a delayed request while the primary proposes other requests from
+/// the same sender, but not indefinitely.
 #[test]
 fn v10_the_primary_is_excused_for_a_sender_beyond_its_share() {
     let mut pool = pool(&[(1, 0), (2, 0)]);
@@ -197,8 +197,8 @@ fn c5_one_sender_does_not_make_batches_as_heavy_as_it_likes() {
     assert_eq!(pool.count_within_share(), 0);
 }
 
-/// C5: a client that sends very many requests gets only its share of a batch. While no other client
-/// sends, this client gets the whole batch.
+/// C5: a client that sends very many requests gets only its share of a batch. If no other client is
+/// active, it gets the whole batch.
 #[test]
 fn c5_one_sender_does_not_make_batches_as_large_as_it_likes() {
     let mut pool = RequestPool::default();

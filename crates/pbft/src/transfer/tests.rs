@@ -12,7 +12,7 @@ fn behind(blocks: u64) -> Cluster {
         cluster.request(1, transaction(1, number));
         cluster.deliver_if(|_, to, _| to != id(3));
     }
-    // Waits until STATUS and all repairs, except blocks, have arrived.
+    // Deliver the STATUS messages and everything that peers resend, except blocks.
     for _ in 0..30 {
         cluster.advance(Duration::from_millis(100));
         deliver_but_blocks(&mut cluster);
@@ -113,9 +113,9 @@ fn t3_a_state_at_the_stable_checkpoint_is_installed() {
     cluster.assert_safe();
 }
 
-/// The stable checkpoint moves on while a state is fetched. The installed state must become the
-/// local checkpoint nevertheless. If it did not, the replica could discard nothing above its old
-/// state until it next reached a block with its own certificate.
+/// The stable checkpoint advances while a state is being fetched. The installed state must become
+/// the local checkpoint nevertheless. If it did not, the replica could discard nothing above its
+/// old state until it next reached a block with its own certificate.
 #[test]
 fn t3_a_state_below_the_stable_checkpoint_becomes_the_local_one() {
     let mut cluster = behind(12);
@@ -142,8 +142,7 @@ fn t3_an_unrequested_state_is_not_installed() {
     assert_eq!(cluster.executed(3), 0);
 }
 
-/// No slot goes to execution while a state is being installed, since the slot would change the old
-/// state.
+/// No slot is executed while a state is being installed, since the slot would change the old state.
 #[test]
 fn t3_blocks_wait_for_the_state_that_is_being_installed() {
     let mut cluster = behind(12);
@@ -181,7 +180,7 @@ fn t4_an_installed_state_empties_the_request_pool() {
 }
 
 /// Nobody has the blocks that member 3 lacks, so it must wait for a state. Meanwhile it votes for
-/// new slots. Neither its own votes nor the ATTESTs of other members may pile up.
+/// new slots. Its own votes and the other members' ATTESTs must not pile up in memory.
 #[test]
 fn k3_a_long_wait_for_a_state_keeps_no_old_votes() {
     let mut cluster = Cluster::new(4);

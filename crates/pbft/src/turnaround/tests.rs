@@ -54,8 +54,8 @@ fn v12_the_limit_follows_the_measured_commit_times() {
     );
 }
 
-/// Four members that have measured enough commits. Commits take no time in these tests, so the
-/// limit is `ORDER_LEAST`.
+/// Four members that have measured enough commits to enforce the primary's time limit. Commits take
+/// no time in these tests, so the limit is `ORDER_LEAST`.
 fn experienced() -> Cluster {
     let mut cluster = Cluster::new(4);
     for number in 0..10 {
@@ -113,7 +113,7 @@ fn v12_a_request_that_one_member_holds_is_forwarded_to_all() {
 fn v12_a_proposal_withdraws_the_suspicion() {
     let mut cluster = experienced();
     cluster.request(3, transaction(2, 0));
-    // The FORWARD arrives at the primary. The proposal that it causes is held back.
+    // The primary receives the FORWARD, but the test holds back the resulting proposal.
     cluster.deliver_if(|_, to, _| to == id(0));
     let late = cluster.queue.clone();
     cluster.queue.clear();

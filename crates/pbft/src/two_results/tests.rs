@@ -4,7 +4,7 @@ use crate::{Report, Verdict};
 use quorate_types::{Digest, Members, Message, ReplicaId, Seq, Statement, StatementKind};
 use std::time::Duration;
 
-/// The blocks with two results that member `of` has reported.
+/// The blocks for which the member with id `of` has reported conflicting results.
 fn reported(cluster: &Cluster, of: u16) -> Vec<(u64, Vec<Vec<u16>>)> {
     let numbers = |side: &Vec<ReplicaId>| side.iter().map(|member| member.get()).collect();
     let reports = cluster.nodes[usize::from(of)].reports.iter();
@@ -17,8 +17,8 @@ fn reported(cluster: &Cluster, of: u16) -> Vec<(u64, Vec<Vec<u16>>)> {
     results.collect()
 }
 
-/// The block for which member `of` currently knows two results, and how many members attested each
-/// result.
+/// The block that currently has conflicting results at the member with id `of`. Also returns how
+/// many members attested each result.
 fn known(cluster: &Cluster, of: u16) -> Option<(u64, Vec<usize>)> {
     let held = cluster.waits(of).two_results;
     assert_eq!(held.as_ref().map(|held| held.seq), cluster.status(of).two_results);

@@ -34,7 +34,7 @@ fn a_slot_waits_for_its_proposal_then_for_votes() {
     assert_eq!(waits.slot, slot(1, SlotStep::Proposal, &[]));
     let request = waits.timers.iter().find(|(timer, _)| *timer == WaitTimer::Request);
     assert_eq!(request.map(|(_, left)| *left), Some(parameters().view_timeout() - Duration::from_millis(7)));
-    // The votes of member 3 are lost, and member 1 receives no votes of others.
+    // The votes of member 3 are lost, and member 1 receives no votes from the other members.
     cluster.deliver_if(|from, to, message| kind(message).is_none() || (from != id(3) && to != id(1)));
     assert_eq!(cluster.waits(1).slot, slot(1, SlotStep::Prepares, &[1]));
     assert_eq!(cluster.waits(2).slot, slot(1, SlotStep::Commits, &[0, 2]));

@@ -69,8 +69,8 @@ fn m8_a_missing_certificate_does_not_hold_up_later_blocks() {
 fn m8_certificates_stay_bounded_while_one_is_missing() {
     let mut cluster = Cluster::new(4);
     let far = quorate_types::limits::RECENT_BLOCKS as u64;
-    // Block `missing` must not be a checkpoint: a checkpoint also gets a certificate of
-    // CHECKPOINTs, which this test does not hold back.
+    // Block `missing` must not be a checkpoint. This test does not hold back CHECKPOINT votes, and
+    // they would certify the block.
     let missing = far - 21;
     for number in 0..missing + far - 40 {
         cluster.request(1, transaction(1, number));
@@ -116,8 +116,8 @@ fn k2_a_restart_forgets_checkpoints_that_were_proven() {
     assert_eq!((replica.status().stable_checkpoint, replica.checkpoints.tallies.len()), (Seq::new(4), 0));
 }
 
-/// R1: a small FETCH can trigger a large answer, so a replica limits the bytes that it sends to a
-/// peer that floods it with FETCHes.
+/// R1: a small FETCH can trigger a large answer. A replica therefore limits how many bytes a peer
+/// can obtain by flooding it with FETCHes.
 #[test]
 fn r1_answers_to_fetches_are_bounded() {
     let mut cluster = Cluster::new(4);

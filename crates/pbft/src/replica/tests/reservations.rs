@@ -1,4 +1,4 @@
-//! Tests of votes that leave before they are durable, and of restarts that lose these votes (D7).
+//! Tests for votes that are sent before they are durable and may be lost in a restart (D7).
 
 use crate::testing::{Cluster, id, signed, transaction};
 use crate::{Phase, Verdict};
@@ -146,8 +146,9 @@ fn d7_a_lost_commit_below_another_is_amnesia() {
     assert_eq!(cluster.status(3).phase, Phase::Learner);
 }
 
-/// D6: an old copy of the log lacks a COMMIT that only one member has received, and that member
-/// answers HELLO last. The replica must send nothing before that answer.
+/// D6: a replica restarts from an old copy of its log, which lacks one COMMIT. Only one peer
+/// received that COMMIT, and that peer is the last to answer HELLO. The replica must send no
+/// statement before that answer arrives.
 #[test]
 fn d6_an_old_log_copy_sends_nothing_before_it_is_found_out() {
     let mut cluster = Cluster::new(4);
