@@ -26,8 +26,8 @@ pub enum Action {
     /// this action.
     Core(Effect),
     /// Once all earlier slots are executed, durably replace the executed state with the fetched
-    /// state. Then report [`crate::Event::Installed`]. The stored records hold the leaves of the
-    /// state. The host issues no further record until it gets that event.
+    /// state. Then report [`crate::Event::Installed`]. The state's leaves are in the records stored
+    /// for `KeepTransfer`. The host issues no further records until the installation is reported.
     Install(Box<StateProof>),
     /// Store the record before performing any later action. The records are the only copy of the
     /// fetched leaves, so the process must stop if the write fails.
@@ -46,8 +46,8 @@ pub enum Answer {
     Refused(Refusal),
 }
 
-/// Why a gateway refused a transaction. The gateway may be lying, so a client need only trust a
-/// reason that it can confirm from the transaction's bytes (C3).
+/// Why a gateway refused a transaction. The gateway may be lying. A client can rely on the reason
+/// only if the transaction's own bytes confirm it (C3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
     pub code: ErrorCode,

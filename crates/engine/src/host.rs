@@ -83,7 +83,8 @@ pub enum Event {
         to: ReplicaId,
         message: Message,
     },
-    /// The certificate of the last checkpoint of an epoch, for a peer that is still in that epoch.
+    /// The certificate of an epoch's last checkpoint, to be sent to peer `to`, which is still in
+    /// that epoch.
     HandoverRead {
         to: ReplicaId,
         certificate: BlockCertificate,
@@ -121,8 +122,8 @@ pub struct Host<S> {
     replica: Replica<S>,
     /// The replica's status after its last input.
     status: ReplicaStatus,
-    /// The view in which this host last checked the pool for requests from unregistered senders,
-    /// and whether the replica was active in that view.
+    /// The view in which the host last checked the pool for unregistered senders. The flag says
+    /// whether the replica was active in that view.
     checked_view: (View, bool),
     admission: AdmissionControl,
     recent: RecentBlocks,
@@ -291,8 +292,9 @@ impl<S: Signer> Host<S> {
         let transaction = &transaction.signed().transaction;
         match self.admission.check(transaction, now.wall) {
             Admission::Ok | Admission::NextSessionLater => true,
-            // For the same reason, the transaction passes if the sender's key has expired only by
-            // this replica's clock, and not yet by ledger time.
+            // The sender's key may have expired by this replica's clock, but not yet by ledger
+            // time. Accept such a transaction too, so that the forwarding peer does not suspect the
+            // primary.
             Admission::Unregistered => self.admission.may_send(&transaction.sender),
             _ => false,
         }
@@ -335,7 +337,7 @@ impl<S: Signer> Host<S> {
         self.replica.violation(statement)
     }
 
-    /// The name, size and bound of every collection that messages from peers can cause to grow (S).
+    /// The name, size and upper bound of each collection that peers' messages can grow (S).
     pub fn sizes(&self) -> impl Iterator<Item = (&'static str, usize, usize)> + use<S> {
         self.replica.sizes()
     }

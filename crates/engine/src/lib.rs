@@ -2,9 +2,9 @@
 //! ([`quorate_pbft::Replica`]). The host uses no threads, sockets, files or clocks. The node and
 //! the simulator run the same host.
 //!
-//! Each event leads to an [`Output`]. The output's outbox goes through `quorate_pbft::release`,
-//! which returns the effects once their records are durable. The output's actions need not wait for
-//! the disk.
+//! Each event produces an [`Output`], which holds an outbox and a list of actions. The caller
+//! passes the outbox to `quorate_pbft::release`, which returns the effects once their records are
+//! durable. The actions need not wait for the disk.
 
 mod action;
 mod host;

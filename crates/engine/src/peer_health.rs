@@ -4,9 +4,8 @@ use quorate_types::{Message, Monotonic, Notice, ReplicaId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The interval between checks for silent peers while the replica is watching the primary. If the
-/// primary has sent nothing for one such interval, the replica sends a PING to each peer that has
-/// been silent for a whole interval.
+/// How often the replica checks for silent peers while it watches the primary. Once the primary has
+/// been silent for this long, the replica pings every peer that has also been silent for this long.
 const PING_INTERVAL: Duration = Duration::from_millis(25);
 /// How often each peer is pinged even when this replica is not watching the primary. These PINGs
 /// measure the round-trip time.
@@ -14,17 +13,17 @@ const IDLE_PING_INTERVAL: Duration = Duration::from_secs(1);
 /// The minimum time that the primary must be silent before it is suspected. On a busy machine, a
 /// working primary can wait nearly this long for the CPU.
 const MIN_SILENCE: Duration = Duration::from_millis(200);
-/// The minimum time that the primary must be silent if another member already suspects it. The
-/// limit is shorter than [`MIN_SILENCE`], because two members are rarely wrong at once, and because
-/// clients wait at least this long when the primary is dead.
+/// The minimum silence before this replica suspects a primary that another member already suspects.
+/// Two members are rarely wrong at once, so this limit can be shorter than [`MIN_SILENCE`]. A short
+/// limit matters, because clients wait at least this long when the primary dies.
 const MIN_SECONDED_SILENCE: Duration = Duration::from_millis(100);
-/// If the time between two checks is longer than this many [`PING_INTERVAL`]s, this process may
-/// have been suspended, or may not have been watching a primary. Silence in such a gap proves
-/// nothing about peers.
+/// The longest normal gap between two checks, in [`PING_INTERVAL`]s. During a longer gap, this
+/// process may have been suspended or not watching the primary. Silence in such a gap therefore
+/// says nothing about the peers.
 const MAX_INTERVALS_BETWEEN_LOOKS: u32 = 2;
-/// A peer counts as able to take part in a view change only if this replica has heard from it
-/// within this duration or two round trips, whichever is longer. While the primary is silent,
-/// silent peers get a PING every [`PING_INTERVAL`], so a working peer is heard in time.
+/// How recently this replica must have heard from a peer to count on it for a view change. The
+/// limit is two round trips if that is longer. While the primary is silent, the replica pings quiet
+/// peers every [`PING_INTERVAL`], so a working peer answers in time.
 const HEARD_RECENTLY: Duration = Duration::from_millis(75);
 /// How many unanswered PINGs the replica tracks per peer.
 const MAX_UNANSWERED_PINGS: usize = 64;
@@ -39,7 +38,7 @@ const SAMPLE_LIFETIME: Duration = Duration::from_secs(10);
 struct Link {
     connected: bool,
     heard: Option<Monotonic>,
-    /// The value of [`PeerHealth::blind`] when the peer was last heard.
+    /// The value of [`PeerHealth::blind`] when the peer's last message arrived.
     blind: Duration,
     smoothed: Option<Duration>,
     worst: Duration,
@@ -57,8 +56,8 @@ pub(crate) struct PeerHealth {
     next_number: u64,
     /// When this replica last checked which peers are silent.
     looked: Monotonic,
-    /// The total time during which silence did not count, because this replica either checked its
-    /// peers too rarely or heard from too few members to complete a view change.
+    /// The total time that does not count as silence. During that time, this replica either checked
+    /// its peers too rarely, or heard from too few members for a view change.
     blind: Duration,
     silent: bool,
     /// The watched primary, the time at which this replica began to watch it, and the value of
@@ -173,8 +172,9 @@ impl PeerHealth {
         pings
     }
 
-    /// When the next check of the peers is due: with the next PING, or sooner while this replica
-    /// watches the primary. `None` if no peer is connected and the primary is not watched.
+    /// When the peers must next be checked. That is when the next PING is due, or sooner while this
+    /// replica watches the primary. Returns `None` if no peer is connected and the primary is not
+    /// watched.
     pub(crate) fn next_look(&self, waiting: bool, now: Monotonic) -> Option<Monotonic> {
         let watched = waiting || self.waited_lately(now);
         let connected = self.peers.values().filter(|link| link.connected);
@@ -196,14 +196,14 @@ impl PeerHealth {
         self.waited.is_some_and(|waited| now.since(waited) <= WATCH_AFTER_WORK)
     }
 
-    /// V1: `Some(true)` if the primary has fallen silent, `Some(false)` if the primary does not
-    /// count as silent any more, and `None` if nothing has changed.
+    /// V1: returns `Some(true)` if the primary has just fallen silent, and `Some(false)` if its
+    /// silence has just ended. Returns `None` if nothing has changed.
     ///
     /// The primary is silent if requests are waiting and the primary has sent nothing for longer
     /// than a limit. The limit is the longest of [`MIN_SILENCE`], 8 times the smoothed round trip
     /// and 4 times the worst recent one. If another member suspects the primary too (`doubted`),
-    /// the limit is instead the longest of [`MIN_SECONDED_SILENCE`], 4 times the smoothed round
-    /// trip and the worst recent one. Silence counts only while this process runs and hears from
+    /// the limit is instead the longest of [`MIN_SECONDED_SILENCE`], the worst recent round trip
+    /// and 4 times the smoothed one. Silence counts only while this process runs and hears from
     /// enough other members for a view change.
     pub(crate) fn silence_changed(
         &mut self,

@@ -1,4 +1,4 @@
-//! Recent blocks with their certificates, from which the host makes outcomes and receipts.
+//! Recent blocks and their certificates. The host builds outcomes and receipts from them.
 
 use quorate_ledger::SealedBlock;
 use quorate_types::mutants::{Mutant, mutant};
@@ -6,7 +6,8 @@ use quorate_types::{BlockCertificate, Header, Seq, TransactionId, TransactionNon
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The final outcome of a transaction: its place in a certified block.
+/// The final outcome of a transaction, identified by the transaction's position in a certified
+/// block.
 #[derive(Clone, Debug)]
 pub struct Outcome {
     pub id: TransactionId,

@@ -47,11 +47,12 @@ pub(crate) struct Transfer {
     parts_asked: Option<(ReplicaId, Monotonic)>,
     /// For each part, the peer that was asked for its leaves, and when.
     leaves_asked: BTreeMap<usize, (ReplicaId, Monotonic)>,
-    /// For each requested part, the peer whose turn it is, and when the turn began. A turn lasts
-    /// for one timeout, so a peer that sends tiny slices slowly cannot hold on to a part.
+    /// For each requested part, the peer that is assigned to send it, and since when. An assignment
+    /// lasts for only one timeout. A peer therefore cannot stall a part by trickling out tiny
+    /// slices.
     turns: BTreeMap<usize, (ReplicaId, Monotonic)>,
-    /// Peers that have shown that they serve slices. Other peers may take a request for a slice as
-    /// an invalid message.
+    /// Peers that are known to support sending a part in slices. Other peers may reject a slice
+    /// request as invalid.
     slicing: BTreeSet<ReplicaId>,
     /// Peers that sent something false.
     liars: BTreeSet<ReplicaId>,
@@ -59,8 +60,8 @@ pub(crate) struct Transfer {
     silent: BTreeSet<ReplicaId>,
     /// The search for the next peer to ask begins at this id.
     next: u16,
-    /// `overdue` counts the overdue answers, minus one for each answer that arrived. `peers` is the
-    /// number of peers. The two numbers determine the timeout for answers.
+    /// `overdue` goes up when a peer times out, and down when an answer arrives. `peers` is the
+    /// number of peers. The answer timeout doubles `overdue / peers` times, up to its maximum.
     overdue: usize,
     peers: usize,
     /// f + 1, the smallest number of members that is sure to include a correct one.
@@ -85,10 +86,9 @@ impl Transfer {
         if self.target.is_some() {
             self.ask_for_leaves(now, peers, &mut asking);
         }
-        // Asks for a new list of parts if no request for leaves is outstanding, or if most peers
-        // did not answer requests for parts of the state being fetched. A single silent peer is no
-        // reason to ask for a new list. If it were, one faulty peer could make the transfer start
-        // again and again.
+        // Ask for a new list of parts if no request for leaves is outstanding, or if most peers
+        // have stopped answering. One silent peer is not enough, since a faulty peer could then
+        // restart the transfer again and again.
         if (self.leaves_asked.is_empty() || 2 * self.silent.len() > peers.len())
             && self.parts_asked.is_none()
             && let Some(peer) = self.next_peer(peers, &BTreeSet::new())
@@ -122,7 +122,7 @@ impl Transfer {
         }
     }
 
-    /// The peer whose turn it is to send part `index`.
+    /// Returns the peer to ask for part `index`. The same peer keeps the part until its turn ends.
     fn peer_for(&mut self, index: usize, now: Monotonic, peers: &[ReplicaId]) -> Option<ReplicaId> {
         if let Some((peer, began)) = self.turns.get(&index)
             && now < began.plus(self.answer_timeout())
@@ -137,12 +137,13 @@ impl Transfer {
         Some(peer)
     }
 
-    /// Forgets whether `peer` serves slices. The peer may have restarted with another release.
+    /// Forgets whether `peer` supports slice requests. The peer may have restarted with a different
+    /// software version.
     pub(crate) fn reconnected(&mut self, peer: ReplicaId) {
         self.slicing.remove(&peer);
     }
 
-    /// The next peer that has sent nothing false and is not in `but`.
+    /// Picks the next peer in round-robin order. Skips known liars and the peers listed in `but`.
     fn next_peer(&mut self, peers: &[ReplicaId], but: &BTreeSet<ReplicaId>) -> Option<ReplicaId> {
         let usable = |peer: &&ReplicaId| !self.liars.contains(*peer) && !but.contains(*peer);
         let later = peers.iter().filter(|peer| peer.get() >= self.next);
@@ -182,7 +183,7 @@ impl Transfer {
         }
         let StateParts { header, certificate, parts } = parts;
         let assembly = match self.target.take() {
-            // Keeps the parts that are the same in the later state.
+            // The peer offers a newer state. Keep the fetched parts that have not changed.
             Some(Target { mut assembly, .. }) if header.height > assembly.height() => {
                 hit("a transfer goes on with a later state");
                 assembly.retarget(&header, parts).map(|()| assembly)
@@ -230,7 +231,8 @@ impl Transfer {
     pub(crate) fn take_slice(&mut self, from: ReplicaId, slice: StateSlice) -> Taken {
         let index = slice.index as usize;
         let Some(assembly) = self.awaiting(from, slice.height, index) else { return Taken::Unasked };
-        // A correct peer's late answer to an earlier request has another cursor.
+        // A slice that starts at another position is not a lie. It may be a correct peer's late
+        // answer to an earlier request.
         if assembly.cursor(index) != Some(slice.from) {
             return Taken::Unasked;
         }
@@ -241,7 +243,8 @@ impl Transfer {
         self.keep(index, Message::StateSlice(Box::new(slice)))
     }
 
-    /// The assembly, if the host waits for `from` to send part `index` of the state at `height`.
+    /// Returns the partly assembled state, if it is at `height` and peer `from` was asked for part
+    /// `index`.
     fn awaiting(&mut self, from: ReplicaId, height: Seq, index: usize) -> Option<&mut Assembly> {
         let (asked, _) = self.leaves_asked.get(&index)?;
         let assembly = &mut self.target.as_mut()?.assembly;
@@ -256,7 +259,7 @@ impl Transfer {
         Taken::Used
     }
 
-    /// Notes that the leaves of `from` contradict the list of parts.
+    /// Records that peer `from` sent leaves that contradict the list of parts.
     fn reject(&mut self, from: ReplicaId) -> Taken {
         let Some(target) = &mut self.target else { return Taken::Unasked };
         hit("a part of a state is a lie");
@@ -272,8 +275,8 @@ impl Transfer {
     }
 
     /// Drops the list of parts after f + 1 peers have contradicted it. At least one of these peers
-    /// is correct. So the sender of the list lied: the parts hash to the right root, but no correct
-    /// member divides the state like that.
+    /// is correct, so the sender of the list lied. Its parts hash to the right root, but correct
+    /// members split the state differently.
     fn reject_source(&mut self) {
         let Some(Target { source, others, .. }) = self.target.take() else { return };
         self.liars.retain(|peer| !others.contains(peer));
@@ -297,15 +300,15 @@ impl Transfer {
         Some(StateProof { header: target.header, certificate: target.certificate })
     }
 
-    /// Continues a transfer whose records a host kept before a restart.
+    /// Resumes a transfer from `kept`, the progress that was stored before a restart.
     pub(crate) fn resume(&mut self, kept: ResumedTransfer) {
         hit("a transfer goes on after a restart");
         let ResumedTransfer { header, certificate, assembly } = kept;
         self.target = Some(Target { header, certificate, assembly, source: None, others: BTreeSet::new() });
     }
 
-    /// Ends the transfer if this replica has committed all blocks up to the fetched state, and so
-    /// does not need the state any more.
+    /// Ends the transfer if `committed` has reached the height of the state being fetched. The
+    /// replica then has no use for that state.
     pub(crate) fn drop_superseded(&mut self, committed: Seq) {
         if self.target.as_ref().is_some_and(|target| target.assembly.height() <= committed) {
             self.over();
@@ -317,7 +320,7 @@ impl Transfer {
         *self = Self { records: vec![TransferRecord::End], ..Self::default() };
     }
 
-    /// The new records for the host to keep.
+    /// Removes and returns the new records, which the host must store.
     pub(crate) fn take_records(&mut self) -> impl Iterator<Item = TransferRecord> {
         std::mem::take(&mut self.records).into_iter()
     }
@@ -338,7 +341,7 @@ impl Transfer {
 }
 
 impl Target {
-    /// The record with which the transfer of this state begins.
+    /// The first record to store for this state's transfer.
     fn beginning(&self) -> TransferRecord {
         let parts = StateParts {
             header: self.header.clone(),

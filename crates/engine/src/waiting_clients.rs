@@ -75,7 +75,7 @@ impl WaitingClients {
         std::mem::take(self).by_token.into_keys().collect()
     }
 
-    /// Removes the token of a client that has gone.
+    /// Removes the token of a client that has stopped waiting.
     pub(crate) fn forget(&mut self, token: u64) {
         let Some(id) = self.by_token.remove(&token) else { return };
         if let Some(tokens) = self.by_id.get_mut(&id) {

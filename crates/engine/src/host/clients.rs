@@ -39,8 +39,8 @@ impl<S: Signer> Host<S> {
         self.request(now, requests, output);
     }
 
-    /// C5: passes `requests` to the core. They form a single input if the pool holds few requests,
-    /// and separate inputs otherwise.
+    /// C5: passes `requests` to the core. If the pool has plenty of room, passes them as a single
+    /// input. If not, passes them one by one.
     fn request(&mut self, now: Now, requests: Vec<Verified<HashedTransaction>>, output: &mut Output) {
         let roomy = self.status.pool_bytes < limits::POOL_BYTES / 2
             && self.status.pool_requests + requests.len() < limits::POOL_REQUESTS_PER_SENDER;
@@ -149,9 +149,9 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// After a view change, drops the requests of unregistered senders. Such requests may have
-    /// entered this replica's pool through the old primary's proposals. No honest primary will
-    /// order them, so this replica must not wait for them.
+    /// After a view change, drops the requests of unregistered senders. The old primary's proposals
+    /// may have brought such requests into the pool. No honest primary will order these requests,
+    /// so this replica must not wait for them.
     pub(super) fn forget_proposed(&mut self, now: Now, output: &mut Output) {
         let view = (self.status.view, self.status.active);
         if std::mem::replace(&mut self.checked_view, view) != view && self.status.active {
@@ -173,15 +173,14 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// Answers the clients that wait for a transaction of the newly certified block. Also answers
-    /// each client whose transaction can never be executed, because a transaction of the block has
-    /// used the same number.
+    /// Answers the clients whose transactions are in the newly certified block. Also answers the
+    /// clients whose transactions were superseded, because another transaction in the block used
+    /// the same number.
     pub(super) fn on_certified(&mut self, certificate: BlockCertificate, output: &mut Output) {
         let height = certificate.height;
         self.recent.certify(certificate);
-        // If the ATTESTs of a block below a checkpoint were lost, the block may never get a
-        // certificate of its own (M8). The certificate of the checkpoint also proves such a block,
-        // so answer the clients that are waiting for that block too.
+        // A block whose ATTESTs were lost may never get its own certificate (M8). The next
+        // checkpoint's certificate also proves such a block, so answer that block's clients too.
         let at_checkpoint = height.is_checkpoint(self.replica.parameters().checkpoint_every);
         let below = if at_checkpoint { self.recent.uncertified_below(height) } else { Vec::new() };
         for height in below.into_iter().rev().chain([height]) {

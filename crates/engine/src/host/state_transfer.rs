@@ -21,8 +21,8 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// The list of parts in `message`, if the list describes a state above the stable checkpoint.
-    /// For such a state, this replica has no proof yet that the state's block is a checkpoint.
+    /// Returns the `StateParts` in `message` if they describe a state above the stable checkpoint.
+    /// This replica has no proof yet that such a state belongs to a checkpoint.
     pub(super) fn above_stable_checkpoint<'a>(&self, message: &'a CheckedMessage) -> Option<&'a StateParts> {
         match message {
             CheckedMessage::StateParts(parts) => {
@@ -35,7 +35,8 @@ impl<S: Signer> Host<S> {
     /// T1, T2: continues the transfer of a state, if one is needed.
     pub(super) fn fetch_state(&mut self, now: Now, output: &mut Output) {
         let status = self.status;
-        // The installation reads the stored records, so the host must leave them as they are.
+        // The installation is reading the stored transfer records, so the host must not change
+        // them.
         if status.installing {
             return;
         }
@@ -83,9 +84,9 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// T1: takes the certificate from the list of parts in `message` and passes it to the core, so
-    /// that the checkpoint becomes stable. The core accepts no state above its stable checkpoint,
-    /// and `from` may be the only peer that can prove this checkpoint.
+    /// T1: passes the checkpoint certificate in `message` to the core, so that the checkpoint
+    /// becomes stable. The core accepts no state above its stable checkpoint, and `from` may be the
+    /// only peer that can prove this checkpoint.
     pub(super) fn prove_checkpoint(
         &mut self,
         now: Now,

@@ -109,7 +109,7 @@ fn pings_are_rare_unless_the_primary_is_quiet_while_requests_wait() {
 fn v1_a_round_trip_longer_than_many_pings_is_measured() {
     let mut links = PeerHealth::default();
     links.connected(PRIMARY, true, at(0));
-    // Five seconds of PINGs, one every 25 ms: far more than the replica remembers.
+    // Send a PING every 25 ms for five seconds. That is far more PINGs than the replica tracks.
     let mut numbers = Vec::new();
     for now in (0..5_000).step_by(25) {
         for (_, ping) in links.pings(at(now), Some(PRIMARY)) {

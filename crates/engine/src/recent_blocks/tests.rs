@@ -19,7 +19,7 @@ fn genesis() -> Genesis {
     Genesis { clients, ..Genesis::new("test", LedgerTime(CREATED), (0..4).map(member).collect()) }
 }
 
-/// Makes blocks by real execution, which checks no signatures.
+/// Builds blocks with the real state machine, which does not check signatures.
 struct Chain {
     machine: Machine,
     ledger: quorate_types::LedgerId,
@@ -97,7 +97,7 @@ fn f4_a_void_inclusion_is_no_outcome() {
 }
 
 /// A transaction whose number is beyond the session's window is void in block 1. The same
-/// transaction has its outcome in block 3.
+/// transaction gets its outcome in block 3. Evicting block 1 must not remove that outcome.
 #[test]
 fn removing_an_old_block_keeps_outcomes_of_later_blocks() {
     let (mut chain, mut recent) = (Chain::new(), RecentBlocks::default());

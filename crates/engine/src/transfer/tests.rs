@@ -302,7 +302,8 @@ fn asks_for_slice(message: &Message) -> bool {
     matches!(message, Message::Notice(Notice::Fetch(Fetch::StateSlice { .. })))
 }
 
-/// The answer of a peer for which every part of `source` is too large.
+/// Answers `message` like a peer that finds every part of `source` too large to send whole, and so
+/// sends slices.
 fn sliced(source: &Source, message: &Message) -> Option<Message> {
     match *message {
         Message::Notice(Notice::Fetch(Fetch::StateLeaves { height, index })) => {
@@ -316,7 +317,7 @@ fn sliced(source: &Source, message: &Message) -> Option<Message> {
     }
 }
 
-/// Member 1 knows no slices, member 2 falsifies them, and member 3 serves them.
+/// Member 1 does not support slices, member 2 sends forged slices, and member 3 sends correct ones.
 #[test]
 fn t2_only_peers_that_offer_slices_are_asked_for_them() {
     let source = Source::of(9, 0);
