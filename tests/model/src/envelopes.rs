@@ -1,5 +1,6 @@
-//! The network of the model. An envelope is a sent message with its sender, and stays in the
-//! network for ever. It can reach every replica at any time, any number of times, or never.
+//! The network of the model. An envelope pairs a message with its sender. Once sent, an envelope
+//! stays in the network forever. It can reach every replica at any time, any number of times, or
+//! never.
 
 use quorate_crypto::{Cache, CheckedMessage, Verified, verify_one};
 use quorate_test_signer::TestVerifier;
@@ -13,7 +14,7 @@ pub(crate) struct Envelope {
     pub(crate) from: ReplicaId,
     pub(crate) message: Message,
     pub(crate) verified: Verified<CheckedMessage>,
-    /// The statements in the message that `from` signed.
+    /// The statements in `message` whose signer is `from`.
     pub(crate) statements: Vec<Statement>,
 }
 
@@ -36,7 +37,7 @@ impl Envelopes {
     /// Returns the envelope id for `message`. Verifies the message if it is new.
     ///
     /// # Panics
-    /// If verification fails: correct replicas and the liar send only messages that verify.
+    /// If verification fails. Even the Byzantine member sends only messages that pass verification.
     pub(crate) fn intern(
         &mut self,
         members: &Members,

@@ -10,10 +10,10 @@
 //! it explores *moves*: a move is a sequence of silent stimuli followed by one visible stimulus.
 //!
 //! If several moves lead to the same state, the explorer needs only the short ones. A move is
-//! redundant if one of its silent stimuli can be left out, or put after the visible stimulus,
-//! without changing the result. The explorer tries these variants on the core for each move and
-//! does not assume that stimuli commute. By induction over the lengths of the moves, the explorer
-//! still finds every state that a visible stimulus can lead to.
+//! redundant if it gives the same result with one silent stimulus omitted, or postponed until after
+//! the visible one. The explorer tries these variants on the core for each move and does not assume
+//! that stimuli commute. It still finds every state that a visible stimulus can lead to, as
+//! induction on the length of a move shows.
 
 use crate::envelopes::EnvelopeId;
 use crate::fixtures::N;
@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 pub(crate) type NodeId = u32;
 
-/// A placeholder for the liar, which has no state.
+/// The placeholder state id of the Byzantine member, which has no state.
 pub(crate) const NO_REPLICA: NodeId = NodeId::MAX;
 
 /// A state of the cluster: the state of each replica.
@@ -48,8 +48,8 @@ struct Step {
     records: u8,
 }
 
-/// The facts about one replica that are needed to check the properties. The facts also cover the
-/// states that silent stimuli lead to.
+/// What the property checks need to know about one replica. A summary also covers the states that
+/// the replica can reach through silent stimuli.
 #[derive(Clone, Default)]
 pub(crate) struct Summary {
     pub(crate) executed: BTreeSet<(Seq, Digest)>,
@@ -78,7 +78,7 @@ struct Explored {
     moves: Arc<[Move]>,
     summary: Arc<Summary>,
     silent: Vec<NodeId>,
-    /// Envelopes that were tried and add no moves.
+    /// Envelopes that the explorer has tried without finding new moves.
     checked: HashSet<EnvelopeId>,
 }
 

@@ -1,5 +1,4 @@
-//! The members, parameters, transactions and signatures that all rows (sets of exploration bounds)
-//! share.
+//! The members, parameters, transactions and signatures that all explorations share.
 
 use quorate_crypto::{Signer, sha256};
 use quorate_test_signer::TestSigner;
@@ -30,7 +29,8 @@ pub(crate) fn members() -> Members {
         .expect("four members must tolerate one fault")
 }
 
-/// Batches have one transaction, so that a new primary proposes slot by slot.
+/// The ledger's parameters. A batch holds only one transaction, so that a new primary proposes each
+/// request in its own slot.
 pub(crate) fn parameters(checkpoint_every: u64) -> Parameters {
     Parameters {
         checkpoint_every,
@@ -41,7 +41,7 @@ pub(crate) fn parameters(checkpoint_every: u64) -> Parameters {
     }
 }
 
-/// The client's transaction that primaries propose for the slot `number`.
+/// The client transaction that primaries propose in slot `number`.
 pub(crate) fn transaction(number: u64) -> SignedTransaction {
     let sender = PublicKey([9; 32]);
     let transaction = Transaction {
@@ -57,7 +57,6 @@ pub(crate) fn transaction(number: u64) -> SignedTransaction {
     SignedTransaction { transaction, signature }
 }
 
-/// Signs a statement with a member's key.
 pub(crate) fn sign(signer: ReplicaId, statement: Statement) -> SignedStatement {
     let signature = key(signer).sign(&statement.signed_bytes(&LEDGER, Epoch::ZERO));
     SignedStatement { epoch: Epoch::ZERO, signer, statement, signature }

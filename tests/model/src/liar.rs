@@ -1,7 +1,7 @@
-//! The Byzantine member, called the liar. It signs statements for every view and slot within the
-//! row's bounds, each with two digests, and builds certificates from the messages of others. The
-//! model assumes that the liar has sent every message it can sign. Each replica may or may not
-//! receive each message.
+//! The Byzantine member, called the liar. It signs two conflicting digests for every view and slot
+//! within the row's bounds. It also builds certificates from other members' messages. The model
+//! assumes that the liar has sent every message it can sign. Each replica may or may not receive
+//! each message.
 
 use crate::envelopes::EnvelopeId;
 use crate::fixtures::{N, sign};
@@ -19,18 +19,17 @@ use std::sync::Arc;
 /// A kind of message that the liar sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lie {
-    /// PRE-PREPARE for each of a slot's two digests, in every slot of every view in which the liar
-    /// is primary.
+    /// Two conflicting PRE-PREPAREs for every slot, in each view in which the liar is primary.
     Propose,
-    /// PREPARE for each of a slot's two digests, even if the liar is primary.
+    /// Two conflicting PREPAREs for every slot, even if the liar is primary.
     Prepare,
-    /// COMMIT for each of a slot's two digests.
+    /// Two conflicting COMMITs for every slot.
     Commit,
     /// VIEW-CHANGE without prepared certificates.
     Empty,
-    /// VIEW-CHANGE with every choice of certificates that the liar can build.
+    /// One VIEW-CHANGE for each combination of certificates that the liar can build.
     Proven,
-    /// NEW-VIEW from every choice of q VIEW-CHANGEs.
+    /// One NEW-VIEW for each combination of q VIEW-CHANGEs.
     NewView,
     /// NEW-VIEW whose proposals do not follow from its VIEW-CHANGEs.
     FalseNewView,
@@ -45,8 +44,8 @@ fn digests(slot: u64) -> [Digest; 2] {
     batches(slot).map(|batch| HashedBatch::new(batch).digest())
 }
 
-/// One message for each of the two batches of each slot. Any replica that has a batch supplies it
-/// (V9).
+/// Returns a message for every possible batch, two per slot. The messages model the fact that any
+/// replica supplies the batches it holds (V9).
 pub(crate) fn batch_messages(context: &mut Context) -> Vec<EnvelopeId> {
     let liar = context.row.liar.unwrap_or_default();
     let slots = 1..=context.row.slots;
@@ -158,9 +157,9 @@ impl KnownSignatures {
         }
     }
 
-    /// A certificate for each view below `before` and each digest, if the liar can build one. If
-    /// more than q−1 backups have voted, the certificate has the first q−1 votes only: the model
-    /// does not explore other choices.
+    /// The prepared certificates that the liar can build for slot `seq` in views below `before`.
+    /// There is at most one per view and digest. Each certificate uses the first q−1 votes. The
+    /// model does not explore other subsets of the votes.
     fn certificates(&self, context: &Context, seq: Seq, before: View) -> Vec<PreparedCertificate> {
         let strong = context.members.quorums().strong();
         let provable = self.proposals.iter().filter(|((view, of, _), _)| *of == seq && *view < before);

@@ -1,10 +1,11 @@
 //! Explores small clusters of the real protocol core with stateright. The search is exhaustive
 //! within stated bounds.
 //!
-//! A cluster has four members (f = 1): four correct replicas, or three and a liar that sends
-//! anything that it can sign within the bounds. Correct replicas run [`quorate_pbft::Replica`].
-//! Their signatures are cheap, but go through the real verification. Every sent message can reach
-//! every replica at any time, any number of times, or never.
+//! A cluster has four members (f = 1). Either all four are correct, or one is a Byzantine member,
+//! the liar. The liar sends anything that it can sign within the bounds. Correct replicas run
+//! [`quorate_pbft::Replica`]. They use cheap test signatures, which go through the real
+//! verification code. Every sent message can reach every replica at any time, any number of times,
+//! or never.
 //!
 //! A row is one set of bounds (see [`Row`]). A turn is the work of one replica on one event. In
 //! addition to its bounds, every row makes these simplifications:
@@ -14,14 +15,15 @@
 //!   between the start and these replies.
 //! - STATUS, FETCH, FORWARD, EVIDENCE, ATTEST and certificates for clients are lost. Replicas never
 //!   suspect their view on their own initiative (V1). Instead, any replica may at any time hear
-//!   that two others suspect the view, even if they do not. Batches are always available in rows
-//!   with `batches`.
-//! - A NEW-VIEW travels with its VIEW-CHANGEs. If the receiver has not opened a view yet, that
+//!   that two others suspect the view, even if they do not. If a row sets `batches`, replicas can
+//!   obtain any batch at any time.
+//! - A NEW-VIEW travels with its VIEW-CHANGEs. If the receiver has not entered a view yet, that
 //!   view's votes and proposals wait in the network rather than in the receiver's buffer (R2).
 //! - A turn and the sync of its records are one step, unless a crash comes between them. Merging
 //!   the two loses no behaviour, because no other replica sees a turn that is lost before its sync.
-//! - In rows with `no decisions`, COMMITs do not arrive. The model then checks the properties S1
-//!   and S9 against the COMMITs that were sent. It does not explore how decisions affect a replica.
+//! - In rows whose name contains `no decisions`, COMMITs are never delivered. The model then checks
+//!   the properties S1 and S9 against the COMMITs that were sent. It does not explore what a
+//!   replica does after committing a slot.
 //! - All replicas start with one proof that the liar has equivocated. If the liar contradicts
 //!   itself again as primary, they still suspect it.
 //! - For each prepared certificate in its VIEW-CHANGEs, the liar tries only one set of q−1 backups.

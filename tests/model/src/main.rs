@@ -1,5 +1,5 @@
-//! Explores rows and prints the results: `quorate-model all`, or `quorate-model NAME...` for some
-//! rows.
+//! Runs the model checker and prints the results. `quorate-model all` explores every row (set of
+//! bounds), and `quorate-model NAME...` explores the named rows.
 
 use quorate_model::{Outcome, Row, check, rows};
 use std::process::{Command, ExitCode};

@@ -91,8 +91,8 @@ impl Inner {
         violations
     }
 
-    /// The slots for which q members sent a COMMIT, assuming that the liar adds its own COMMIT
-    /// wherever that completes a quorum.
+    /// The slots that have COMMITs from q members. Assumes that the liar adds its own COMMIT
+    /// whenever that completes a quorum.
     fn committed(&self, summaries: &[Arc<Summary>]) -> Vec<(View, Seq, Digest)> {
         let mut counts: BTreeMap<(View, Seq, Digest), usize> = BTreeMap::new();
         for commit in summaries.iter().flat_map(|summary| &summary.commits) {

@@ -67,7 +67,7 @@ impl Context {
     }
 }
 
-/// An event that no correct replica may cause.
+/// Something that a correct replica must never do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Violation {
     /// The replica signed two statements that contradict each other (S6).
@@ -76,7 +76,7 @@ pub(crate) enum Violation {
     VoteInLeftView,
     /// The replica executed two different batches in one slot, or skipped a slot (S2, S10).
     WayBack,
-    /// The replica stopped voting for ever, though at most f members are faulty (N9, K4).
+    /// The replica halted permanently, although at most f members are faulty (N9, K4).
     Halted,
     /// After a restart, the replica found that its log lacks votes that it had sent (D6).
     LostVotes,
@@ -91,8 +91,8 @@ pub(crate) struct History {
     pub(crate) executed: BTreeMap<Seq, Digest>,
     /// The prepared certificates that the replica built.
     pub(crate) prepared: BTreeSet<(View, Seq, Digest)>,
-    /// For each accepted NEW-VIEW: the slot `min`, and the digests that the NEW-VIEW proposes for
-    /// the slots after `min`.
+    /// For each accepted NEW-VIEW, the height of its checkpoint and the digests that it proposes
+    /// for the following slots.
     pub(crate) accepted: BTreeMap<View, (Seq, Vec<Digest>)>,
     /// The highest view for which the replica sent a VIEW-CHANGE.
     left_for: View,
@@ -122,8 +122,8 @@ pub(crate) enum Turn {
     Expire,
 }
 
-/// What a crash destroys besides unsynced records of the log, and how the peers answer the HELLO of
-/// the restarted replica.
+/// The details of a crash: what is lost, and how peers answer HELLO after the restart. Unsynced log
+/// records are always lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Crash {
     /// Whether the crash destroys all blocks. Blocks can be lost because they are written later
@@ -139,7 +139,7 @@ pub(crate) struct Crash {
 pub(crate) struct Node {
     me: ReplicaId,
     replica: Replica<TestSigner>,
-    /// The log. Only the replica that crashes in this row has one.
+    /// The write-ahead log. `None` unless the row allows this replica to crash.
     disk: Option<Disk>,
     blocks: Vec<(Header, Digest)>,
     /// The envelopes that the replica has sent, sorted and without duplicates.
@@ -155,7 +155,7 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Starts a replica that has exchanged HELLOs and has the requests of the row's clients.
+    /// Starts a replica, completes its HELLO exchange, and gives it the row's client requests.
     pub(crate) fn start(context: &mut Context, me: ReplicaId) -> Self {
         let mut out = Outbox::new();
         let recovered = Recovered {
@@ -202,8 +202,8 @@ impl Node {
         }
     }
 
-    /// Whether a vote or proposal belongs to a view that is not open at this replica yet. Until the
-    /// view opens, the message stays in the network, not in the core's buffer (R2).
+    /// Whether `envelope` holds a vote or proposal for a view that this replica has not entered
+    /// yet. Such a message waits in the network rather than in the core's buffer (R2).
     pub(crate) fn waits_for(&self, envelope: &Envelope) -> bool {
         let status = self.replica.status();
         matches!(envelope.message, Message::Vote(_) | Message::Proposal(_))
@@ -262,8 +262,8 @@ impl Node {
         u8::try_from(records).unwrap_or(u8::MAX)
     }
 
-    /// The inputs of a turn: normally a single input. For `Turn::Suspect`, the STATUS messages of
-    /// two other members that suspect the primary (V1).
+    /// The inputs that make up `turn`. Most turns have one input. `Turn::Suspect` has two: a STATUS
+    /// from each of two members that suspect the primary (V1).
     fn inputs(&mut self, context: &Context, turn: Turn) -> Vec<Input> {
         match turn {
             Turn::Deliver(envelope) => {
@@ -283,7 +283,7 @@ impl Node {
         }
     }
 
-    /// The STATUS of a member that suspects the primary and needs no repair.
+    /// The STATUS of a member that suspects the primary and is not missing any messages.
     fn suspicious_status(&self) -> Status {
         let own = self.replica.status();
         Status {
@@ -327,8 +327,7 @@ impl Node {
                     self.turn(context, Input::CheckpointDurable { seq });
                 }
                 Effect::Report(report) => self.track_report(&report),
-                // Certificates for clients and catching up by fetching blocks are not part of the
-                // model.
+                // The model covers neither client certificates nor catch-up.
                 Effect::StoreCertificate(_)
                 | Effect::StoreState { .. }
                 | Effect::SupplyBlocks { .. }
@@ -368,8 +367,8 @@ impl Node {
         }
     }
 
-    /// Statements on which agreement depends stay in the network for ever. All other messages are
-    /// lost.
+    /// Adds `message` to the network permanently if agreement depends on it. Drops all other
+    /// messages.
     fn send(&mut self, context: &mut Context, message: Message) {
         let message = match message {
             // Replicas send a NEW-VIEW without its VIEW-CHANGEs, and the receiver fetches those

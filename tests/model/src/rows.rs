@@ -27,10 +27,12 @@ pub struct Row {
     /// Whether COMMITs arrive, so that replicas decide and execute. If false, the model checks the
     /// properties against the COMMITs that were sent.
     pub decide: bool,
-    /// The maximum number of silent stimuli in a move. `explorer.rs` defines both terms.
+    /// The maximum number of silent stimuli in a move. A silent stimulus is an event whose effect
+    /// other replicas cannot see. A move is a sequence of such events followed by one visible
+    /// event.
     pub max_silent_stimuli: usize,
-    /// Whether to search depth-first. This needs less memory, but the reported depth is not the
-    /// shortest.
+    /// Whether to search depth-first. A depth-first search needs less memory, but the depth that it
+    /// reports is not that of the shortest path.
     pub depth_first: bool,
     /// The maximum depth. Without a maximum, the exploration is complete unless time runs out.
     pub depth: Option<usize>,

@@ -1,5 +1,5 @@
-//! Checks that the model finds deliberate mistakes (mutants). Each mutant must violate its expected
-//! property, under bounds where the correct code satisfies every property.
+//! Checks that the model finds deliberately injected bugs (mutants). Each mutant must violate a
+//! specific property. Within the same bounds, the correct code satisfies every property.
 
 use quorate_model::{check, row};
 use std::time::Duration;

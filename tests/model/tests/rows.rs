@@ -1,5 +1,5 @@
-//! Explores the small rows completely. A change of the core's behaviour changes the number of
-//! states.
+//! Explores the small rows exhaustively. The tests check the number of states, which changes when
+//! the core's behaviour changes.
 
 use quorate_model::{check, row};
 use std::time::Duration;

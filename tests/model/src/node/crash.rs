@@ -30,8 +30,8 @@ impl Node {
         ways
     }
 
-    /// Runs a turn during which the process crashes. `kept` of the turn's records reach the disk.
-    /// The only effects carried out are those that need not wait for the sync (D7).
+    /// Runs a turn during which the process crashes. `kept` says how many of the turn's records
+    /// reach the disk. The only effects carried out are those that need not wait for the sync (D7).
     pub(super) fn crash_within(&mut self, context: &mut Context, turn: Turn, kept: usize) {
         let inputs = self.inputs(context, turn);
         let mut out = Outbox::new();
@@ -95,8 +95,9 @@ impl Node {
         Replica::start(config, key(self.me), recovered, now(self.me, self.expiries), out)
     }
 
-    /// Performs the HELLO exchange (D6) in one step. Two members answer the HELLO with the highest
-    /// statements that this replica ever sent, or with none.
+    /// Performs the HELLO exchange (D6) in one step. Two members answer. If `peers_know` is true,
+    /// they return the highest statements that this replica ever sent. If it is false, they return
+    /// none.
     pub(super) fn answer_hello(&mut self, context: &mut Context, peers_know: bool) {
         let sent = self.sent.iter().flat_map(|envelope| &context.envelopes.get(*envelope).statements);
         let (votes, views): (Vec<&Statement>, Vec<&Statement>) =
@@ -121,10 +122,9 @@ impl Node {
         self.fill_peer_table(context);
     }
 
-    /// Delivers evidence against the liar before the first vote. Without this evidence, the model
-    /// would distinguish states by which of the liar's contradictions a replica finds first,
-    /// although that makes no difference. Replicas still suspect a primary that contradicts itself
-    /// (V1).
+    /// Delivers evidence against the liar before the first vote. A replica keeps only the first
+    /// evidence against each member. Supplying that evidence in advance avoids many states that
+    /// differ in nothing else. Replicas still suspect a primary that contradicts itself (V1).
     pub(super) fn deliver_evidence(&mut self, context: &mut Context) {
         let Some(liar) = context.row.liar.map(ReplicaId::new) else { return };
         let commit = |digest| Statement::Commit { view: DISTANT_VIEW, seq: Seq::new(1), digest };
@@ -159,8 +159,8 @@ impl Node {
         }
     }
 
-    /// Checks table D: a replica that starts from the durable records refuses to contradict its
-    /// sent statements.
+    /// Checks the durability rules (table D). A replica restarted from the durable records must
+    /// refuse to contradict any statement that it has sent.
     pub(super) fn check_durability(&mut self, context: &Context) {
         let mut out = Outbox::new();
         let mut shadow = self.clone();
