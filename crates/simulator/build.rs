@@ -1,4 +1,4 @@
-//! Computes `QUORATE_CODE`, which identifies the code under simulation. It is a hash of the
+//! Computes `QUORATE_CODE`, which identifies the code under simulation. The value is a hash of the
 //! simulated crates, the simulator itself and the versions of all external dependencies. Unit tests
 //! and programs (`bin`) are left out, because they cannot change what a seed does.
 
@@ -32,16 +32,16 @@ fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// The value of the field `name` in one package of `Cargo.lock`. Returns all its strings if the
-/// field is an array.
+/// Returns the strings in the field `name` of `package`, a `Cargo.lock` entry. An array field can
+/// have several strings.
 fn values<'lock>(package: &'lock str, name: &str) -> Vec<&'lock str> {
     let Some((_, after)) = package.split_once(&format!("\n{name} = ")) else { return Vec::new() };
     let end = if after.starts_with('[') { after.find(']') } else { after.find('\n') };
     after[..end.unwrap_or(after.len())].split('"').skip(1).step_by(2).collect()
 }
 
-/// The lock file entries of all external packages that the simulator depends on, directly or not.
-/// Packages of the workspace are left out, because `main` hashes their sources.
+/// The lock file entries of all external packages that the simulator depends on, directly or
+/// indirectly. Workspace packages are left out, because `main` hashes their sources.
 fn dependencies(lock: &str) -> String {
     let packages: Vec<&str> = lock.split("[[package]]").skip(1).collect();
     let named = |dependency: &str| {

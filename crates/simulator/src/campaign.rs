@@ -1,5 +1,5 @@
-//! Aggregates the reports of many seeds, and checks that the seeds injected enough faults to count
-//! as a campaign.
+//! Aggregates the reports of a campaign, which is a long run over many seeds. Also checks that the
+//! campaign injected enough faults.
 
 mod distinct;
 
@@ -17,7 +17,8 @@ pub const CODE: &str = env!("QUORATE_CODE");
 /// A run with at least this many seeds must meet the thresholds in [`MIN_SHARES_PERCENT`].
 const MIN_SEEDS_FOR_SHARES: u64 = 1_000;
 
-/// In a run with at least this many seeds, each rare event of `quorate_types::probes` must occur.
+/// In a run with at least this many seeds, each rare event listed in `quorate_types::probes` must
+/// occur.
 const MIN_SEEDS_FOR_PROBES: u64 = 20_000;
 
 /// Events, each with the minimum percentage of seeds in which it must occur.
@@ -30,7 +31,7 @@ const MIN_SHARES_PERCENT: [(&str, u64); 4] = [
 
 const POWER_CUT_AFTER_KILL: &str = "with a kill, a restart and then a power cut of one member";
 
-/// The number of blocks that half of the seeds must reach.
+/// Half of the seeds must produce at least this many blocks.
 const MIN_MEDIAN_BLOCKS: u64 = 100;
 
 /// The sum of the reports of all seeds that passed.
@@ -45,8 +46,8 @@ pub struct Total {
     /// How coverage grew. Each pair holds the number of seeds run so far and the estimated number
     /// of distinct states that they reached.
     growth: Vec<(u64, u64)>,
-    /// The running time in milliseconds, and the number of threads in the last part of the
-    /// campaign.
+    /// `millis` is the total running time in milliseconds. `jobs` is how many threads ran the
+    /// latest part of the campaign.
     millis: u64,
     jobs: usize,
 }
@@ -57,7 +58,7 @@ impl Total {
         self.heights.values().sum()
     }
 
-    /// Adds the real time that a part of the run took on `jobs` threads.
+    /// Records that a part of the run took `time` of wall-clock time on `jobs` threads.
     pub fn took(&mut self, time: std::time::Duration, jobs: usize) {
         self.millis += u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         self.jobs = jobs;
@@ -174,9 +175,9 @@ impl Total {
         text
     }
 
-    /// The reasons why the seeds run so far do not count as a campaign: too few blocks, too few
-    /// faults, or rare events that never occurred. The list is always empty for a run of fewer than
-    /// 1,000 seeds.
+    /// Lists why the run does not yet count as a campaign. Possible reasons are too few blocks, too
+    /// few faults, or rare events that never occurred. The list is always empty for a run of fewer
+    /// than 1,000 seeds.
     pub fn shortfalls(&self) -> Vec<String> {
         if self.seeds() < MIN_SEEDS_FOR_SHARES {
             return Vec::new();
@@ -199,7 +200,7 @@ impl Total {
     }
 }
 
-/// A campaign that runs in parts. After each part it saves its sums to a file.
+/// A campaign that runs in parts. After each part it saves its totals to a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Campaign {
     /// The value of [`CODE`] in the build that ran the campaign's seeds.
@@ -220,10 +221,11 @@ impl Campaign {
         self.from + self.total.seeds()
     }
 
-    /// Loads a campaign from a file, or begins one if the file does not exist.
+    /// Loads a campaign from `path`. If the file does not exist, begins a new campaign at seed
+    /// `from`.
     ///
     /// # Errors
-    /// If the file cannot be read, or if its seeds ran on a different version of the code.
+    /// If the file cannot be read, or if the saved campaign ran on a different version of the code.
     pub fn open(path: &Path, from: u64) -> io::Result<Self> {
         let text = match std::fs::read_to_string(path) {
             Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(Self::begin(from)),
@@ -261,8 +263,8 @@ impl Campaign {
     }
 }
 
-/// Replaces the text between the lines `<!-- begin SECTION -->` and `<!-- end SECTION -->` of a
-/// file.
+/// Writes `text` into the file at `path`. It replaces everything between the lines
+/// `<!-- begin SECTION -->` and `<!-- end SECTION -->`.
 ///
 /// # Errors
 /// If the file cannot be read or written, or has no such lines.

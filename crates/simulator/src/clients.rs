@@ -25,12 +25,12 @@ pub struct Workload {
     /// The probability that a client also signs a rival when it starts a transaction. A rival is a
     /// different transaction with the same number (behaviour 43).
     pub rivals: u64,
-    /// The rate of submissions that go to two gateways at once.
+    /// The share of submissions that go to two gateways at once.
     pub copies: u64,
     /// The probability, per step, that a client sends a transaction that can never commit
     /// (behaviours 44 and 45).
     pub nonsense: u64,
-    /// The rate of transactions that use a lease.
+    /// The share of transactions that use a lease.
     pub leases: u64,
 }
 
@@ -42,8 +42,8 @@ struct Waiting {
     again: u64,
 }
 
-/// All clients of a run, the operator, and the [people](crate::council) who change clients and
-/// operators.
+/// All senders of transactions in a run: the clients, the operator, and the
+/// [people](crate::council) who change access rights.
 #[derive(Debug)]
 pub(crate) struct Clients {
     workload: Workload,
@@ -105,15 +105,15 @@ impl Clients {
         self.next.clone()
     }
 
-    /// The transactions that still need an outcome. Transactions of unauthorized senders, such as
+    /// The transactions that still need an outcome. Transactions from unauthorized senders, such as
     /// removed clients, need no outcome.
     fn entitled(&self, cluster: &Cluster) -> impl Iterator<Item = &(usize, u64, u8)> {
         let may_send = |waiting: &Waiting| cluster.may_send(&waiting.transaction.transaction.sender);
         self.waiting.iter().filter(move |(_, waiting)| may_send(waiting)).map(|(key, _)| key)
     }
 
-    /// How many transactions still need an outcome, among those that started before [`Self::marks`]
-    /// returned `marks`.
+    /// Counts the older transactions that still need an outcome. `marks` comes from
+    /// [`Self::marks`]; transactions started after that call are ignored.
     pub(crate) fn waiting_since(&self, cluster: &Cluster, marks: &[u64]) -> usize {
         self.entitled(cluster).filter(|(client, number, _)| *number < marks[*client]).count()
     }
@@ -209,8 +209,8 @@ impl Clients {
                 self.waiting.remove(&key);
                 self.answered += 1;
             }
-            // A gateway that has restarted does not know the outcome any more. Like a real node, it
-            // then searches its store for the transaction that used the number.
+            // A restarted gateway has forgotten the outcome. Like a real node, it searches its
+            // block store for the transaction with this number.
             Answer::Refused(refusal) if refusal.code == ErrorCode::NumberUsed => {
                 let done = match cluster.stored_outcome(gateway, &waiting.transaction) {
                     StoredOutcome::Proven => true,
@@ -240,7 +240,7 @@ fn gateway(cluster: &mut Cluster) -> ReplicaId {
     ReplicaId::new(u16::try_from(cluster.random.below(n)).unwrap_or(0))
 }
 
-/// Draws a read or write of shared keys, so that the order of execution shows in the results.
+/// Draws a read or write of shared keys, so that the order of execution affects the results.
 pub(crate) fn operations(
     random: &mut Random,
     workload: &Workload,
@@ -265,8 +265,8 @@ pub(crate) fn operations(
     Operations(vec![operation])
 }
 
-/// Draws an operation on one of two leases, for which all clients compete. A client that writes
-/// under a lease guesses the fencing token.
+/// Picks a random lease operation. All clients compete for the same two leases. For a write that
+/// requires a lease, the client guesses the fencing token.
 fn of_lease(random: &mut Random, client: usize) -> Operation {
     let name = format!("lease{}", random.below(2)).into_bytes();
     let holder = [u8::try_from(client).unwrap_or(u8::MAX); 16];

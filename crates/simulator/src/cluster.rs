@@ -129,13 +129,13 @@ pub struct Cluster {
     pub(crate) nodes: Vec<Node>,
     /// For each twin, the member whose key it shares (see [`crate::twins`]).
     twins: Vec<ReplicaId>,
-    /// Decides in a Twins scenario which messages are delivered.
+    /// In a Twins scenario, decides which messages are delivered.
     pub(crate) script: Option<Script>,
     pub network: Network,
     pub random: Random,
-    /// Random numbers that choose which messages get expensive checks, and which state
-    /// installations are interrupted by a kill. This stream is separate from `random`, so that
-    /// these choices change nothing else in the run.
+    /// The random stream for sampling. It decides which messages get expensive checks, and which
+    /// state installations a kill interrupts. This stream is separate from `random`, so that these
+    /// choices change nothing else in the run.
     samples: Random,
     /// Virtual time in microseconds.
     now: u64,
@@ -157,8 +157,7 @@ pub struct Cluster {
     /// The recorded events, or `None` if recording is off.
     pub story: Option<Vec<StoryEvent>>,
     next_token: u64,
-    /// The replicas that will crash in their next log sync, each with the point and the kind of its
-    /// crash.
+    /// The replicas that will crash during their next log sync, and when and how each will crash.
     planned_crashes: BTreeMap<ReplicaId, (CrashPoint, CrashKind)>,
     /// The cost of work; `None` if work takes no time.
     costs: Option<Costs>,
@@ -166,12 +165,12 @@ pub struct Cluster {
     agreed_lies: Agreed,
     /// The Byzantine replicas.
     adversaries: BTreeMap<ReplicaId, Adversary>,
-    /// The share of sent messages, in permille, that get a restart check. The check starts a
-    /// replica from the sender's disk as a crash would leave it. That replica must refuse to
-    /// contradict the message.
+    /// The share of sent messages, in permille, that get a restart check. The check copies the
+    /// sender's disk, simulates a crash, and starts a replica from the copy. That replica must
+    /// refuse to contradict the message.
     durability_checks: u64,
-    /// The share of state installations, in permille, in which the process is killed between two
-    /// writes.
+    /// The probability, in permille, that a process is killed between two writes while it installs
+    /// a state.
     pub(crate) cut_installs: u64,
     pub events: u64,
     /// A hash of all sent messages and their times. Two runs with the same seed produce the same
@@ -377,8 +376,8 @@ impl Cluster {
         }
     }
 
-    /// Acts as the log thread: makes the records of all waiting outboxes durable with a single
-    /// sync, then releases their effects (D1).
+    /// Simulates the log thread. Writes the records of all queued outboxes, syncs once, and then
+    /// performs the outboxes' effects (D1).
     fn sync(&mut self, member: ReplicaId) {
         let planned = self.planned_crashes.remove(&member);
         let node = &mut self.nodes[member.index()];
@@ -428,8 +427,8 @@ impl Cluster {
         self.submit_together(gateway, vec![transaction])
     }
 
-    /// Submits several transactions in one event, as a node does with all transactions that wait
-    /// for its core. Their answers have consecutive tokens. Returns the first token.
+    /// Submits `transactions` in a single event, just as a real node batches queued submissions.
+    /// The answers have consecutive tokens. Returns the first token.
     ///
     /// # Panics
     /// If the signature of a transaction is invalid.
@@ -466,8 +465,8 @@ impl Cluster {
         }
     }
 
-    /// Handles the next event and returns `true`, if that event is due by `until`. Otherwise
-    /// advances the time to `until` and returns `false`.
+    /// If the next event is due by `until`, handles it and returns `true`. Otherwise advances the
+    /// time to `until` and returns `false`.
     pub fn step(&mut self, until: u64) -> bool {
         let Some(entry) = self.schedule.first_entry().filter(|entry| entry.key().0 <= until) else {
             self.now = self.now.max(until);

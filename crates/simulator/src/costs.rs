@@ -15,11 +15,11 @@ pub struct Costs {
     /// Sending a message to one receiver, or receiving one: system calls, encryption and thread
     /// switches.
     pub message_ns: u64,
-    /// The additional time for each KiB of a message, at its sender and at its receiver.
+    /// The additional time per KiB of a message. The sender and the receiver each pay it.
     pub kib_ns: u64,
     /// Pooling, ordering, executing and storing one transaction at one replica.
     pub transaction_ns: u64,
-    /// The fixed work for one block, without messages and signatures.
+    /// The fixed work for one block, excluding messages and signatures.
     pub block_ns: u64,
     /// Serving a client's call: receiving the transaction and returning the receipt.
     pub call_ns: u64,

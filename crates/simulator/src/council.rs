@@ -1,6 +1,6 @@
-//! Simulates clients and operators that join, leave and cheat during a run (A). Operators add,
-//! freeze and remove clients and each other, thieves replace stolen keys, and holders of removed
-//! keys keep sending transactions.
+//! Simulates clients and operators that join, leave and cheat during a run (section A of
+//! docs/protocol.md). Operators add, freeze and remove clients and other operators. Thieves rotate
+//! stolen keys. Holders of removed keys keep sending transactions.
 
 use crate::clients::{Clients, operations};
 use crate::cluster::Cluster;
@@ -11,7 +11,7 @@ use quorate_types::{
     AccessChange, AccessRequest, Governance, NamedKey, PublicKey, RegistryMode, governance, operation,
 };
 
-/// The version of the rules that allows changes of clients and operators.
+/// The first rules version in which clients and operators can be changed.
 const RULES: u32 = 3;
 /// The session in which every `Person` sends transactions. Other modules use different sessions for
 /// the same keys.
@@ -23,11 +23,11 @@ struct Person {
     key: TestSigner,
     /// The index of this person among the [`Clients`].
     place: usize,
-    /// Whether the person sends the requests of an operator, with or without the right to do so.
+    /// Whether the person sends operator requests, even if not authorized to.
     operates: bool,
 }
 
-/// All people who take part in changes of clients and operators.
+/// Everyone who takes part in access changes.
 #[derive(Debug)]
 pub(crate) struct Council {
     /// The probability, in permille, that someone acts in a given step.
@@ -52,7 +52,7 @@ impl Council {
     }
 
     /// Lets a random person act, unless that person is still waiting for an answer. Before anyone
-    /// else acts, the operator raises the ledger's rules to version `RULES`.
+    /// else acts, the operator upgrades the ledger's rules to version `RULES`.
     pub(crate) fn act(&mut self, cluster: &mut Cluster, clients: &mut Clients) {
         if self.rate == 0 {
             return;

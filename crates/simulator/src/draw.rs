@@ -1,6 +1,7 @@
-//! Draws the configuration of a seed. Each seed switches whole classes of faults on or off, so that
-//! some runs have only one class (swarm testing: Groce et al., ISSTA 2012). Each function that
-//! takes the seed draws from its own random stream, so that it does not change the other draws.
+//! Generates a random run configuration from a seed. Each seed switches whole classes of faults on
+//! or off, so that some runs have only one class (swarm testing: Groce et al., ISSTA 2012). Every
+//! function with a `seed` parameter uses its own random stream, so it does not affect other random
+//! choices.
 
 use crate::adversary::numbers;
 use crate::clients::Workload;
@@ -9,15 +10,15 @@ use crate::link::LinkFaults;
 use crate::random::Random;
 use quorate_types::{Parameters, ReplicaId};
 
-/// Behaviour 37 needs the Byzantine replica to rotate its keys, so the behaviour and the rotation
-/// are drawn together.
+/// Behaviour 37 signs with an old key, so it is enabled only together with key rotation.
 const RETIRED_KEY: u16 = 37;
-/// Behaviour 55 attacks leases, so it is drawn only in runs with leases.
+/// Behaviour 55 attacks leases, so it is enabled only in runs with leases.
 const OLD_TIMES: u16 = 55;
-/// Behaviour 57 has a random stream of its own, so that it changes no other draw.
+/// Behaviour 57 is chosen from a separate random stream, so it does not affect other random
+/// choices.
 const ONE_SIGNER: u16 = 57;
-/// Behaviour 58 proposes requests of removed clients, so it is drawn only in runs in which clients
-/// can be removed.
+/// Behaviour 58 proposes requests from removed clients, so it is enabled only in runs that can
+/// remove clients.
 const DROPPED_REQUESTS: u16 = 58;
 
 /// A hardware fault of a member. The member counts as faulty.
@@ -31,8 +32,8 @@ pub enum HardwareFault {
     Memory,
 }
 
-/// The configuration of a seed. Each fault rate is the probability, in permille, that the fault
-/// occurs in a 20 ms step.
+/// The configuration of one run, generated from a seed. Each fault rate is the probability, in
+/// permille, that the fault occurs in a 20 ms step.
 #[derive(Clone, Debug)]
 pub struct Draw {
     pub n: u16,
@@ -46,7 +47,7 @@ pub struct Draw {
     pub kills: u64,
     /// The rate at which the network partition changes.
     pub partitions: u64,
-    /// The rate at which links begin to hold back all messages, for up to 5 seconds.
+    /// The rate at which links stall. A stalled link delays all messages for up to 5 seconds.
     pub clogs: u64,
     /// The rate at which processes pause. A pause lasts up to three view timeouts.
     pub pauses: u64,
@@ -64,44 +65,44 @@ pub struct Draw {
     pub full_disks: u64,
     /// The rate at which members rotate their keys. At most one rotation is pending at a time.
     pub changes: u64,
-    /// The rate at which clients and operators act: they write data, or they change who may write
-    /// (A).
+    /// The rate at which clients and operators write data or change access rights (section A of
+    /// docs/protocol.md).
     pub access_changes: u64,
-    /// Attacks on changes of members: behaviours 35, 36 and 37 (docs/assurance.md).
+    /// Attacks on membership changes: behaviours 35, 36 and 37 (docs/assurance.md).
     pub membership_attacks: Vec<u16>,
     pub workload: Workload,
-    /// The maximum length of the phase with faults, in steps of 20 ms.
+    /// The maximum length of the fault phase, in steps of 20 ms.
     pub steps: u64,
-    /// The phase with faults ends early after this many blocks.
+    /// The fault phase ends early after this many blocks.
     pub blocks: u64,
     /// Byzantine replicas with their behaviours (docs/assurance.md).
     pub liars: Vec<(ReplicaId, Vec<u16>)>,
     /// Members with faulty disks or memory.
     pub faulty_hardware: Vec<(ReplicaId, HardwareFault)>,
-    /// Members that stay down in the healing phase, which follows the phase with faults. These
-    /// members and the faulty ones together number at most f.
+    /// Members that stay down in the healing phase, which follows the fault phase. In total, at
+    /// most f members stay down or are faulty.
     pub dead: Vec<ReplicaId>,
-    /// How many bytes a replica may send in answer to one STATUS (R1). Some seeds draw such a small
-    /// budget that repair takes many rounds.
+    /// How many bytes a replica may send in answer to one STATUS (R1). Some seeds choose a small
+    /// budget, so that resending lost messages takes many rounds.
     pub repair_bytes: usize,
-    /// How many requests must be waiting before the primary proposes a block while another block is
-    /// in flight (N1).
+    /// The batching threshold (N1). While a block is in flight, the primary proposes another only
+    /// if at least this many requests are waiting.
     pub gather_requests: usize,
-    /// The number of blocks that each member keeps below its durable state; `None` keeps all. A
-    /// replica that needs older blocks must fetch a state (T).
+    /// How many blocks before its last saved state each member keeps; `None` keeps all. A replica
+    /// that needs older blocks must use state transfer (section T of docs/protocol.md).
     pub retain_blocks: Vec<Option<u64>>,
     /// Whether clients keep sending in the healing phase. Transactions submitted before that phase
     /// must be answered despite the load.
     pub load_while_healing: bool,
-    /// The approximate message delay in the healing phase, in microseconds. In one seed in five the
-    /// delay may be too long for the first view timeout (V6).
+    /// The approximate message delay in the healing phase, in microseconds. For 20 % of seeds, the
+    /// delay may be too long for the initial view timeout (V6).
     pub healed_delay: u64,
-    /// Members whose NEW-VIEW messages are lost even in the healing phase. Seeds draw no such
-    /// members; only the tests of the liveness check set them.
+    /// Members whose NEW-VIEW messages are lost even in the healing phase. The list is empty except
+    /// in tests of the liveness check.
     pub no_new_views_of: Vec<ReplicaId>,
     /// Whether more than f members are Byzantine. The ledger may then fork. After a fork, signed
-    /// statements must convict more than f members. The run also checks that replicas neither panic
-    /// nor exceed their memory bounds.
+    /// statements must prove that more than f members are faulty. The run also checks that replicas
+    /// neither panic nor exceed their memory bounds.
     pub too_many_liars: bool,
     /// Whether the run has no faults at all.
     pub calm: bool,
@@ -128,8 +129,8 @@ fn changes(seed: u64) -> u64 {
     on(&mut Random::new(seed ^ 0x0C4A_96E5), 200, 40)
 }
 
-/// Draws the rate of access changes. Such changes are more likely in fault-free runs, which check
-/// that access changes cause no view change.
+/// Draws the rate of access changes. Such changes are more likely in fault-free runs. Those runs
+/// check that access changes cause no view change.
 fn access_changes(seed: u64, calm: bool) -> u64 {
     let mut random = Random::new(seed ^ 0x4D24_6B84);
     if random.permille(if calm { 400 } else { 100 }) { random.between(100, 600) } else { 0 }
@@ -171,9 +172,9 @@ fn add_separate_behaviours(
 ) {
     let old_times = leases(seed) > 0 && Random::new(seed ^ 0x01D7_13E5).permille(400);
     if old_times {
-        // Behaviour 55 proposes old times. With a longer view timeout, backups accept older times
-        // without suspecting the primary (N2). Runs with this behaviour therefore use a long
-        // timeout.
+        // Behaviour 55 backdates proposals. With a longer view timeout, backups accept older
+        // timestamps without suspecting the primary (N2). Runs with this behaviour therefore use a
+        // long timeout.
         (parameters.view_timeout_ms, parameters.view_timeout_max_ms) = (1_000, 8_000);
     }
     let one_signer = Random::new(seed ^ 0x051A_6E12).permille(80);
@@ -190,7 +191,7 @@ fn add_separate_behaviours(
 }
 
 /// Draws the cluster size. Most clusters have 4 members, because small clusters run faster and are
-/// enough to expose most faults.
+/// enough to expose most bugs.
 fn cluster_size(random: &mut Random) -> u16 {
     let n = match random.below(100) {
         0..2 => random.between(8, 13),
@@ -207,7 +208,7 @@ fn on(random: &mut Random, chance: u64, most: u64) -> u64 {
 }
 
 impl Draw {
-    /// Whether the run has changes of members.
+    /// Whether the run has membership changes.
     pub fn has_epochs(&self) -> bool {
         self.changes > 0 || !self.membership_attacks.is_empty()
     }
@@ -217,7 +218,7 @@ impl Draw {
         !self.calm
     }
 
-    /// The configuration of a seed.
+    /// Generates the configuration for `seed`.
     pub fn of(seed: u64) -> Self {
         let mut random = Random::new(seed ^ 0xD1AF);
         let random = &mut random;
@@ -279,11 +280,11 @@ impl Draw {
         draw
     }
 
-    /// Draws a message delay for which the first view timeout may be too short. The longest timeout
-    /// is long enough, even on the fastest clock. A view change and a commit take five message
-    /// delays, and each may be up to 50 % longer than the drawn delay (V6). The longest timeout is
-    /// sometimes 32 times the first, so that a replica that never doubles its timeout cannot
-    /// succeed by luck.
+    /// Picks a message delay that may be too long for the initial view timeout. The maximum timeout
+    /// is always long enough, even on the fastest clock. A view change and a commit together take
+    /// five message delays. Each delay may be up to 50 % longer than the returned value (V6). The
+    /// maximum timeout is sometimes 32 times the initial one. A replica that never doubles its
+    /// timeout then cannot succeed by luck.
     fn slow_but_timely(&self, random: &mut Random) -> u64 {
         let fastest = self.clock_rates.iter().copied().max().unwrap_or(1_000).max(1_000);
         self.parameters.view_timeout_max_ms / 8 * random.between(400, 1_000) * 1_000 / fastest
@@ -346,7 +347,7 @@ fn drawn(
     members.iter().map(|_| if is_on { draw(random) } else { usual }).collect()
 }
 
-/// Draws small limits, so that windows fill, checkpoints pass and queues overflow within a run.
+/// Draws small limits, so that windows fill, checkpoints occur and queues overflow within a run.
 fn parameters(random: &mut Random) -> Parameters {
     let checkpoint_every = random.pick(&[2, 4, 8, 16]);
     let window = checkpoint_every * random.between(2, 3);

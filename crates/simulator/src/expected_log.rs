@@ -1,12 +1,11 @@
-//! Models the records that a log must keep. After a crash, the log may lack only records that were
-//! not synced.
+//! Models the records that a log must keep. After a crash, only unsynced records may be missing.
 
 use quorate_pbft::Log;
 use quorate_storage::{LogError, SegmentedLog, SimulatedDisk};
 use quorate_types::{NewView, Record};
 use std::sync::Arc;
 
-/// Records that an opened log lacks.
+/// Describes the records that were missing when a log was opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LostRecords {
     /// Synced records are missing, so the log or the disk is faulty.
@@ -20,18 +19,17 @@ pub(crate) enum LostRecords {
 pub(crate) struct ExpectedLog {
     /// Synced records. They survive any crash, in this order.
     durable: Vec<Record>,
-    /// Records that are not synced. After a crash, the log may still hold the first few of them, or
-    /// all.
+    /// Unsynced records. Any prefix of them may survive a crash.
     appended: Vec<Record>,
     /// The number of durable records that a later write has confirmed as synced. The log must not
     /// mistake damage to these records for a torn tail (D4).
     claimed: usize,
-    /// The number of damaged bytes. After damage to one byte, the log may refuse to open, or drop
-    /// records that no later write confirms. Damage to more bytes may also destroy the write that
-    /// confirms earlier records. The log may then mistake all these records for a torn tail.
+    /// The number of damaged bytes. If one byte is damaged, the log may refuse to open or drop
+    /// unconfirmed records (see `claimed`). Wider damage may also destroy the confirmation itself.
+    /// The log may then mistake confirmed records for a torn tail.
     spoilt: usize,
-    /// The records written by a compaction that a crash may have interrupted. After such a crash,
-    /// the disk holds either the old log or the compacted one.
+    /// The output of an unfinished compaction. If a crash interrupts the compaction, the disk holds
+    /// either the old log or the compacted one.
     pub(crate) replacing: Option<Vec<Record>>,
     /// The NEW-VIEWs that were appended since the last [`Self::take_new_views`].
     new_views: Vec<Arc<NewView>>,
@@ -77,8 +75,8 @@ impl ExpectedLog {
         self.spoilt += bytes;
     }
 
-    /// Checks the `records` that a damaged log returned when it opened. All of them must have been
-    /// written, and they must include every record that a later write confirms.
+    /// Checks the `records` that a damaged log returned when it opened. The log must not invent
+    /// records or drop any that a later write confirmed as synced.
     fn not_cut_short(&self, records: &[Record]) -> Result<(), LostRecords> {
         let written: Vec<&Record> = self.durable.iter().chain(&self.appended).collect();
         let replacing: Vec<&Record> = self.replacing.iter().flatten().collect();

@@ -1,5 +1,6 @@
-//! Kills and restarts processes. Often the power fails soon after the restart. The new process then
-//! loses data that it found in the page cache, if it did not sync the data itself.
+//! Kills and restarts processes. Often the power fails soon after the restart. The new process may
+//! have read unsynced data from the page cache. Unless it has synced that data, the power cut can
+//! destroy it.
 
 use crate::cluster::CrashPoint;
 use crate::random::Random;
@@ -12,20 +13,20 @@ pub(crate) enum ProcessFault {
     Kill(Option<CrashPoint>),
     /// The next sync of the block store fails, so the process exits (D3).
     FailBlocks,
-    /// The state store fails after this many operations, so the process exits there.
+    /// The state store fails after this many operations, and the process exits.
     FailState(u64),
-    /// A restart. If the process is still running because its kill waits for the next log sync, the
-    /// simulator kills it first.
+    /// Restarts the process. If a planned kill has not happened yet, the simulator kills the
+    /// process first.
     Restart,
     CutPower,
 }
 
-/// Draws the kills of a seed from a separate stream of random numbers. So all other draws are the
-/// same with and without kills.
+/// Decides when to kill processes. It uses a separate random stream, so kills do not affect other
+/// random choices.
 #[derive(Debug)]
 pub(crate) struct Kills {
     random: Random,
-    /// A third stream, for the faults of the state store.
+    /// A separate random stream for state store faults.
     state_random: Random,
     /// The probability, in permille, that a process is killed in a given step.
     permille: u64,
@@ -65,7 +66,8 @@ impl Kills {
         // Sometimes all members are killed together.
         let all = random.permille(150);
         let restart = step + random.between(1, 10);
-        // The power cut comes soon after the restart, or late enough for another stable checkpoint.
+        // Cut the power either soon after the restart, or late enough that another checkpoint can
+        // become stable first.
         let most = random.pick(&[10, 60]);
         let cut = random.permille(750).then(|| restart + random.between(1, most));
         for member in members.iter().copied().filter(|member| all || *member == victim) {

@@ -1,5 +1,5 @@
-//! Simulates whole Quorate clusters from a seed: the real engine, ledger and storage over virtual
-//! time, a virtual network and virtual disks.
+//! Simulates whole Quorate clusters from a seed. The real engine, ledger and storage code runs with
+//! virtual time, a virtual network and virtual disks.
 //!
 //! - [`Cluster`] holds the replicas, the messages in flight and the clock. Its runs are the same on
 //!   every machine.

@@ -10,11 +10,11 @@ pub struct LinkFaults {
     pub min_delay: u64,
     /// Each delay is `min_delay` plus a uniform random time of up to `jitter`.
     pub jitter: u64,
-    /// The rate of messages that are lost.
+    /// The share of messages that are lost.
     pub loss: u64,
-    /// The rate of messages that are delivered twice.
+    /// The share of messages that are delivered twice.
     pub duplicates: u64,
-    /// The rate of messages that take up to 2 seconds longer.
+    /// The share of messages that take up to 2 seconds longer.
     pub stragglers: u64,
     /// The probability that sending a message makes the network redeliver an older one.
     pub replays: u64,
@@ -55,7 +55,7 @@ impl LinkFaults {
             .collect()
     }
 
-    /// Cuts every link between two groups.
+    /// Cuts every link between a member of `one` and a member of `other`.
     pub fn split(&mut self, one: &[ReplicaId], other: &[ReplicaId]) {
         for a in one {
             for b in other {

@@ -1,5 +1,5 @@
-//! Lists the mutants (deliberate mistakes in the code) that seeds must detect, and prints how many
-//! seeds it takes to detect each.
+//! Lists the mutants (deliberately injected bugs) that seeds must detect, and prints how many seeds
+//! it takes to detect each.
 
 use quorate_types::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,7 @@ pub fn noticed_by_seeds() -> impl Iterator<Item = Mutant> {
     Mutant::ALL.iter().copied().filter(|mutant| !LEFT_TO_OTHER_TESTS.contains(mutant))
 }
 
-/// How seeds detected a mutant.
+/// The result of running seeds against one mutant.
 #[derive(Clone, Debug)]
 pub struct Detection {
     pub mutant: Mutant,

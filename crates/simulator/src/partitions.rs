@@ -9,7 +9,7 @@ use std::fmt;
 pub struct Partition(Vec<u8>);
 
 impl Partition {
-    /// The partition in which two processes share a part if they have equal `labels`.
+    /// Builds a partition from one label per process. Processes with the same label share a part.
     pub fn labelled(labels: &[u8]) -> Self {
         let mut seen: Vec<u8> = Vec::new();
         let mut parts = Vec::with_capacity(labels.len());

@@ -18,7 +18,7 @@ use quorate_types::{
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Log segments are small, so that runs use several.
+/// Log segments are small, so that each run fills several of them.
 const SEGMENT_BYTES: usize = 16 * 1024;
 /// Block files are small, so that runs can remove old ones.
 const BLOCK_FILE_BYTES: usize = 16 * 1024;
@@ -66,9 +66,10 @@ pub(crate) struct Process {
     /// they are durable (D7).
     pub(crate) reserved: Option<Reservation>,
     pub(crate) deadline: Option<u64>,
-    /// The virtual time in microseconds at which the core learns of the last executed block.
+    /// When the core receives the result of the last executed block, in microseconds of virtual
+    /// time.
     pub(crate) execution_done_at: u64,
-    /// Results of execution that the core has not received yet.
+    /// How many execution results the core has not received yet.
     pub(crate) unreported: u64,
     /// Serves state transfers to peers.
     pub(crate) supply: StateSupply,
@@ -78,8 +79,8 @@ pub(crate) struct Process {
 }
 
 /// Tracks a replica through three stages: its process is killed, the process restarts, and the
-/// machine loses power. A replica that relies on unsynced data of the killed process loses this
-/// data in the power cut.
+/// machine loses power. The power cut can destroy unsynced data that the new process inherited from
+/// the killed one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum CrashHistory {
     #[default]
@@ -111,13 +112,13 @@ impl CrashHistory {
 /// One machine with its disks, and the replica process if it runs.
 pub(crate) struct Node {
     pub(crate) disks: SimulatedDisks,
-    /// The number of stores that this member has lost. The genesis names no stores, so each member
-    /// may vote with its first store (L2).
+    /// How many times this member has lost its store (its data directory). The genesis names no
+    /// stores, so each member may vote with its first store (L2).
     pub(crate) stores_before: u8,
-    /// Whether the process votes even if the members have not admitted its store. True for
-    /// Byzantine replicas.
+    /// Whether the process votes even if its store is not the one registered for this member. True
+    /// for Byzantine replicas.
     pub(crate) votes_regardless: bool,
-    /// The member's vote keys, oldest first. The genesis names the first.
+    /// The member's vote keys, oldest first. The first is the genesis key.
     pub(crate) keys: Vec<TestSigner>,
     pub(crate) process: Option<Process>,
     /// How many times the replica has started. Messages to an earlier process are not delivered to
@@ -134,14 +135,15 @@ pub(crate) struct Node {
     /// An earlier copy of the disks, which a fault may restore.
     pub(crate) backup: Option<SimulatedDisks>,
     pub(crate) tuning: Tuning,
-    /// The number of blocks that the member keeps below its durable state; `None` keeps all.
+    /// How many blocks before its last saved state the member keeps; `None` keeps all.
     pub(crate) retain_blocks: Option<u64>,
     /// Records that the log should have kept but that were missing at the last start.
     pub(crate) lost: Option<LostRecords>,
     pub(crate) crash_history: CrashHistory,
-    /// Whether a fault has damaged the state store. The replica must repair that by itself.
+    /// Whether a fault has damaged the state store. The replica must repair the damage without help
+    /// from an operator.
     pub(crate) state_was_damaged: bool,
-    /// Why the replica set aside blocks or an undamaged state at its last start, if it did.
+    /// If the replica discarded blocks or an undamaged state at its last start, holds the reason.
     pub(crate) set_aside: Option<String>,
 }
 
@@ -195,7 +197,7 @@ impl Node {
         }
     }
 
-    /// Starts a process from the disks, with the same steps as a node.
+    /// Starts a process from the disks, as a real node does.
     ///
     /// # Errors
     /// If the disks are unusable, or the replica is not a member.
@@ -252,8 +254,8 @@ impl Node {
         Ok(turn.outbox)
     }
 
-    /// Opens the log, the blocks and the state. Notes in `lost` which records are missing, and in
-    /// `set_aside` why files were set aside.
+    /// Opens the log, the blocks and the state. Reports missing log records in `self.lost`. If the
+    /// replica sets files aside, stores the reason in `self.set_aside`.
     fn open_stores(&mut self, genesis: &Genesis, ledger: LedgerId) -> Result<Stores, String> {
         let (mut log, mut found) =
             SegmentedLog::open_with(self.disks.log.clone(), ledger, SEGMENT_BYTES).map_err(refused("log"))?;
@@ -305,7 +307,7 @@ fn refused<E: std::fmt::Display>(step: &str) -> impl Fn(E) -> String {
     move |error| format!("{step}: {error}")
 }
 
-/// The nonce in the HELLO that member `me` sends when it starts as `incarnation` (D6).
+/// The HELLO nonce of member `me`, derived from its start count `incarnation` (D6).
 pub(crate) fn nonce(me: ReplicaId, incarnation: u64) -> [u8; 32] {
     let mut nonce = [0; 32];
     nonce[..8].copy_from_slice(&incarnation.to_be_bytes());
@@ -320,7 +322,7 @@ pub(crate) fn store(member: ReplicaId, before: u8) -> StoreId {
     StoreId(id)
 }
 
-/// The vote key that the genesis names for a member.
+/// The vote key of `member` in the genesis.
 pub(crate) fn vote_key(member: ReplicaId) -> TestSigner {
     TestSigner::named(&format!("vote {member}"))
 }
@@ -330,7 +332,8 @@ pub(crate) fn transport_key(member: ReplicaId) -> TestSigner {
     TestSigner::named(&format!("transport {member}"))
 }
 
-/// Odd-numbered members serve even small states in slices, so that seeds exercise slices.
+/// Odd-numbered members split even small states into slices for transfer, so that simulations cover
+/// the slicing code.
 fn supply_of(member: ReplicaId, caps: &Caps) -> StateSupply {
     const TINY_SLICE_BYTES: usize = 4_096;
     if member.get() % 2 == 1 { StateSupply::with_limit(TINY_SLICE_BYTES) } else { StateSupply::new(caps) }

@@ -99,7 +99,6 @@ fn option<'w>(words: &[&'w str], name: &str) -> Option<&'w str> {
     words.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='))
 }
 
-/// The word after `name`.
 fn after<'w>(words: &[&'w str], name: &str) -> Option<&'w str> {
     let at = words.iter().position(|word| *word == name)?;
     words.get(at + 1).copied()

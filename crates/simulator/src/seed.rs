@@ -32,10 +32,10 @@ pub struct Report {
     pub liars: usize,
     pub faulty_hardware: usize,
     pub too_many_liars: bool,
-    /// How often each Byzantine behaviour changed a message, by the behaviour's number.
+    /// How often each Byzantine behaviour changed a message, keyed by behaviour number.
     pub lies: BTreeMap<u16, u64>,
     pub events: u64,
-    /// How often each rare event of `quorate_types::probes` occurred (feature `probes`).
+    /// How often each rare event in `quorate_types::probes` occurred (feature `probes`).
     pub probes: BTreeMap<&'static str, u64>,
     /// Hashes of the coarse states of the cluster; see [`Cluster::abstract_state`].
     pub states: BTreeSet<u64>,
@@ -76,16 +76,16 @@ pub(crate) struct Run<'d> {
     draw: &'d Draw,
     kills: Kills,
     report: Report,
-    /// How often each attack on the membership was tried, by the behaviour's number.
+    /// How often each membership attack was tried, keyed by behaviour number.
     abused: BTreeMap<u16, u64>,
 }
 
-/// The phase with faults lasts at least this many steps. After these steps, it ends as soon as the
-/// ledger has [`Draw::blocks`] blocks.
+/// The fault phase lasts at least this many steps. After these steps, it ends as soon as the ledger
+/// has [`Draw::blocks`] blocks.
 const MIN_STEPS: u64 = 75;
 const STEP: Duration = Duration::from_millis(20);
 
-/// A callback that is called with the cluster after every step.
+/// A callback that receives the cluster after every step.
 type Watcher<'w> = &'w mut dyn FnMut(&mut Cluster);
 
 impl<'d> Run<'d> {
@@ -159,7 +159,7 @@ impl<'d> Run<'d> {
         }
     }
 
-    /// The phase with faults. It checks safety; progress is not required.
+    /// The fault phase. It checks safety; progress is not required.
     fn safety(&mut self, watch: Watcher<'_>) -> Result<(), Box<Failure>> {
         for step in 0..self.draw.steps {
             if step >= MIN_STEPS && self.cluster.checkers.height() >= self.draw.blocks {
@@ -174,8 +174,8 @@ impl<'d> Run<'d> {
         Ok(())
     }
 
-    /// Sometimes lets the operator replace a member's keys, but only while no other change of
-    /// members waits for its outcome (G1).
+    /// Occasionally makes the operator rotate a member's keys, unless another membership change is
+    /// pending (G1).
     fn change_members(&mut self) {
         if !self.cluster.random.permille(self.draw.changes) || self.clients.awaits_governance() {
             return;
@@ -355,8 +355,8 @@ impl<'d> Run<'d> {
         }
     }
 
-    /// Applies the hardware faults. Disks are damaged only during a crash of their member. The
-    /// first [`DiskFault::Old`] fault takes a backup, and each later one restores that backup.
+    /// Applies the hardware faults. A member's disks are damaged only while it is down. The first
+    /// [`DiskFault::Old`] fault takes a backup, and each later one restores that backup.
     fn damage_hardware(&mut self) {
         for (member, fault) in &self.draw.faulty_hardware {
             let due = self.cluster.random.permille(10);
@@ -379,12 +379,10 @@ impl<'d> Run<'d> {
         }
     }
 
-    /// The hardware fault of `member`, if it has one.
     fn hardware_fault(&self, member: ReplicaId) -> Option<HardwareFault> {
         self.draw.faulty_hardware.iter().find(|(other, _)| *other == member).map(|(_, fault)| *fault)
     }
 
-    /// Whether the member has faulty disks.
     fn has_faulty_disks(&self, member: ReplicaId) -> bool {
         self.hardware_fault(member).is_some_and(|fault| fault != HardwareFault::Memory)
     }
@@ -396,8 +394,8 @@ impl<'d> Run<'d> {
     }
 
     /// Checks that no member with faulty memory contradicts a statement in its log (K4). ATTESTs do
-    /// not count, because logs do not keep them: if the member loses a block in a power cut, it
-    /// executes the block again, perhaps with a different result.
+    /// not count, because logs do not keep them. After a power cut, the member may re-execute a
+    /// lost block and get a different result.
     fn contradiction(&self) -> Option<Violation> {
         let mut offenders = self.cluster.checkers.against_log().into_iter();
         let offender = offenders.find(|offender| self.has_faulty_memory(*offender))?;
@@ -449,7 +447,7 @@ impl<'d> Run<'d> {
     }
 
     /// The healing phase: only Byzantine members and members that stay down are still faulty. Every
-    /// waiting transaction must get its outcome within the bound of V6.
+    /// waiting transaction must get its outcome within V6's time limit.
     fn liveness(&mut self, watch: Watcher<'_>) -> Result<(), Box<Failure>> {
         self.cluster.network = Network::Automatic(LinkFaults {
             no_new_views_of: self.draw.no_new_views_of.iter().copied().collect(),
@@ -509,7 +507,7 @@ impl<'d> Run<'d> {
             .map_err(|violation| self.failure(violation))
     }
 
-    /// Property L4: a change of members takes effect without client traffic.
+    /// Property L4: a membership change takes effect without client traffic.
     fn changes_take_effect(&mut self, watch: Watcher<'_>, slowest_clock: u64) -> Result<(), Box<Failure>> {
         let quorums = self.cluster.members().quorums();
         let bound = progress::bound_of_changes(quorums, &self.draw.parameters, slowest_clock)
@@ -526,9 +524,9 @@ impl<'d> Run<'d> {
         Err(self.failure(progress::kept_waiting(bound, &self.positions())))
     }
 
-    /// Clause V13: every replica that is allowed to vote eventually does. The view change that
-    /// brings one replica back can leave another one behind, so the bound holds for each replica.
-    /// All must vote together within a few such rounds.
+    /// Clause V13: every eligible replica eventually votes. A view change can bring one replica
+    /// back and leave another behind, so each replica has its own deadline. Within `ROUNDS` times
+    /// that limit, all replicas must be voting at the same time.
     fn all_vote(&mut self, watch: Watcher<'_>, slowest_clock: u64) -> Result<(), Box<Failure>> {
         let bound = progress::bound_of_votes(&self.draw.parameters, slowest_clock);
         const ROUNDS: u128 = 4;
@@ -553,8 +551,8 @@ impl<'d> Run<'d> {
         format!("{statuses:#?}")
     }
 
-    /// Whether all members that should vote have executed the highest block, and none of them
-    /// follows the ledger without voting (property L2).
+    /// Property L2: whether every member that should vote has executed the highest block and is not
+    /// a non-voting learner.
     fn converged(&self) -> bool {
         let height = self.cluster.checkers.height();
         self.who_should_vote().all(|status| status.executed.get() == height && status.phase != Phase::Learner)

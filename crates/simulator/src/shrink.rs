@@ -1,5 +1,5 @@
-//! Shrinks a failing configuration: removes faults, makes members honest and shortens the run, as
-//! long as the same property fails. The random numbers of the seed stay the same.
+//! Shrinks a failing configuration by removing faults, making members honest and shortening the
+//! run. A change is kept only if the same property still fails. The seed stays the same.
 
 use crate::draw::Draw;
 use crate::link::LinkFaults;
@@ -46,8 +46,8 @@ const CHANGES: &[Change] = &[
     |draw| draw.workload.under_way = 1,
 ];
 
-/// Returns the smallest failing configuration that was found, and the number of runs that the
-/// search took.
+/// Simplifies `draw` as long as `fails` returns `true`. Returns the smallest failing configuration
+/// found and how many runs the search took.
 pub fn shrink(draw: &Draw, fails: impl Fn(&Draw) -> bool) -> (Draw, usize) {
     let mut smallest = draw.clone();
     let mut tries = 0;

@@ -39,9 +39,9 @@ pub struct Scenario {
     pub members: u16,
     pub twinned: Twinned,
     pub variant: Variant,
-    /// Three partitions for each view. The first applies to proposals, NEW-VIEWs and messages
-    /// without a view, the second to PREPAREs and the third to COMMITs. Each partition lists the
-    /// members first, then one twin for each entry of `twinned`.
+    /// Three partitions for each view. The first applies to proposals, NEW-VIEWs and messages that
+    /// have no view. The second applies to PREPAREs, and the third to COMMITs. Each partition lists
+    /// the members first, then one twin for each entry of `twinned`.
     pub views: Vec<Vec<Partition>>,
 }
 

@@ -1,6 +1,6 @@
 //! Tests that clients of honest gateways keep at least half their throughput when one replica, the
-//! first primary, is Byzantine. Time is virtual and computation takes none, so the test measures
-//! only the effect of delays. `quorate-bench` measures floods on real processes.
+//! first primary, is Byzantine. Computation takes no virtual time, so the test measures only the
+//! effect of delays. `quorate-bench` measures floods on real processes.
 
 mod parallel;
 
@@ -28,7 +28,7 @@ struct Answered {
 
 struct Load {
     cluster: Cluster,
-    /// Maps the token of each unanswered call to its client and its start time.
+    /// Maps the token of each unanswered call to (client, start time).
     waiting: BTreeMap<u64, (u16, u64)>,
     next: Vec<u64>,
     latencies: Vec<u64>,

@@ -9,7 +9,7 @@ fn members(ids: &[u16]) -> Vec<ReplicaId> {
     ids.iter().copied().map(ReplicaId::new).collect()
 }
 
-/// Three configurations whose only fault is that the first primary is down in the healing phase. A
+/// Three configurations with a single fault: the first primary is down in the healing phase. A
 /// transaction is still pending in that phase, so a view change is needed.
 fn without_the_first_primary() -> impl Iterator<Item = (u64, Draw)> {
     let quiet = |seed: &u64| {
@@ -44,7 +44,7 @@ fn new_views_of_one_primary_may_be_lost() {
     }
 }
 
-/// The NEW-VIEWs of all primaries are lost, so no view can open.
+/// The NEW-VIEWs of all primaries are lost, so no view change can complete.
 #[test]
 fn new_views_of_every_primary_may_not_be_lost() {
     for (seed, draw) in without_the_first_primary() {

@@ -1,5 +1,5 @@
-//! Checks that each mutant (a deliberate mistake) is detected: either a scenario's output changes,
-//! or a seed violates a property. The unmodified code passes the same tests.
+//! Checks that each mutant (a deliberately injected bug) is detected: either a scenario's output
+//! changes, or a seed violates a property. The unmodified code passes the same tests.
 //!
 //! `cargo test -p quorate-simulator --features mutants --test mutants`
 
@@ -41,7 +41,7 @@ fn scenario_holds(name: &str) -> bool {
     let path =
         PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/scenarios").join(format!("{name}.txt"));
     let recorded = std::fs::read_to_string(path).unwrap();
-    // A panic means that the replica refused to equivocate, so the mistake was detected.
+    // A panic means that the replica refused to equivocate, so the mutant was detected.
     catch_unwind(|| scenario::run(&recorded).is_ok_and(|now| now == recorded)).unwrap_or(false)
 }
 
@@ -87,7 +87,7 @@ fn keys_have_one_owner() -> bool {
 }
 
 /// V10: the execution of other requests does not restart the request timer. Seeds seldom detect a
-/// timer that does restart, because the rule on slow primaries (V12) covers most cases.
+/// timer that does restart, because slow-primary detection (V12) covers most cases.
 fn skipped_requests_change_the_view() -> bool {
     catch_unwind(censored::a_skipped_request_changes_the_view).is_ok()
 }
@@ -126,8 +126,8 @@ fn a_lease_has_one_holder() -> bool {
     run_seed(2).is_ok()
 }
 
-/// N11: the holder of a lease allows for clock skew. In this seed the primary proposes old times,
-/// and the holder's clock is off.
+/// N11: the holder of a lease allows for clock skew. In this seed the primary backdates its
+/// proposals, and the holder's clock is off.
 fn holders_subtract_the_clock_difference() -> bool {
     run_seed(318).is_ok()
 }
@@ -178,12 +178,12 @@ fn replaced_keys_end() -> bool {
     catch_unwind(removed_keys::replaced_keys_end).is_ok()
 }
 
-/// D1: after a crash at any write, the state store has a whole checkpoint.
+/// D1: after a crash at any write, the state store holds a complete checkpoint.
 fn crashes_damage_no_state() -> bool {
     catch_unwind(state_store::crashes_damage_no_state).is_ok()
 }
 
-/// D4: a power cut does not take back the checkpoint that a restarted replica has found.
+/// D4: once a restarted replica has loaded a checkpoint, that checkpoint survives a power cut.
 fn found_checkpoints_are_durable() -> bool {
     (0..12).all(|operations| {
         let disk = SimulatedDisk::new();
@@ -192,7 +192,7 @@ fn found_checkpoints_are_durable() -> bool {
         let tree =
             store.empty_tree().changed(&[(vec![1], Some(Arc::from([1])))].into()).unwrap().saved().unwrap();
         disk.fail_at(disk.operations() + operations);
-        // The process is killed at some point of this commit.
+        // The process is killed at some point during this commit.
         let _ = store.commit(
             StoredState { height: Seq::new(1), header_hash: Digest::ZERO, tree },
             None,
@@ -207,8 +207,8 @@ fn found_checkpoints_are_durable() -> bool {
 
 type Test = fn() -> bool;
 
-/// Each mistake with the test that detects it. Mutant m26 has no effect on a cluster, so its test
-/// repeats the one in `crypto/src/digest/tests.rs`.
+/// Pairs each mutant with the test that detects it. Mutant m26 has no effect on a cluster, so its
+/// test repeats the one in `crypto/src/digest/tests.rs`.
 const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::CountPrimaryPrepare, || scenario_holds("n5-primary-prepare-does-not-count")),
     (Mutant::ReproposeLowestView, || scenario_holds("v7-highest-view-wins")),

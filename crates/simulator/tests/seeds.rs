@@ -12,12 +12,12 @@ fn must_pass(seed: u64) -> quorate_simulator::Report {
     }
 }
 
-/// The comment beside each seed names the mistake that the seed detected. If a change to the
-/// simulator makes a seed draw different faults, the seed may no longer trigger that mistake.
+/// The comment beside a seed describes the bug that the seed found. After a change to the
+/// simulator, the seed may inject different faults and miss that bug.
 #[test]
 fn seeds_with_past_defects_pass() {
     let seeds = [
-        9,  // A log compaction drops records that the same event adds after it.
+        9,  // If one event compacts the log and then appends records, those records are lost.
         15, // A new primary keeps asking for a batch that it cannot hold.
         52,
         60, // A primary panics on blocks of a later view.
@@ -35,8 +35,8 @@ fn seeds_with_past_defects_pass() {
         1_821,             // A state transfer drops answers that take longer than a second.
         1_843,             // Only the peer that sent the parts of a state can send its leaves.
         3_054,             // The log holds a NEW-VIEW before the batches that it names.
-        4_378,             // The checker holds a replica to what it signed in the epoch before.
-        5_702,             // A silent peer doubles the time that all others have to answer.
+        4_378,             // The checker finds conflicts with statements from the previous epoch.
+        5_702,             // One silent peer doubles the response timeout for all other peers.
         5_726,             // The declared bound on slots is too low after a restart.
         7_353,             // A fetched state brings a certificate that no current key can verify.
         10_266,            // The request timer pauses while a skipped slot blocks execution.
@@ -46,13 +46,13 @@ fn seeds_with_past_defects_pass() {
         23_613,            // A halted replica goes on to fetch and execute blocks.
         24_091,            // The checker refuses a state that only liars (more than f) executed.
         36_438,            // A replica panics if it has executed more than its damaged log shows.
-        38_033,            // The checker expects a liar to give receipts of a pruned block.
+        38_033,            // The checker expects a liar to serve receipts for a pruned block.
         74_640,            // Clients wait for ever for a block whose ATTESTs were lost.
         88_912,            // A replica that waits for a state keeps all its votes.
         90_312,            // No replica stores the state with which an epoch begins.
-        91_250,            // The checker demands the record of a NEW-VIEW below a higher view.
+        91_250,            // The checker demands a NEW-VIEW record that a higher view replaces.
         98_324,            // A replica that lacks one certificate keeps too many older ones.
-        100_359,           // A replica that waits for a state keeps all ATTESTs of others.
+        100_359,           // A replica that waits for a state keeps all ATTESTs from its peers.
         115_222,           // Frames of an undone compaction are mistaken for log records.
         153_074,           // Executed slots do not reach a replica whose primary is dead.
         156_855,           // After a restart, a replica counts CHECKPOINTs of certified slots.

@@ -46,8 +46,8 @@ fn one_scenario_has_one_trace() {
     }
 }
 
-/// Two of the four members are twinned. Each half of the cluster has one copy of each twinned
-/// member and one correct member, and so has a quorum.
+/// Two of the four members are twinned. Each half of the cluster contains one correct member plus
+/// one copy of each twinned member. Both halves therefore have a quorum.
 fn halves() -> Scenario {
     let half = Partition::labelled(&[0, 0, 0, 1, 1, 1]);
     Scenario {
@@ -62,7 +62,7 @@ fn halves() -> Scenario {
 fn more_than_f_twins_fork_the_ledger_and_are_convicted() {
     let mut forks = 0;
     for seed in 0..5 {
-        // S19 is violated if the evidence of a fork convicts fewer than f + 1 members.
+        // After a fork, S19 requires proof that at least f + 1 members are faulty.
         let report = must_pass(&halves(), seed);
         forks += usize::from(report.disagreements > 0);
         assert!(report.disagreements == 0 || report.convicted >= 2, "{report:?}");
@@ -77,7 +77,7 @@ mod mutants {
     use std::panic::catch_unwind;
 
     /// Runs up to `most` scenarios until one detects `mutant`. Returns how many ran and which
-    /// property failed. The unmodified code must pass the detecting scenario.
+    /// property failed. The unmodified code must pass the same scenario.
     fn scenarios_to_kill(mutant: Mutant, most: u64) -> Option<(u64, &'static str)> {
         let walk = Walk::default();
         (0..most).find_map(|place| {

@@ -1,4 +1,4 @@
-//! 1: the primary sends half of the members a different proposal for the same slot.
+//! Behaviour 1: the primary sends half of the members a different proposal for the same slot.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Batch, LedgerTime, Message, ReplicaId};

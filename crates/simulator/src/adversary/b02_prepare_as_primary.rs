@@ -1,5 +1,5 @@
-//! 2: the primary sends a PREPARE for each of its proposals.
-//! Half of the members also receive a PREPARE for another digest.
+//! Behaviour 2: the primary sends a PREPARE for each of its proposals. Half of the members also
+//! receive a PREPARE for another digest.
 
 use super::{Behaviour, Held, Liar, at_once, flipped};
 use quorate_types::{Message, ReplicaId, Statement};

@@ -1,4 +1,4 @@
-//! 3: the replica sends PREPAREs for two digests in one slot.
+//! Behaviour 3: the replica sends PREPAREs for two digests in one slot.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId, StatementKind};

@@ -1,4 +1,4 @@
-//! 4: the replica sends COMMIT at once, without a prepared certificate.
+//! Behaviour 4: the replica sends COMMIT at once, without a prepared certificate.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId, Statement};

@@ -1,4 +1,4 @@
-//! 5: the replica sends COMMITs for two digests in one slot.
+//! Behaviour 5: the replica sends COMMITs for two digests in one slot.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId, StatementKind};

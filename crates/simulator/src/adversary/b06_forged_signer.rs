@@ -1,5 +1,5 @@
-//! 6: with each vote, the replica sends a copy in the name of every other member.
-//! It signs the copies with its own key.
+//! Behaviour 6: whenever the replica votes, it also forges the same vote for every other member. It
+//! signs the forged votes with its own key.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId, SignedStatement};

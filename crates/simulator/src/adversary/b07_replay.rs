@@ -1,4 +1,4 @@
-//! 7: the replica sends old messages again, from earlier views and slots.
+//! Behaviour 7: the replica sends old messages again, from earlier views and slots.
 
 use super::{Behaviour, Held, Liar};
 use quorate_types::{Message, ReplicaId};

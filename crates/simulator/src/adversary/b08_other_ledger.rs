@@ -1,4 +1,4 @@
-//! 8: the replica signs votes for another ledger.
+//! Behaviour 8: the replica signs votes for another ledger.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{LedgerId, Message, ReplicaId};

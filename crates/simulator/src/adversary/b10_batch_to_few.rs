@@ -1,5 +1,5 @@
-//! 10: the primary sends its proposal to f + 1 members only.
-//! It never sends the batch to the others.
+//! Behaviour 10: the primary sends its proposal to only f + 1 members. It never sends the batch to
+//! the others.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId};

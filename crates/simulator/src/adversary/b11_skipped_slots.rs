@@ -1,4 +1,4 @@
-//! 11: the primary skips slots, so that they stay empty.
+//! Behaviour 11: the primary skips slots, so that they stay empty.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId};

@@ -1,4 +1,4 @@
-//! 12: the primary proposes only for the last slot of the window.
+//! Behaviour 12: the primary puts every proposal in the last slot of the window.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId, Seq};

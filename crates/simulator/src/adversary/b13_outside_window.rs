@@ -1,5 +1,5 @@
-//! 13: the primary sends each proposal a second time, renumbered to slot 0 or to a slot beyond the
-//! window.
+//! Behaviour 13: the primary sends each proposal a second time. The copy names slot 0 or a slot
+//! beyond the window.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId, Seq};

@@ -1,4 +1,4 @@
-//! 15: the primary proposes requests that were executed long ago.
+//! Behaviour 15: the primary proposes requests that were executed long ago.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId, SignedTransaction};

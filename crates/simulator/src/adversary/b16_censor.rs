@@ -1,4 +1,4 @@
-//! 16: the replica censors some clients: it neither forwards nor proposes their requests.
+//! Behaviour 16: the replica censors some clients: it neither forwards nor proposes their requests.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId};

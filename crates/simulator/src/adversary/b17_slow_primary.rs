@@ -1,4 +1,4 @@
-//! 17: the primary delays every proposal until just before the view timeout.
+//! Behaviour 17: the primary delays every proposal until just before the view timeout.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId};

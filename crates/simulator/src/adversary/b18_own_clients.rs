@@ -1,4 +1,4 @@
-//! 18: the primary proposes the transactions of one client only.
+//! Behaviour 18: the primary proposes only one client's transactions.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, PublicKey, ReplicaId};

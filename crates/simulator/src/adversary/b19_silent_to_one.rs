@@ -1,4 +1,4 @@
-//! 19: the replica sends nothing to one member.
+//! Behaviour 19: the replica sends nothing to one member.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId};

@@ -1,4 +1,4 @@
-//! 20: the replica's VIEW-CHANGE names no prepared slots.
+//! Behaviour 20: the replica's VIEW-CHANGE names no prepared slots.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_crypto::prepared_set_digest;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(crate) struct EmptyPrepared;
 
-/// A signed copy of `view_change` in which `prepared` replaces the prepared certificates.
+/// Returns a re-signed copy of `view_change` with its prepared certificates replaced by `prepared`.
 pub(crate) fn with_prepared(
     liar: &Liar,
     view_change: &ViewChange,

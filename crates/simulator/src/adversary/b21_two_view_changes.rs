@@ -1,4 +1,5 @@
-//! 21: the replica sends two different VIEW-CHANGEs for the same view, each to half of the members.
+//! Behaviour 21: the replica sends two different VIEW-CHANGEs for the same view. Half of the
+//! members receive one, and the rest receive the other.
 
 use super::b20_empty_prepared::with_prepared;
 use super::{Behaviour, Held, Liar, at_once};

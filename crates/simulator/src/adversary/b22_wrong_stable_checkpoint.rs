@@ -1,5 +1,5 @@
-//! 22: the replica's VIEW-CHANGE names a wrong stable checkpoint.
-//! The checkpoint is old, or the attached proof does not cover it.
+//! Behaviour 22: the replica's VIEW-CHANGE names a wrong stable checkpoint. Either the checkpoint
+//! is old, or the attached proof does not cover it.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_crypto::base_proof_digest;

@@ -1,5 +1,5 @@
-//! 23: the replica's VIEW-CHANGE names invalid prepared slots.
-//! They are repeated, out of order, from later views or beyond the window, or they have too few
+//! Behaviour 23: the replica's VIEW-CHANGE names invalid prepared slots. An entry may be a
+//! duplicate, be out of order, come from a later view, lie beyond the window, or have too few
 //! PREPAREs.
 
 use super::b20_empty_prepared::with_prepared;

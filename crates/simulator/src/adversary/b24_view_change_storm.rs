@@ -1,4 +1,4 @@
-//! 24: the replica floods its peers with VIEW-CHANGEs for arbitrary views.
+//! Behaviour 24: the replica floods its peers with VIEW-CHANGEs for arbitrary views.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_crypto::{base_proof_digest, prepared_set_digest};

@@ -1,5 +1,5 @@
-//! 25: the new primary sends its NEW-VIEW to half of the members only.
-//! The others receive nothing, or a NEW-VIEW with an additional slot.
+//! Behaviour 25: the new primary sends its NEW-VIEW to only half of the members. The others receive
+//! nothing, or a NEW-VIEW with an additional slot.
 
 use super::b27_wrong_reproposals::altered;
 use super::{Behaviour, Held, Liar, at_once};

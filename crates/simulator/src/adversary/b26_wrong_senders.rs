@@ -1,5 +1,5 @@
-//! 26: the new primary's NEW-VIEW lists the wrong VIEW-CHANGEs.
-//! It names a sender twice, a sender that is not a member, or an unknown VIEW-CHANGE.
+//! Behaviour 26: the new primary's NEW-VIEW lists the wrong VIEW-CHANGEs. It names a sender twice,
+//! a sender that is not a member, or an unknown VIEW-CHANGE.
 
 use super::{Behaviour, Held, Liar, at_once, flipped};
 use quorate_types::{Message, NewView, ReplicaId, Statement};

@@ -1,4 +1,5 @@
-//! 27: the new primary's NEW-VIEW proposes batches (O) that do not follow from its VIEW-CHANGEs.
+//! Behaviour 27: the new primary's NEW-VIEW proposes the wrong batches. PBFT's set O does not match
+//! the VIEW-CHANGEs in the message.
 
 use super::{Behaviour, Held, Liar, at_once, flipped};
 use quorate_crypto::null_batch_digest;

@@ -1,4 +1,4 @@
-//! 28: the new primary sends a valid NEW-VIEW, and then nothing for 5 seconds.
+//! Behaviour 28: the new primary sends a valid NEW-VIEW, and then nothing for 5 seconds.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId};

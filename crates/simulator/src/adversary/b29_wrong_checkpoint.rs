@@ -1,4 +1,5 @@
-//! 29: the replica sends CHECKPOINTs for a wrong state, for two states, and for slots far ahead.
+//! Behaviour 29: the replica sends CHECKPOINTs for a wrong state, for two states, and for slots far
+//! ahead.
 
 use super::{Behaviour, Held, Liar, at_once, with_flipped_digest};
 use quorate_types::{Message, ReplicaId, Seq, Statement};

@@ -1,5 +1,5 @@
-//! 30: the replica lies to peers that are catching up.
-//! It changes, repeats or omits blocks, and sends the certificates of other blocks.
+//! Behaviour 30: the replica lies to peers that are catching up. It changes, repeats or omits
+//! blocks. It also sends blocks with the wrong certificates.
 
 use super::{Behaviour, Held, Liar, at_once, b30_wrong_states, flipped};
 use quorate_crypto::{HashedBatch, header_hash};

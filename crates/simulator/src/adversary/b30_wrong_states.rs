@@ -1,5 +1,6 @@
-//! 30: the replica sends wrong hashes, keys and values to peers that fetch a state. It alters,
-//! omits, invents or repeats them, or takes them from a different height or part.
+//! Behaviour 30: the replica sends wrong hashes, keys and values to peers that fetch a state. The
+//! data may be altered, incomplete, invented or repeated. It may also belong to a different height
+//! or a different part of the state.
 
 use super::{Held, Liar, at_once, flipped};
 use quorate_types::{Message, Seq, StateLeaves, StatePart, StateParts, StateSlice};
@@ -60,7 +61,8 @@ fn wrong_leaves(mut state: StateLeaves, way: u64) -> Option<StateLeaves> {
     Some(state)
 }
 
-/// Falsifies the proof as `proof_way` says, or else the contents as `way` says.
+/// Corrupts `slice`. A `proof_way` from 0 to 3 corrupts the proof. Any other value corrupts the
+/// leaves, and `way` selects how.
 fn wrong_slice(mut slice: StateSlice, way: u64, proof_way: u64) -> Option<StateSlice> {
     match proof_way {
         0 => slice.from = flipped(slice.from),

@@ -1,4 +1,4 @@
-//! 31: when a peer requests a batch, the replica sends a different one.
+//! Behaviour 31: when a peer requests a batch, the replica sends a different one.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Batch, LedgerTime, Message, ReplicaId};

@@ -1,6 +1,5 @@
-//! 32: the replica lies in its STATUS.
-//! It claims to lack everything, so that peers keep resending, or it claims to have executed
-//! everything.
+//! Behaviour 32: the replica lies in its STATUS. It claims to lack everything, so that peers keep
+//! resending, or it claims to have executed everything.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, Notice, ReplicaId, Seq, Status};

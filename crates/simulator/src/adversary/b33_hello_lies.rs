@@ -1,5 +1,5 @@
-//! 33: the replica answers a peer's HELLO either with no vote or with a vote forged in that peer's
-//! name.
+//! Behaviour 33: the replica lies in its reply to a peer's HELLO. The reply either omits the peer's
+//! vote or contains a forged one.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Digest, HelloReply, Message, Notice, ReplicaId, Seq, Statement, View};

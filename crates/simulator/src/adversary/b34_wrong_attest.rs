@@ -1,4 +1,4 @@
-//! 34: the replica attests wrong blocks, to some members or to all.
+//! Behaviour 34: the replica attests wrong blocks, to some members or to all.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId, StatementKind};

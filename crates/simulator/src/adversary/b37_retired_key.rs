@@ -1,7 +1,7 @@
-//! 37: the replica keeps using its replaced key.
-//! With each vote it sends a contradicting vote under the old key (G4).
+//! Behaviour 37: the replica keeps using its old key after a key rotation. With each vote it sends
+//! a contradicting vote signed with the old key (G4).
 //!
-//! A member that still accepted the old key would count both votes, or would hold the pair as
+//! A member that still accepted the old key would count both votes, or would treat the pair as
 //! evidence of equivocation.
 
 use super::{Behaviour, Held, Liar, at_once, with_flipped_digest};

@@ -1,4 +1,5 @@
-//! 40: the replica sends malformed encodings: one byte too many, one too few, or one changed byte.
+//! Behaviour 40: the replica sends malformed encodings: one byte too many, one too few, or one
+//! changed byte.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId};

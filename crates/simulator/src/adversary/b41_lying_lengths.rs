@@ -1,4 +1,5 @@
-//! 41: the replica sends messages with a wrong length or count: huge, too large by one, or zero.
+//! Behaviour 41: the replica sends messages with a wrong length or count: huge, too large by one,
+//! or zero.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId};

@@ -1,7 +1,6 @@
-//! 48: colluding replicas present a second ledger to half of the members.
-//! Those members get a second proposal for each slot. Up to f colluding replicas achieve nothing.
-//! More than f can fork the ledger, but their own signed statements then prove that they are
-//! faulty.
+//! Behaviour 48: colluding replicas present a second ledger to half of the members. Those members
+//! get a second proposal for each slot. Up to f colluding replicas cannot fork the ledger. More
+//! than f can, but their own signed statements then prove that they are faulty.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_crypto::HashedBatch;

@@ -1,6 +1,6 @@
-//! 55: the primary backdates its proposals, almost as far as backups tolerate (N2). The next honest
-//! proposal then makes ledger time jump forward. This jump shortens the leases that the backdated
-//! blocks granted.
+//! Behaviour 55: the primary backdates its proposals by almost the maximum that backups accept
+//! (N2). The next honest proposal then makes ledger time jump forward. This jump shortens the
+//! leases that the backdated blocks granted.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Batch, LedgerTime, Message, ReplicaId};

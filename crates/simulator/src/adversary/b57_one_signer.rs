@@ -1,5 +1,5 @@
-//! 57: the replica sends a certificate of a wrong block.
-//! The certificate has enough signatures for a quorum, but all of them are the replica's own.
+//! Behaviour 57: the replica sends a certificate for a wrong block. The certificate has enough
+//! signatures for a quorum, but all of them are the replica's own.
 
 use super::{Behaviour, Held, Liar, at_once, flipped};
 use quorate_types::{BlockCertificate, CertificateKind, Message, ReplicaId, Statement};

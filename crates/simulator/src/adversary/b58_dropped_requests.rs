@@ -1,4 +1,4 @@
-//! 58: the primary proposes requests of unauthorized senders, such as removed clients.
+//! Behaviour 58: the primary proposes requests from unauthorized senders, such as removed clients.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Batch, Message, ReplicaId, Seq, Statement, View};
@@ -26,7 +26,7 @@ impl Behaviour for DroppedRequests {
     }
 }
 
-/// A copy of the honest batch, plus some of the requests that the honest engine has refused.
+/// Returns a copy of `honest` with extra requests that the honest engine has refused.
 fn with_dropped(liar: &Liar, honest: &Batch) -> Batch {
     let mut batch = honest.clone();
     let most = liar.parameters.block_max_transactions as usize;

@@ -1,5 +1,6 @@
-//! Byzantine replicas. Each runs the honest engine, and so takes part in the whole protocol. Its
-//! behaviours replace, delay and re-sign the engine's messages, and send additional messages.
+//! Byzantine replicas. Each runs the honest engine, and so takes part in the whole protocol. A
+//! behaviour is one way to misbehave. It can replace, delay or re-sign the engine's messages, and
+//! can send additional messages.
 //!
 //! Each behaviour has a number, and its file begins with a description. Behaviour 30 has two files.
 //! docs/assurance.md names the behaviours that are implemented elsewhere. If a replica has several
@@ -71,13 +72,13 @@ pub(crate) trait Behaviour: std::fmt::Debug + Send {
     /// The messages that `to` receives instead of `message`.
     fn instead(&mut self, liar: &mut Liar, to: ReplicaId, message: Message) -> Vec<Held>;
 
-    /// The bytes that go over the wire instead of the encoding of a message.
+    /// Returns the bytes to send in place of `bytes`, an encoded message.
     fn bytes(&mut self, _liar: &mut Liar, bytes: Vec<u8>) -> Vec<u8> {
         bytes
     }
 
     /// Messages that the replica sends in addition to those of its honest engine. The simulator
-    /// asks for them every few milliseconds.
+    /// calls this method every few milliseconds.
     fn unsolicited(&mut self, _liar: &mut Liar) -> Vec<(ReplicaId, Message)> {
         Vec::new()
     }
@@ -135,9 +136,9 @@ pub fn numbers() -> impl Iterator<Item = u16> {
     BEHAVIOURS.iter().map(|(number, _)| *number)
 }
 
-/// A table for behaviour 48. It maps the digest of each proposal to the digest of the second
-/// proposal that half of the members receive. Colluding replicas share the table. A replica with a
-/// table of its own acts alone.
+/// A table for behaviour 48. A primary with that behaviour makes two proposals per slot. The table
+/// maps the first proposal's digest to the second one's. Colluding replicas share the table. A
+/// replica with a table of its own acts alone.
 #[derive(Clone, Debug, Default)]
 pub struct Agreed(Arc<Mutex<BTreeMap<Digest, Digest>>>);
 
@@ -147,7 +148,8 @@ impl Agreed {
     }
 }
 
-/// The vote key of a Byzantine replica: a simulated one, or a real one in `quorate-byz`.
+/// The vote key of a Byzantine replica. The simulator uses a test key, and `quorate-byz` uses a
+/// real key.
 pub type Key = Box<dyn Signer + Send>;
 
 /// What a Byzantine replica knows, and its keys.
@@ -165,8 +167,7 @@ pub(crate) struct Liar {
     pub(crate) agreed: Agreed,
     /// The most recent messages from the replica's honest engine.
     pub(crate) recent: VecDeque<Message>,
-    /// The latest requests that the replica's honest engine has refused because their senders are
-    /// not authorized.
+    /// Recent requests from unauthorized senders. The replica's honest engine refused them.
     pub(crate) dropped: VecDeque<SignedTransaction>,
 }
 
@@ -206,8 +207,8 @@ impl Liar {
         to.get() % 2 == 1
     }
 
-    /// A signed vote that contradicts the vote in `message`: it differs only in the digest. `None`
-    /// if `message` is not a vote of the given `kind`.
+    /// Returns a signed copy of the vote in `message` with a different digest. Returns `None` if
+    /// `message` is not a vote of the given `kind`.
     pub(crate) fn contradiction(&self, message: &Message, kind: StatementKind) -> Option<Message> {
         let Message::Vote(vote) = message else { return None };
         (vote.statement.kind() == kind)
@@ -241,8 +242,8 @@ impl Liar {
     }
 }
 
-/// A different digest. The result depends only on `digest`, so the lies of several replicas about
-/// one digest agree with each other.
+/// Returns a digest that differs from `digest`. The result is deterministic, so all Byzantine
+/// replicas choose the same wrong digest.
 pub(crate) fn flipped(digest: Digest) -> Digest {
     let mut other = digest;
     other.0[0] ^= 0xff;
@@ -305,7 +306,8 @@ impl Adversary {
         Self { liar, behaviours, changes: BTreeMap::new() }
     }
 
-    /// Moves the replica to the epoch of `members`, in which it votes with `key`.
+    /// Moves the replica to a new epoch with the given `members`. The replica then votes with
+    /// `key`.
     pub fn enter(&mut self, members: &Members, key: Key) {
         self.liar.members = members.clone();
         if key.public_key() != self.liar.key.public_key() {
@@ -313,8 +315,7 @@ impl Adversary {
         }
     }
 
-    /// Notes a request that the replica's honest engine refuses because the sender is not
-    /// authorized.
+    /// Remembers `request`, which the honest engine refused because its sender is not authorized.
     pub fn drops(&mut self, request: &SignedTransaction) {
         self.liar.dropped.push_back(request.clone());
         if self.liar.dropped.len() > REMEMBERED_REQUESTS {
@@ -344,7 +345,7 @@ impl Adversary {
         held
     }
 
-    /// The bytes that go over the wire instead of the encoding of a message.
+    /// Returns the bytes to send in place of `honest`, an encoded message.
     pub fn bytes(&mut self, honest: Vec<u8>) -> Vec<u8> {
         let mut bytes = honest;
         for (number, behaviour) in &mut self.behaviours {
@@ -357,8 +358,8 @@ impl Adversary {
         bytes
     }
 
-    /// Messages that the replica sends in addition to those of its honest engine. The caller must
-    /// ask for them every few milliseconds. `now` is in microseconds.
+    /// Messages that the replica sends in addition to those of its honest engine. Call this method
+    /// every few milliseconds. `now` is in microseconds.
     pub fn unsolicited(&mut self, now: u64) -> Vec<(ReplicaId, Message)> {
         self.liar.now = now;
         let mut messages = Vec::new();

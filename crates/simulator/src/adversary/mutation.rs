@@ -1,6 +1,6 @@
-//! 0: the replica makes small changes to its messages, in the manner of ByzzFuzz (Winter et al.,
-//! OOPSLA 2023). It changes the view, slot or digest of a vote and signs the vote again. Or it
-//! drops a message, sends it twice, or sends an earlier one instead.
+//! Behaviour 0: the replica makes small changes to its messages, in the manner of ByzzFuzz (Winter
+//! et al., OOPSLA 2023). It may change a vote's view, slot or digest and re-sign the vote. It may
+//! also drop a message, duplicate it, or replace it with an earlier one.
 
 use super::{Behaviour, Held, Liar, at_once, with_flipped_digest};
 use quorate_types::{Message, ReplicaId, Seq, Statement, View};

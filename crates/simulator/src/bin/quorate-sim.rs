@@ -222,8 +222,8 @@ fn run_all(options: &Options) -> ExitCode {
     finish(options, &total, &total.text(), &total.table())
 }
 
-/// Runs a campaign in parts and saves each part that passed, so that an interruption costs at most
-/// one part.
+/// Runs a campaign in parts, and saves its progress after each part that passes. An interruption
+/// therefore loses at most one part.
 fn run_campaign(options: &Options, path: &Path) -> io::Result<ExitCode> {
     const PART: u64 = 1_000;
     let mut campaign = Campaign::open(path, options.from)?;
@@ -238,7 +238,7 @@ fn run_campaign(options: &Options, path: &Path) -> io::Result<ExitCode> {
     Ok(finish(options, &campaign.total, &campaign.text(), &campaign.table()))
 }
 
-/// Prints the summary and publishes its table. Fails if the seeds had too few faults to count as a
+/// Prints `text` and publishes `table`. Fails if the run injected too few faults to count as a
 /// campaign.
 fn finish(options: &Options, total: &Total, text: &str, table: &str) -> ExitCode {
     print_text(text);

@@ -1,17 +1,17 @@
-//! Estimates how many distinct hashes were seen, in constant memory: HyperLogLog (Flajolet et al.
-//! 2007), with an error of about 0.8 %.
+//! Estimates the number of distinct hashes in constant memory, using HyperLogLog (Flajolet et al.
+//! 2007). The error is about 0.8 %.
 
 use serde::{Deserialize, Serialize};
 
 /// There are 2^`BITS` registers.
 const BITS: u32 = 14;
 
-/// A set of hashes, of which only the approximate size is known.
+/// An approximate counter of distinct hashes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub(super) struct Distinct {
-    /// One register for each `BITS`-bit hash prefix. A register holds one more than the longest run
-    /// of zeros seen directly after its prefix.
+    /// One register for each `BITS`-bit hash prefix. Each register tracks the longest run of zeros
+    /// seen right after that prefix, and stores the run's length plus one.
     registers: Vec<u8>,
 }
 
@@ -45,8 +45,8 @@ impl Distinct {
     }
 }
 
-/// Spreads each input bit over all output bits (the finalizer of MurmurHash3), because the added
-/// hashes may be weak.
+/// Applies the MurmurHash3 finalizer, which spreads each input bit over all output bits. Callers
+/// may pass poorly distributed hashes.
 fn mixed(mut hash: u64) -> u64 {
     for factor in [0xFF51_AFD7_ED55_8CCD, 0xC4CE_B9FE_1A85_EC53] {
         hash = (hash ^ (hash >> 33)).wrapping_mul(factor);

@@ -1,5 +1,5 @@
-//! Properties S1, S2 and S10: all correct replicas execute the same blocks, in order, without gaps,
-//! and never go back.
+//! Properties S1, S2 and S10: all correct replicas execute the same blocks, in order and without
+//! gaps. No replica returns to a lower height.
 
 use super::Violation;
 use quorate_crypto::header_hash;
@@ -73,8 +73,8 @@ impl Agreement {
         }
     }
 
-    /// Notes that a member restarts with the blocks on its disk, which may be fewer than it had
-    /// executed.
+    /// Resets `member`'s height to the tip of `blocks` after a restart. The disk may hold fewer
+    /// blocks than the member had executed.
     pub(crate) fn restarted(&mut self, member: ReplicaId, blocks: &BlockStore<SimulatedDisk>) {
         self.at.insert(member, blocks.tip());
     }

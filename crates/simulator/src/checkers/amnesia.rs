@@ -1,8 +1,8 @@
-//! Property S16: a replica that learns that it has lost votes signs nothing more (D6).
+//! Property S16: a replica stops signing once it learns that its log has lost votes (D6).
 //!
-//! A replica learns of the loss when an answer to its HELLO contains a statement that the replica
-//! itself signed, in a higher view than any in its log. Also, after each start a replica signs
-//! nothing until q − 1 others have answered its HELLO.
+//! Peers answer a replica's HELLO with statements that the replica signed earlier. If one of them
+//! has a higher view than anything in the log, the log has lost votes. Also, after each start a
+//! replica signs nothing until q − 1 others have answered its HELLO.
 
 use super::{Violation, own_statement};
 use quorate_pbft::{Phase, ReplicaStatus};
@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What members have learned from the answers to their HELLOs.
 #[derive(Debug, Default)]
 pub(crate) struct Amnesia {
-    /// For each member that learned of lost votes: how many times the member had started by then,
-    /// and the epoch and view of the highest lost vote.
+    /// The members that have learned of lost votes. Each entry holds the member's start count at
+    /// that time, then the epoch and view of its highest lost vote.
     shown: BTreeMap<ReplicaId, (u64, (Epoch, View))>,
     /// For each member: how many times it has started, and the members that have answered its HELLO
     /// since the latest start.
@@ -21,8 +21,8 @@ pub(crate) struct Amnesia {
 }
 
 impl Amnesia {
-    /// Records the `reply` of member `from` to the HELLO that member `at` sent on its `start`-th
-    /// startup.
+    /// Records that member `from` answered the HELLO of member `at` with `reply`. `start` is how
+    /// many times `at` has started.
     pub(crate) fn hello_answered(
         &mut self,
         from: ReplicaId,
@@ -44,16 +44,16 @@ impl Amnesia {
         }
     }
 
-    /// Checks a sent message. The sender and the members that answered its HELLO must form a
-    /// quorum, so that the answers reveal lost votes.
+    /// Checks that `from` was allowed to sign `message`. Counting `from` itself, a quorum must have
+    /// answered its HELLO. Fewer answers might not reveal lost votes.
     pub(crate) fn sent(
         &self,
         (from, start): (ReplicaId, u64),
         message: &Message,
         quorum: usize,
     ) -> Result<(), Violation> {
-        // Two statements are exempt: replicas resend a NEW-VIEW on request (R2), and an ATTEST
-        // follows from execution (M8).
+        // Two kinds of statement are exempt. Replicas resend a NEW-VIEW on request (R2), and an
+        // ATTEST only reports the result of execution (M8).
         let vote = |signed: &&SignedStatement| {
             !matches!(signed.statement, Statement::Attest { .. } | Statement::NewView { .. })
         };

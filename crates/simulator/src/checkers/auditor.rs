@@ -1,9 +1,9 @@
 //! Properties S6, S7, S8 and S19: no correct replica contradicts its earlier statements, not even
 //! across crashes.
 //!
-//! A correct replica does not vote in a view that it has left (N10). All correct replicas commit to
-//! one digest for each view and slot. If a member breaks these rules, its own signed statements
-//! convict it: they prove that it is faulty.
+//! A correct replica does not vote in a view that it has left (N10). All correct replicas that send
+//! a COMMIT for a given view and slot name the same digest. If a member breaks these rules, its own
+//! signed statements convict it: they prove that it is faulty.
 
 use super::{Violation, own_statement};
 use quorate_types::{
@@ -19,7 +19,7 @@ pub(crate) struct Auditor {
     statements: BTreeMap<Place, Statement>,
     /// The highest view for which each member sent a VIEW-CHANGE.
     left: BTreeMap<ReplicaId, View>,
-    /// For each view and slot, the first correct member that sent a COMMIT, and the digest in it.
+    /// The first COMMIT that a correct member sent in each view and slot, as (sender, digest).
     committed_to: BTreeMap<(View, Seq), (ReplicaId, Digest)>,
     /// For each member and slot, the member's COMMIT with the highest view.
     commits: BTreeMap<(ReplicaId, Seq), (View, Digest)>,
@@ -30,7 +30,7 @@ pub(crate) struct Auditor {
 }
 
 impl Auditor {
-    /// Checks a message of a correct member.
+    /// Checks a message from a correct member.
     pub(crate) fn sent(&mut self, from: ReplicaId, message: &Message) -> Result<(), Violation> {
         let Some(signed) = own_statement(from, message) else { return Ok(()) };
         self.convicts(from, message)?;
@@ -45,8 +45,8 @@ impl Auditor {
         Ok(())
     }
 
-    /// Records a message from a faulty member. A contradiction convicts the member but does not
-    /// count as a property violation.
+    /// Records a message from a faulty member. A contradiction proves that the member is faulty,
+    /// but does not count as a property violation.
     pub(crate) fn lied(&mut self, from: ReplicaId, message: &Message) {
         if self.convicts(from, message).is_err() {
             self.offenders.insert(from);
@@ -63,7 +63,7 @@ impl Auditor {
         &self.against_log
     }
 
-    /// Members that are convicted by their own statements.
+    /// Members whose own signed statements prove that they are faulty.
     pub(crate) fn offenders(&self) -> &BTreeSet<ReplicaId> {
         &self.offenders
     }
@@ -117,8 +117,8 @@ impl Auditor {
         }
     }
 
-    /// V2: a VIEW-CHANGE names every prepared slot above the stable checkpoint. Those slots include
-    /// each one for which the sender sent a COMMIT in a lower view.
+    /// V2: a VIEW-CHANGE names every prepared slot above the stable checkpoint. A slot is certainly
+    /// prepared if the sender sent a COMMIT for it in a lower view.
     fn forgotten_commit(&self, from: ReplicaId, view_change: &ViewChange) -> Result<(), Violation> {
         let Statement::ViewChange { view: to, base, .. } = view_change.statement.statement else {
             return Ok(());

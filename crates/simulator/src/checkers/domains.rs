@@ -1,10 +1,11 @@
-//! Property S18: a signature is valid for one kind of statement, one ledger and one epoch (M1).
+//! Property S18: a signature is valid for only one kind of statement, one ledger and one epoch
+//! (M1).
 
 use super::{Violation, signed};
 use quorate_types::{Epoch, LedgerId, Members, Message, SignedStatement, Statement};
 
-/// Copies of `statement`, one for each kind of statement that has the same fields, including the
-/// original kind. Empty for a VIEW-CHANGE or NEW-VIEW.
+/// Builds every kind of statement that has the same fields as `statement`, including its own kind.
+/// Returns an empty list for a VIEW-CHANGE or NEW-VIEW.
 fn other_kinds(statement: &Statement) -> Vec<Statement> {
     match statement.clone() {
         Statement::PrePrepare { view, seq, digest }
@@ -21,8 +22,8 @@ fn other_kinds(statement: &Statement) -> Vec<Statement> {
     }
 }
 
-/// Checks that the signed bytes of a message would differ for another ledger, another epoch and
-/// another kind of statement.
+/// Checks that the signed bytes of `message` depend on the ledger, the epoch and the kind of
+/// statement.
 pub(crate) fn separate(members: &Members, message: &Message) -> Result<(), Violation> {
     signed(message).map_or(Ok(()), |signed| statement(members, signed))
 }

@@ -1,6 +1,6 @@
-//! Table D of docs/protocol.md: a replica sends a statement only after the records that the
-//! statement depends on are durable. A replica that restarts from these records contradicts nothing
-//! that it has sent (D1).
+//! Checks table D of docs/protocol.md, which lists the log records that each statement needs. A
+//! replica may send a statement only after those records are durable. After a restart, the replica
+//! must not contradict anything that it has sent (D1).
 
 use super::{Violation, own_statement};
 use quorate_crypto::{HashedBatch, null_batch_digest};
@@ -15,8 +15,8 @@ const PROPERTY: &str = "D durable before sent";
 /// `message`. A COMMIT also needs its prepared certificate and its batch.
 pub(crate) fn holds(from: ReplicaId, message: &Message, records: &[Record]) -> Result<(), Violation> {
     let Some(signed) = own_statement(from, message) else { return Ok(()) };
-    // A replica that restarts from this log neither votes in slots at or below the stable
-    // checkpoint nor names them in a VIEW-CHANGE (N2, V2).
+    // Slots at or below the stable checkpoint need no record. A restarted replica neither votes in
+    // those slots nor lists them in a VIEW-CHANGE (N2, V2).
     let behind = |seq: Seq| records.iter().any(|record| checkpoint(record) >= Some(seq.get()));
     let vote = !matches!(signed.statement, Statement::Attest { .. });
     let over = vote && signed.statement.seq().is_some_and(behind);
@@ -38,12 +38,12 @@ pub(crate) fn holds(from: ReplicaId, message: &Message, records: &[Record]) -> R
 }
 
 /// Besides the vote itself, a COMMIT needs two records: its prepared certificate and its batch
-/// (table D). Returns the name of the one that the log lacks, if any.
+/// (table D). Returns the name of the missing record, if any.
 ///
 /// The certificate and the batch may be older than the COMMIT, because a replica records each of
-/// them once. For example, a replica that is not allowed to vote yet records both, and sends its
-/// COMMIT later. The batch may have come with a proposal of any view, with a certified block, or
-/// alone. The null batch needs no record.
+/// them once. For example, a replica may log them before it is allowed to vote, and send its COMMIT
+/// later. The batch may have come with a proposal of any view, with a certified block, or on its
+/// own. The null batch needs no record.
 ///
 /// If the slot was prepared again in a higher view, a compacted log holds only the certificate of
 /// the higher view. The replica's VIEW-CHANGEs then name that certificate (V2). The log still holds
@@ -82,10 +82,10 @@ fn lacking_for_commit(signed: &SignedStatement, records: &[Record]) -> Option<&'
     (!held).then_some("batch")
 }
 
-/// Checks that the batches to which `message` refers are durable too. This applies to PRE-PREPARE,
-/// PREPARE and COMMIT (table D), and to each slot that a NEW-VIEW proposes (V7). Null batches and
-/// slots at or below the stable checkpoint are exempt. So are slots beyond the end of the epoch,
-/// because they never execute (G2).
+/// Checks that the batches named in `message` are durable too. This applies to PRE-PREPARE, PREPARE
+/// and COMMIT (table D), and to each slot that a NEW-VIEW proposes (V7). Null batches and slots at
+/// or below the stable checkpoint are exempt. So are slots beyond the end of the epoch, because
+/// they never execute (G2).
 pub(crate) fn holds_batches(
     from: ReplicaId,
     message: &Message,
@@ -118,8 +118,8 @@ fn holds_batch(
         Record::Batch(batch) => is_it(batch),
         Record::Block(block) => block.block.header.batch_digest == digest,
         Record::Reserved(reservation) => reservation.covers(signed),
-        // For slots at or below a certified checkpoint, replicas get blocks from others, and need
-        // no batches (V7, T1).
+        // Slots at or below a certified checkpoint need no batches, because the replica can fetch
+        // their blocks from peers (V7, T1).
         other => checkpoint(other) >= Some(seq.get()),
     });
     if held || digest == null_batch_digest() {
@@ -150,15 +150,14 @@ fn contradiction(statement: &Statement) -> Option<Statement> {
         Statement::ViewChange { view, base, base_proof, prepared } => {
             Some(Statement::ViewChange { view, base, base_proof, prepared: other(prepared) })
         }
-        // Two kinds are not checked: an ATTEST follows from execution (table D), and a NEW-VIEW
-        // from the VIEW-CHANGEs that it names.
+        // Two kinds are not checked. Execution determines an ATTEST (table D), and the listed
+        // VIEW-CHANGEs determine a NEW-VIEW.
         _ => None,
     }
 }
 
-/// Checks that the replica `restarted`, which has restarted from disk, refuses to contradict
-/// `message`. Statements of an earlier epoch do not bind a replica that restarted in a later one
-/// (M1, G2).
+/// Checks that `restarted`, a replica recovered from the sender's disk, refuses to contradict
+/// `message`. A replica that restarts in a later epoch is exempt (M1, G2).
 pub(crate) fn refuses_to_contradict(
     from: ReplicaId,
     message: &Message,
@@ -209,8 +208,8 @@ fn allows(record: &Record, signed: &SignedStatement) -> bool {
     | Statement::NewView { view, .. } = signed.statement
         && view_of(record) > Some(view)
     {
-        // A replica that starts in a higher view no longer proposes or prepares in the view of the
-        // statement, and sends no NEW-VIEW for it (N10, V7).
+        // After a crash, the replica would restart in a higher view. It would send no more
+        // PRE-PREPAREs, PREPAREs or NEW-VIEWs for the statement's view (N10, V7).
         return true;
     }
     match (&signed.statement, record) {
@@ -218,7 +217,7 @@ fn allows(record: &Record, signed: &SignedStatement) -> bool {
         // before the vote's own record is durable (D7).
         (_, Record::Reserved(reservation)) => reservation.covers(signed),
         (Statement::PrePrepare { .. }, Record::Proposal(proposal)) => proposal.pre_prepare == *signed,
-        // The NEW-VIEW holds the primary's proposals for the slots that it proposes again (O).
+        // The NEW-VIEW record contains the PRE-PREPAREs for all re-proposed slots (PBFT's set O).
         (Statement::PrePrepare { view, .. }, Record::NewView(new_view)) => new_view.view() == *view,
         (
             Statement::Prepare { .. } | Statement::Commit { .. } | Statement::Checkpoint { .. },
@@ -231,8 +230,8 @@ fn allows(record: &Record, signed: &SignedStatement) -> bool {
         }
         (Statement::Attest { seq, .. }, record) => covers(record, *seq),
         (Statement::ViewChange { .. }, Record::ViewChange(view_change)) => view_change.statement == *signed,
-        // A replica sends no further VIEW-CHANGE for a view once it has entered that view or a
-        // higher one (V2).
+        // Once a replica has entered a view, it sends no more VIEW-CHANGEs for that view or a lower
+        // one (V2).
         (Statement::ViewChange { view, .. }, Record::NewView(new_view)) => new_view.view() >= *view,
         (Statement::ViewChange { view, .. }, Record::Anchor { view: at, active, .. }) => {
             at > view || (at == view && *active)
@@ -268,7 +267,7 @@ fn local_checkpoint(record: &Record) -> Option<u64> {
     }
 }
 
-/// The higher of the stable and the local checkpoint in `record`. Both checkpoints have a
+/// The stable checkpoint or the local checkpoint in `record`, whichever is higher. Both have a
 /// certificate.
 fn checkpoint(record: &Record) -> Option<u64> {
     stable_checkpoint(record).max(local_checkpoint(record))

@@ -4,8 +4,7 @@ use super::Violation;
 use quorate_codec::encode_message;
 use quorate_types::{Message, ReplicaId};
 
-/// Checks that `message`, which was decoded from a faulty sender's `bytes`, encodes to the same
-/// bytes.
+/// Checks that re-encoding `message` reproduces `bytes`, the encoding that a faulty sender used.
 pub(crate) fn canonical(from: ReplicaId, bytes: &[u8], message: &Message) -> Result<(), Violation> {
     if encode_message(message) == bytes {
         return Ok(());

@@ -5,8 +5,8 @@ use super::{Violation, outcomes};
 use quorate_types::{Epoch, Members, PublicKey, Seq};
 use std::collections::BTreeMap;
 
-/// Checks the members with which a replica begins an epoch. `end` is the last block of the previous
-/// epoch, if the agreed blocks determine it.
+/// Checks that `members` carries a valid certificate for the previous epoch's last block. `end` is
+/// the expected height of that block, if known.
 pub(crate) fn begins(
     sets: &BTreeMap<Epoch, Members>,
     members: &Members,

@@ -9,7 +9,7 @@ use quorate_types::{TransactionId, TransactionNonce};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// For each transaction number of a session: the transaction that used it.
+/// Maps each used (sender, session, number) to the transaction that used it.
 #[derive(Debug, Default)]
 pub(crate) struct ExactlyOnce {
     taken: BTreeMap<TransactionNonce, TransactionId>,

@@ -1,5 +1,5 @@
-//! Property S15: while the holder of a lease may still rely on it, no other client gets this lease
-//! (N11). The property holds only while clock errors stay within their bounds.
+//! Property S15: no other client gets a lease while its holder may still rely on it (N11). The
+//! property holds only while clock errors stay within their bounds.
 
 use super::Violation;
 use crate::replica::EPOCH_MS;
@@ -41,12 +41,13 @@ impl Leases {
         self.clocks_err = true;
     }
 
-    /// Notes that operators have ended a lease, although its holder may still rely on it (A8).
+    /// Records that operators have revoked the lease `name`. Its holder may still be relying on it
+    /// (A8).
     pub(crate) fn ended(&mut self, name: &[u8]) {
         self.held.remove(name);
     }
 
-    /// Checks an agreed block at its first execution.
+    /// Checks an agreed block when the first replica executes it.
     pub(crate) fn block(
         &mut self,
         block: &ExecutedBlock,
@@ -82,8 +83,8 @@ impl Leases {
         Ok(())
     }
 
-    /// Checks that a holder does not rely on a lease for longer than the ledger guarantees, even if
-    /// no other client wants the lease.
+    /// Checks that a holder does not rely on a lease for longer than the ledger guarantees. The
+    /// check applies even if no other client wants the lease.
     fn counted_on(
         &self,
         name: &[u8],

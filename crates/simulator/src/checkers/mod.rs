@@ -1,5 +1,5 @@
-//! Checks the safety and liveness properties during a run. The section Properties of
-//! `docs/assurance.md` maps each property to its clause.
+//! Checks the safety and liveness properties during a run. The "Properties" section of
+//! `docs/assurance.md` maps each property to its protocol clause.
 
 mod agreement;
 mod amnesia;
@@ -52,8 +52,8 @@ fn signed(message: &Message) -> Option<&SignedStatement> {
     }
 }
 
-/// The statement in `message`, if the sender `from` signed it. Repairs and certificates also carry
-/// statements of others, for which the sender is not responsible.
+/// The statement in `message`, if the sender `from` signed it. Retransmissions and certificates
+/// also carry other members' statements. The sender is not responsible for those.
 fn own_statement(from: ReplicaId, message: &Message) -> Option<&SignedStatement> {
     signed(message).filter(|signed| signed.signer == from)
 }
@@ -76,7 +76,7 @@ pub struct Checkers {
     /// Members that may be faulty. Their statements never count as property violations.
     pub faulty: BTreeSet<ReplicaId>,
     pub agreement: Agreement,
-    /// One auditor for each epoch, because statements of one epoch do not bind in another (M1).
+    /// One auditor for each epoch, because statements from different epochs cannot conflict (M1).
     auditors: BTreeMap<Epoch, Auditor>,
     amnesia: Amnesia,
     new_views: BTreeMap<Epoch, NewViews>,
@@ -89,7 +89,7 @@ pub struct Checkers {
     /// The virtual time at which each transaction was first submitted.
     submitted: BTreeMap<TransactionId, Duration>,
     /// Whether more than `f` members are Byzantine. The ledger may then fork, but signed statements
-    /// must convict more than `f` members (S19).
+    /// must prove that more than `f` members are faulty (S19).
     too_many_faults: bool,
     pub violations: Vec<Violation>,
 }
@@ -117,7 +117,8 @@ impl Checkers {
         }
     }
 
-    /// Checks the members with which a replica begins an epoch. All replicas must agree on them.
+    /// Checks `members` when a replica enters an epoch. All replicas must agree on each epoch's
+    /// members.
     pub(crate) fn epoch(&mut self, members: &Members) {
         let known = self.sets.entry(members.epoch()).or_insert_with(|| members.clone());
         // The comparison leaves out the certificate that closes the previous epoch, because its
@@ -138,7 +139,7 @@ impl Checkers {
         self.note(checked);
     }
 
-    /// The epoch that all members should reach. Each change of members begins a new epoch (property
+    /// The epoch that all members should reach. Each membership change begins a new epoch (property
     /// L4).
     pub(crate) fn latest_epoch(&self) -> Epoch {
         self.reference.latest_epoch()
@@ -162,7 +163,7 @@ impl Checkers {
     }
 
     /// The last block of the epoch in which `message` was signed. Returns the largest possible
-    /// `Seq` if the agreed blocks do not yet determine where that epoch ends.
+    /// `Seq` if the end of that epoch is not known yet.
     pub(crate) fn end_of_epoch_of(&self, message: &Message) -> Seq {
         let end = signed(message).and_then(|signed| self.reference.end(signed.epoch));
         end.unwrap_or(Seq::MAX)
@@ -182,7 +183,7 @@ impl Checkers {
     }
 
     /// Records a violation of S1 or S2. If more than `f` members are Byzantine, they may fork the
-    /// ledger, but signed statements must then convict more than `f` of them (S19).
+    /// ledger. Signed statements must then prove that more than `f` members are faulty (S19).
     fn note_agreement(&mut self, result: Result<(), Violation>) {
         let Err(violation) = result else { return };
         let offenders = self.offenders();
@@ -194,7 +195,7 @@ impl Checkers {
         }
     }
 
-    /// Notes the virtual time at which a client first submits a transaction.
+    /// Records the virtual time at which a client first submits a transaction.
     pub(crate) fn submitted(&mut self, transaction: &SignedTransaction, now: Duration) {
         self.submitted.entry(transaction_id(&transaction.transaction)).or_insert(now);
     }
@@ -243,7 +244,7 @@ impl Checkers {
         }
     }
 
-    /// Notes that a member cannot read its store. This is a violation if the member is correct.
+    /// Records that a member cannot read its store. This is a violation if the member is correct.
     pub(crate) fn unreadable(&mut self, member: ReplicaId, error: &dyn std::fmt::Display) {
         if !self.faulty.contains(&member) {
             let what = format!("{member} cannot read its store: {error}");
@@ -299,14 +300,14 @@ impl Checkers {
     }
 
     /// Checks `message` against the HELLO replies that its sender has received. `start` holds the
-    /// sender's id and how many times the sender has started. A replica that learns that it has
-    /// lost votes must sign nothing more (S16).
+    /// sender's id and how many times the sender has started. A replica must stop signing once it
+    /// learns that its log has lost votes (S16).
     pub(crate) fn remembers(&mut self, start: (ReplicaId, u64), message: &Message) {
         let checked = self.amnesia.sent(start, message, self.members.quorums().strong());
         self.note(checked);
     }
 
-    /// Notes a message that a faulty member sends.
+    /// Records a message that a faulty member sends.
     pub(crate) fn lied(&mut self, from: ReplicaId, message: &Message) {
         if let Some(signed) = own_statement(from, message) {
             self.auditors.entry(signed.epoch).or_default().lied(from, message);
@@ -347,7 +348,7 @@ impl Checkers {
         self.violations.extend(checked.err());
     }
 
-    /// Notes that a receiver rejects a message. This is a violation if the sender is correct.
+    /// Records that a receiver rejects a message. This is a violation if the sender is correct.
     pub(crate) fn refused(&mut self, from: ReplicaId, why: &Malformed) {
         // A receiver in another epoch does not know the sender's keys, so it rejects even correct
         // messages.
@@ -358,8 +359,8 @@ impl Checkers {
         }
     }
 
-    /// Notes that `member` reopened its log, and that records which should have survived are
-    /// missing. A faulty disk may lose records, but the log must detect damage.
+    /// Reports that `member`'s log was missing records when it reopened. Losing synced records is a
+    /// violation only for a correct member. Undetected damage is always a violation.
     pub(crate) fn lost_records(&mut self, member: ReplicaId, lost: LostRecords) {
         let (property, what) = match lost {
             LostRecords::Damaged(what) => ("D4 damage is no torn tail", what),
@@ -379,8 +380,8 @@ impl Checkers {
             let what = format!("{member}: {report:?}");
             self.note(Err(Violation { property: "N9 no correct replica halts", what }));
         }
-        // Up to f faulty members cannot make a correct member report two different results for one
-        // block. So if at most f members are faulty, such a report is a violation.
+        // With at most f faulty members, a correct member never sees two different results for one
+        // block. A `TwoResults` report is then a violation.
         let fewest = self.sets.values().map(|members| members.quorums().weak()).min().unwrap_or_default();
         let alarm = matches!(report, Report::TwoResults(_));
         if alarm && !self.faulty.contains(&member) && self.faulty.len() < fewest {
@@ -395,7 +396,7 @@ impl Checkers {
         self.note(checked);
     }
 
-    /// Members that are convicted by their own statements.
+    /// Members whose own signed statements prove that they are faulty.
     pub fn offenders(&self) -> BTreeSet<ReplicaId> {
         self.auditors.values().flat_map(|auditor| auditor.offenders()).copied().collect()
     }

@@ -1,6 +1,5 @@
-//! Property S9: if a slot is committed in a view, the NEW-VIEW of every later view proposes that
-//! slot again or begins above that slot. Property V3: accepted NEW-VIEWs contain only valid
-//! VIEW-CHANGEs.
+//! Property S9: a committed slot survives view changes. Every later NEW-VIEW either re-proposes the
+//! slot or starts above it. Property V3: accepted NEW-VIEWs contain only valid VIEW-CHANGEs.
 
 use super::Violation;
 use quorate_types::{Digest, Message, NewView, Parameters, ReplicaId, Seq, Statement, View, ViewChange};
@@ -15,8 +14,8 @@ pub(crate) struct NewViews {
 }
 
 impl NewViews {
-    /// Counts a COMMIT from any member. If the COMMIT completes a quorum for its slot, checks the
-    /// NEW-VIEWs of later views that correct replicas have already accepted.
+    /// Counts a COMMIT from any member. Once the slot has a quorum of COMMITs, checks it against
+    /// the accepted NEW-VIEWs of later views.
     pub(crate) fn sent(
         &mut self,
         from: ReplicaId,

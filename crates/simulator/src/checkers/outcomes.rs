@@ -1,5 +1,5 @@
-//! Properties S13 and S14: an answer to a client states what the ledger holds, has a valid
-//! certificate, and stays true (C3).
+//! Properties S13 and S14: an answer to a client matches the ledger, has a valid certificate, and
+//! stays true (C3).
 
 use super::Violation;
 use quorate_crypto::{Claim, Rule, Verifier, last_linked, transaction_id};
@@ -11,7 +11,7 @@ use quorate_types::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The outcomes of the agreed ledger.
+/// The outcome of each transaction in the agreed blocks.
 #[derive(Debug, Default)]
 pub(crate) struct Outcomes {
     ledger: BTreeMap<TransactionId, (Seq, u32, TransactionResult)>,
@@ -66,8 +66,8 @@ impl Outcomes {
     }
 }
 
-/// M8: whether the certificate in `outcome` is for the outcome's block, or for a later block whose
-/// header links back to that block.
+/// M8: whether the certificate in `outcome` covers the outcome's block. It may certify that block
+/// directly, or certify a later block that links back to it.
 fn proves(outcome: &Outcome) -> bool {
     let certificate = &outcome.certificate;
     last_linked(&outcome.block.header, &outcome.links) == Some((certificate.height, certificate.header))

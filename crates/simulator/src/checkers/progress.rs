@@ -1,14 +1,14 @@
 //! Properties L1 to L4: the cluster makes progress while a quorum is running and connected. All
-//! waiting transactions are answered, all replicas reach one height within the bound of V6, and
-//! changes of members take effect. A run without faults has no view change.
+//! waiting transactions are answered, all replicas reach the same height within V6's time limit,
+//! and membership changes take effect. A run without faults has no view change.
 
 use super::Violation;
 use quorate_types::{Parameters, Quorums};
 use std::time::Duration;
 
-/// V6: the time within which every waiting transaction must have an outcome. Up to `n − q` faulty
-/// primaries in a row may each cost the longest view timeout, measured by the slowest clock.
-/// Clients also need time to find a running gateway.
+/// V6: the time within which every waiting transaction must have an outcome. Up to `n − q`
+/// consecutive primaries may be faulty. Each can delay progress by the maximum view timeout, as
+/// measured by the slowest clock. Clients also need time to find a running gateway.
 pub(crate) fn bound(quorums: Quorums, parameters: &Parameters, slowest_clock: u64) -> Duration {
     let rounds = u64::from(quorums.members()) - quorums.strong() as u64 + 2;
     let timeouts = rounds * parameters.view_timeout_max_ms * 1_000 / slowest_clock.max(1);
@@ -36,28 +36,27 @@ pub(crate) fn within(
     Err(Violation { property, what })
 }
 
-/// K6, G1: the time until a change of members takes effect without client traffic. The primary
-/// fills the slots up to the next checkpoint with empty blocks, one per tick, and there may be view
-/// changes in between.
+/// K6, G1: how long a membership change may take when there is no client traffic. The primary
+/// proposes one empty block per tick until the next checkpoint. View changes may add to that time.
 pub(crate) fn bound_of_changes(quorums: Quorums, parameters: &Parameters, slowest_clock: u64) -> Duration {
     let ticks = (parameters.checkpoint_every + 1) * parameters.tick_ms * 1_000 / slowest_clock.max(1);
     Duration::from_millis(ticks) + bound(quorums, parameters, slowest_clock)
 }
 
-/// The violation for a member that is still in an earlier epoch after a change of members.
+/// The violation for a member that is still in an earlier epoch after a membership change.
 pub(crate) fn kept_waiting(bound: Duration, position: &str) -> Violation {
     let what = format!("not all replicas are in the latest epoch after {bound:?}: {position}");
     Violation { property: "L4 changes take effect", what }
 }
 
-/// V13: the time within which a replica that left its view too early must vote again. The replica
-/// should need at most the longest view timeout, measured by the slowest clock, plus the same time
-/// for a view change. The bound is twice that sum.
+/// V13: how soon a replica must vote again after leaving its view too early. The replica may wait
+/// for one maximum view timeout on the slowest clock. The view change may take equally long. The
+/// bound is twice that sum.
 pub(crate) fn bound_of_votes(parameters: &Parameters, slowest_clock: u64) -> Duration {
     Duration::from_millis(4 * parameters.view_timeout_max_ms * 1_000 / slowest_clock.max(1))
 }
 
-/// The violation for a replica that does not vote although there are no faults.
+/// The violation to report when a replica still does not vote after the faults have stopped.
 pub(crate) fn left_out(bound: Duration, position: &str) -> Violation {
     let what = format!("not all replicas vote after {bound:?}: {position}");
     Violation { property: "L2 everyone votes again", what }

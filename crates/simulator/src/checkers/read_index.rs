@@ -1,5 +1,6 @@
-//! Property X1: if any q replicas report their executed heights at one moment, the highest report
-//! is at or above every certified block, whatever Byzantine replicas report.
+//! Property X1: a quorum read sees every certified block. Suppose that any q replicas report their
+//! executed heights at the same moment. The highest report must be at least the certified height,
+//! even if Byzantine replicas lie.
 
 use super::Violation;
 use quorate_pbft::ReplicaStatus;
@@ -44,8 +45,8 @@ impl ReadIndex {
                 correct.filter(|status| status.epoch == *epoch && status.may_serve_read_index);
             let mut marks: Vec<Seq> = may_serve_read_index.map(|status| status.executed).collect();
             marks.sort_unstable();
-            // The worst quorum consists of all Byzantine replicas, which report a low height, and
-            // the correct replicas that have executed the fewest blocks.
+            // The worst-case quorum includes all Byzantine replicas, and they report a low height.
+            // The slowest correct replicas fill the remaining places.
             let liars = faulty.len().min(usize::from(set.quorums().faults()));
             let highest = marks.get(set.quorums().strong() - liars - 1);
             if let Some(highest) = highest.filter(|highest| **highest < self.certified) {

@@ -1,5 +1,5 @@
-//! Property S11: the replicas and a separate, simple model of the ledger compute the same results
-//! and the same state for every agreed block.
+//! Property S11: the replicas agree with a simple, independent model of the ledger. Results and
+//! state must match after every agreed block.
 
 mod access;
 
@@ -27,11 +27,11 @@ pub(crate) struct Reference {
     values: BTreeMap<Vec<u8>, StoredValue>,
     topics: BTreeMap<Vec<u8>, u64>,
     leases: BTreeMap<Vec<u8>, Lease>,
-    /// The leases that operators have ended.
+    /// The leases that operators have revoked.
     pub(crate) ended_leases: Vec<Vec<u8>>,
-    /// The last block of each epoch that has ended, or whose end is determined.
+    /// The last block of each epoch whose end is known.
     ends: Vec<Seq>,
-    /// The change of members in the block that is being checked.
+    /// The membership change in the block that is being checked.
     change: Option<Change>,
 }
 
@@ -75,8 +75,8 @@ impl Reference {
         let violation = |what: String| Err(Violation { property: "S11 reference ledger", what });
         let height = block.header.height.get();
         self.time = block.header.time;
-        // Rights that this block changes apply only from the next block on. So the block's
-        // transactions are checked against the earlier rights.
+        // Changes to access rights take effect in the next block. So check this block's
+        // transactions against the earlier rights.
         let before = self.access.clone();
         for (index, (id, signed, result)) in (0u32..).zip(block.transactions()) {
             let expected = match self.admit(&before, signed, block, parameters) {
@@ -138,7 +138,7 @@ impl Reference {
         Ok(())
     }
 
-    /// The last block of an epoch, if it is determined.
+    /// The last block of `epoch`, if already known.
     pub(crate) fn end(&self, epoch: Epoch) -> Option<Seq> {
         self.ends.get(usize::try_from(epoch.get()).ok()?).copied()
     }
@@ -148,9 +148,9 @@ impl Reference {
         Epoch::new(self.ends.len() as u64)
     }
 
-    /// The expected result of a governance transaction. The model does not check whether a change
-    /// of members or an increase of the rules version is legal. It checks at which block an epoch
-    /// ends, and that the ledger refuses every further change of members until that block (G1).
+    /// The expected result of a governance transaction. The model does not check whether a
+    /// membership change or a rules upgrade is legal. It does check where the epoch ends. Until
+    /// then, the ledger must refuse further membership changes (G1).
     fn govern(
         &mut self,
         call: Call,
@@ -269,7 +269,7 @@ impl Reference {
         (height, index, time): (u64, u32, LedgerTime),
         sender: PublicKey,
     ) -> Result<OperationOutput, (FailReason, OperationOutput)> {
-        // Only leases and values that have not expired count.
+        // Drop expired leases and values.
         self.leases.retain(|_, lease| lease.expires > time);
         self.values.retain(|_, stored| stored.holds_at(time));
         let shown = |stored: &StoredValue| StoredValue { expires: None, ..stored.clone() };
@@ -352,7 +352,8 @@ impl Reference {
         let (mut held, mut more) = (Vec::<(Vec<u8>, StoredValue)>::new(), true);
         while more {
             let page = snapshot.kv_page(b"", held.last().map(|(key, _)| &key[..]), usize::MAX, true);
-            // The replica itself must notice damaged pages, once it reads them.
+            // Skip the comparison if a page is damaged. The replica must detect the damage when it
+            // reads that page.
             let Ok(page) = page else { return Ok(()) };
             held.extend(page.entries);
             more = page.more;

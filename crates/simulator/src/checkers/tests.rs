@@ -1,5 +1,5 @@
 //! Injects each violation directly. The responsible checker must report the violation, and must
-//! report nothing earlier.
+//! stay silent until it occurs.
 
 mod amnesia;
 mod leases;
@@ -296,11 +296,12 @@ fn s11_a_state_that_the_model_does_not_reach() {
     }
     let second = execute(&mut machine, vec![put(&cluster, 1, b"b")]);
     assert!(reference.block(&second, &machine.state(), parameters).is_ok());
-    // A model that missed the first block expects a different result for the put in the second
-    // block, because it does not know that the key exists.
+    // This model missed the first block, so it does not know that the key exists. It therefore
+    // expects a different result for the second block's put.
     let missed = Reference::of(&cluster.genesis).block(&second, &machine.state(), parameters);
     assert_eq!(missed.unwrap_err().property, "S11 reference ledger");
-    // The mismatch caused by skipping the second block is detected even if the next block is empty.
+    // `behind` skipped the second block. The checker detects the state mismatch even though the
+    // third block is empty.
     let third = execute(&mut machine, Vec::new());
     let unchanged = behind.block(&third, &machine.state(), parameters);
     assert_eq!(unchanged.unwrap_err().property, "S11 reference ledger");
@@ -324,8 +325,8 @@ fn g4_a_member_that_keeps_a_key_that_it_replaced() {
     assert!(!reference::follows(&change, &before, &others), "another member left");
 }
 
-/// The members of the next epoch. `signers` is the number of members that have signed the
-/// certificate for the last block of the previous epoch.
+/// The members of the next epoch. `signers` is how many members sign the certificate that closes
+/// the previous epoch.
 fn next_epoch(cluster: &Cluster, members: Vec<quorate_types::Member>, signers: u16) -> Members {
     let block = execute(&mut machine(cluster), Vec::new());
     let closing = certificate(&block, cluster, signers);
@@ -429,8 +430,8 @@ fn s18_a_signature_that_holds_in_one_domain_only() {
         let message = vote(&cluster, ONE, statement);
         assert!(domains::separate(cluster.members(), &message).is_ok());
     }
-    // These members belong to ledger [9; 32], which the check uses as its example of another
-    // ledger. The check therefore finds that their signatures are valid on the "other" ledger too.
+    // The check compares the members' ledger ID with the fixed ID `[9; 32]`. Give the members that
+    // same ID, so that the signed bytes match and the check fails.
     let own = Cluster::new(&Setup::of(4), Network::Manual(VecDeque::new()), 1);
     let mut genesis = own.genesis.clone();
     genesis.name = "other".to_owned();
@@ -457,7 +458,7 @@ fn m5_repair_beyond_its_budget() {
         Message::Batch(Arc::new(Batch { time: LedgerTime(EPOCH_MS), transactions }))
     };
     let batches: Vec<Message> = (0..8).map(|_| batch(4_000)).collect();
-    // The last repaired slot may take the answer to a STATUS over the budget.
+    // The messages for the last resent slot may exceed the budget.
     assert!(repairs::within(ONE, 8_000, batches[..4].iter()).is_ok());
     let beyond = repairs::within(ONE, 8_000, batches.iter()).unwrap_err();
     assert_eq!(beyond.property, "M5 repair within its budget");

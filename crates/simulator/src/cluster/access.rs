@@ -1,4 +1,5 @@
-//! Signs the transactions that change clients, operators and the ledger's rules (A).
+//! Signs the transactions that change clients, operators and the ledger's rules (section A of
+//! docs/protocol.md).
 
 use super::{Cluster, EPOCH_MS, setup};
 use crate::replica::store;
@@ -18,12 +19,12 @@ impl Cluster {
         (0..self.genesis.clients.len()).map(setup::client_key).collect()
     }
 
-    /// The key of the genesis's only operator.
+    /// The key of the only operator listed in the genesis.
     pub fn operator_key(&self) -> TestSigner {
         setup::operator_key()
     }
 
-    /// Signs a transaction for any application with any key.
+    /// Builds a transaction that sends `payload` to `app`, and signs it with `key`.
     pub fn signed_with(
         &self,
         key: &TestSigner,
@@ -64,7 +65,7 @@ impl Cluster {
         self.checkers.rules_version()
     }
 
-    /// Whether a key may send transactions after the last agreed block.
+    /// Whether `key` may send transactions, as of the last agreed block.
     pub fn may_send(&self, key: &PublicKey) -> bool {
         self.checkers.may_send(key, LedgerTime(EPOCH_MS + self.now / 1_000))
     }

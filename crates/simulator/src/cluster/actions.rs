@@ -154,7 +154,8 @@ impl Cluster {
         self.done(member, at, Event::Executed(block));
     }
 
-    /// Hands a result of execution to the core at the virtual time `at`, after all earlier results.
+    /// Delivers `event`, an execution result, to the core at virtual time `at`. Results stay in
+    /// order.
     fn done(&mut self, member: ReplicaId, at: u64, event: Event) {
         let node = &mut self.nodes[member.index()];
         let incarnation = node.incarnation;
@@ -180,9 +181,9 @@ impl Cluster {
         }
     }
 
-    /// Replaces the executed state with a fetched one (T3). The installation changes first the
-    /// state and then the blocks. A kill may happen between these two changes. The next start then
-    /// completes the installation.
+    /// Replaces the executed state with a fetched one (T3). The replica updates the state store
+    /// first and the block store second. If it is killed in between, it finishes the installation
+    /// when it restarts.
     fn install(&mut self, member: ReplicaId, proof: StateProof) {
         let killed = self.cut_installs > 0 && self.samples.permille(self.cut_installs);
         let node = &mut self.nodes[member.index()];
@@ -217,17 +218,19 @@ impl Cluster {
         self.done(member, self.now, Event::Installed { installed: Box::new(installed), admission });
     }
 
-    /// D4: a read error ends the process. Only a faulty disk causes one.
+    /// D4: a read error ends the process. Only a faulty disk causes read errors.
     fn cannot_read(&mut self, member: ReplicaId, error: &dyn std::fmt::Display) {
         self.checkers.unreadable(member, error);
         if let Some(process) = &mut self.nodes[member.index()].process {
-            // Without the mark, the next process finds the damage again.
+            // Ignore a failure to write the damage marker: the next process would detect the damage
+            // again.
             let _ = process.blocks.mark_damaged();
         }
         self.exit(member);
     }
 
-    /// D3, D4: an error of the state store ends the process. The next start repairs any damage.
+    /// D3, D4: the process exits on any state store error. The replica repairs any damage when it
+    /// restarts.
     fn state_failed(&mut self, member: ReplicaId, error: &io::Error) {
         if is_damage(error) {
             hit("a running replica finds damage in its state");
@@ -245,8 +248,8 @@ impl Cluster {
         }
     }
 
-    /// Whether the store of a running member proves the outcome of `asked`, or of another
-    /// transaction with the same sender, session and number.
+    /// Looks up the outcome of `asked` in `member`'s block store. Any transaction with the same
+    /// sender, session and number counts as a match.
     ///
     /// # Panics
     /// If a correct member cannot read its blocks.
@@ -254,7 +257,8 @@ impl Cluster {
         let Some(process) = &self.nodes[member.index()].process else { return StoredOutcome::Pending };
         let asked = &asked.transaction;
         let links = self.genesis.parameters.most_links();
-        // A start does not read sealed files, so a running replica can have a damaged block.
+        // Replicas do not read sealed block files at startup, so a running replica can have a
+        // damaged block.
         let unreadable = || {
             assert!(self.checkers.faulty.contains(&member), "{member} cannot read its blocks");
             StoredOutcome::Pending
@@ -292,7 +296,7 @@ impl Cluster {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoredOutcome {
     Proven,
-    /// No block in the store has the outcome yet, or the block that has it lacks a certificate.
+    /// The outcome is not in any stored block yet, or its block has no certificate.
     Pending,
     /// No block in the store has the outcome, and the store has removed older blocks.
     Pruned,

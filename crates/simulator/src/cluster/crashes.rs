@@ -1,4 +1,4 @@
-//! Ends replica processes: by a kill, a power cut, or an exit after a disk error.
+//! Stops replica processes. A process can be killed, lose power, or exit after a disk error.
 
 use super::{Cluster, StoryEvent};
 use crate::random::Random;
@@ -11,8 +11,7 @@ use quorate_types::ReplicaId;
 pub enum CrashPoint {
     /// Before the sync. A power cut may then leave only some of the new records, or a torn one.
     BeforeSync,
-    /// After the sync. The value is how many of the waiting effects the replica performs before it
-    /// crashes.
+    /// After the sync. The replica performs the given number of pending effects and then crashes.
     AfterEffects(usize),
 }
 
@@ -36,14 +35,15 @@ fn part(random: &mut Random, len: usize) -> usize {
 }
 
 impl Cluster {
-    /// Cuts the power of a member's machine. Unsynced writes may be lost, in whole or in part. So
-    /// may the unsynced writes of a process that was killed earlier.
+    /// Cuts the power of a member's machine. Unsynced writes may be lost, in whole or in part. This
+    /// includes writes by a process that was killed earlier.
     pub fn crash(&mut self, member: ReplicaId) {
         let mut random = self.random.clone();
         let was_up = self.stop(member);
         let node = &mut self.nodes[member.index()];
         node.crash_history = node.crash_history.after_power_cut();
-        // The state store draws from a copy, so that its layout does not shift later draws.
+        // Use a copy of the generator for the state store, so that the store's file layout does not
+        // affect later random choices.
         let mut copy = random.clone();
         node.disks.state.crash(|len| part(&mut copy, len));
         for disk in node.disks.files() {
@@ -65,7 +65,8 @@ impl Cluster {
         }
     }
 
-    /// Ends a member's process while its machine keeps running. Simulated disk faults end as well.
+    /// Ends a member's process while its machine keeps running. Also clears the injected disk
+    /// faults.
     pub(super) fn exit(&mut self, member: ReplicaId) {
         if self.stop(member) {
             self.nodes[member.index()].disks.files().into_iter().for_each(|disk| disk.mend());
@@ -118,8 +119,7 @@ impl Cluster {
         self.cut_installs = 0;
     }
 
-    /// The number of members whose process was killed and started again, and whose machine then
-    /// lost power.
+    /// How many members were killed, restarted, and then lost power.
     pub fn lost_power_after_kill(&self) -> u64 {
         self.nodes.iter().filter(|node| node.crash_history == CrashHistory::LostPower).count() as u64
     }

@@ -1,5 +1,5 @@
-//! Membership changes: creates the governance transactions and the new keys and stores. A new
-//! member inherits the replica ID of the member that it replaces.
+//! Creates the governance transactions, keys and stores for membership changes. A new member
+//! inherits the replica ID of the member that it replaces.
 
 use super::{Cluster, EPOCH_MS, setup};
 use crate::cluster::DiskFault;
@@ -27,8 +27,9 @@ impl Cluster {
         self.nodes[member.index()].process.as_ref().map(|process| process.members.epoch())
     }
 
-    /// Copies the handovers of later epochs from `other` to `member`, as a node does over the
-    /// client API, and restarts `member`. A handover proves who the members of an epoch are.
+    /// Copies the handovers of later epochs from `other` to `member`, then restarts `member`. A
+    /// real node fetches handovers over the client API. A handover proves who the members of an
+    /// epoch are.
     ///
     /// # Panics
     /// If the simulated disk fails, which it does only when a fault is injected.
@@ -45,8 +46,8 @@ impl Cluster {
         self.start(member);
     }
 
-    /// Signs a governance transaction as the operator. `number` becomes the session of the
-    /// transaction, so each call needs a different `number`.
+    /// Signs a governance transaction as the operator. `number` becomes the transaction's session
+    /// ID, so each call needs a different `number`.
     pub fn governance_call(&self, number: u64, asked: &Governance) -> SignedTransaction {
         let key = setup::operator_key();
         let transaction = Transaction {
@@ -114,8 +115,8 @@ impl Cluster {
     /// If `member` is not running.
     pub fn bad_replacement(&mut self, member: ReplicaId) -> Governance {
         let other = ReplicaId::new((member.get() + 1) % self.members.count());
-        // Use the other member's key from the genesis. One of its later keys may belong to no
-        // member, because the ledger may have refused the key change.
+        // Use the other member's genesis key. Its later keys might not be in use, because the
+        // ledger can refuse a key change.
         let theirs = self.nodes[other.index()].keys[0].clone();
         let fresh = TestSigner::named(&format!("mallory {}", self.now));
         let vote = match self.random.below(3) {
@@ -126,7 +127,7 @@ impl Cluster {
         self.replacement(member, &vote, &fresh, StoreId([0xAA; 16]))
     }
 
-    /// Behaviour 35: a member that has lost nothing asks to vote with a new store (L2).
+    /// Behaviour 35: a member that has lost no data asks to vote with a new store (L2).
     ///
     /// # Panics
     /// If `member` is not running.
@@ -144,7 +145,8 @@ impl Cluster {
         ready
     }
 
-    /// Gives empty disks to a member that is down. The log with the member's votes is lost.
+    /// Replaces the disks of `member`, which must be down, with empty ones. The member loses its
+    /// log and the votes in it.
     pub fn replace_store(&mut self, member: ReplicaId) {
         self.damage(member, DiskFault::Lost);
         self.nodes[member.index()].stores_before += 1;

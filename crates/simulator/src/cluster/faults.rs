@@ -22,14 +22,15 @@ pub enum DiskFault {
     LogAstray,
     /// A write to the block store lands at the wrong offset.
     BlockAstray,
-    /// A bit flips in each of a few files of the state store.
+    /// A few state store files each get one flipped bit.
     StateBits,
 }
 
 /// The number of bytes that a misdirected write overwrites.
 const MISDIRECTED_BYTES: usize = 512;
 
-/// Flips a bit of a random file, or overwrites part of the file with bytes from another place.
+/// Damages a random file on `disk`. Flips one bit if `bit` is set, and otherwise simulates a
+/// misdirected write.
 fn spoil(disk: &SimulatedDisk, bit: bool, random: &mut Random) {
     let names = disk.list().unwrap_or_default();
     let Some(name) = names.get(random.index(names.len())) else { return };
@@ -80,8 +81,8 @@ impl Cluster {
         }
     }
 
-    /// Makes `member` prune old blocks, keeping at least `blocks` blocks below the height of its
-    /// durable state. Pruning removes only whole files, so more blocks may remain.
+    /// Makes `member` prune old blocks. It keeps at least `blocks` blocks that precede its last
+    /// saved state. Pruning removes only whole files, so more blocks may remain.
     pub fn set_retain_blocks(&mut self, member: ReplicaId, blocks: u64) {
         self.nodes[member.index()].retain_blocks = Some(blocks);
     }
@@ -92,12 +93,13 @@ impl Cluster {
         self.nodes[member.index()].process.as_ref()?.host.transfer()
     }
 
-    /// The height of the first block in a member's store, if the member runs.
+    /// The height of the first block in a member's store, if the member is running.
     pub fn first_block(&self, member: ReplicaId) -> Option<Seq> {
         self.nodes[member.index()].process.as_ref().map(|process| process.blocks.first())
     }
 
-    /// The disputed heights, for which a running member signs nothing (K4).
+    /// The heights at which `member`'s results are disputed. The member signs nothing for those
+    /// heights (K4).
     pub fn disputed(&self, member: ReplicaId) -> Option<Disputed> {
         self.nodes[member.index()].process.as_ref()?.blocks.disputed()
     }
@@ -116,8 +118,8 @@ impl Cluster {
         process.machine.corrupt(key)
     }
 
-    /// Sets how many requests must be waiting before the primary proposes a block while another
-    /// block is in flight (N1). All members must be down.
+    /// Sets the batching threshold (N1). While a block is in flight, the primary proposes another
+    /// only if at least `requests` requests are waiting. All members must be down.
     pub fn set_gather_requests(&mut self, requests: usize) {
         for node in &mut self.nodes {
             node.tuning.gather_requests = requests;
@@ -142,8 +144,8 @@ impl Cluster {
         self.nodes[member.index()].disks.blocks.fail_syncs();
     }
 
-    /// Makes a member's state store fail after `operations` more writes, syncs, renames or removals.
-    /// The process then ends as if it were killed there.
+    /// Makes a member's state store fail after `operations` more writes, syncs, renames or
+    /// removals. The process then ends as if it had been killed at that point.
     pub fn fail_state_after(&mut self, member: ReplicaId, operations: u64) {
         let disk = &self.nodes[member.index()].disks.state;
         disk.fail_at(disk.operations() + operations);
@@ -157,7 +159,8 @@ impl Cluster {
         }
     }
 
-    /// Makes the disks of a member report syncs that they do not perform, until the next crash.
+    /// Makes `member`'s disks report successful syncs without syncing. The fault lasts until the
+    /// next crash.
     pub fn lie_about_syncs(&mut self, member: ReplicaId) {
         let disks = &self.nodes[member.index()].disks;
         disks.log.lie_about_syncs();
@@ -165,8 +168,7 @@ impl Cluster {
         disks.state.lie_about_syncs();
     }
 
-    /// If the disks of a member are full or faulty, cuts the power of its machine. Its disks then
-    /// work again.
+    /// Cuts `member`'s power if its disks are full or faulty. The power cut clears those faults.
     pub fn mend_disks(&mut self, member: ReplicaId) {
         let disks = &self.nodes[member.index()].disks;
         if disks.log.fails() || disks.blocks.fails() || disks.state.fails() {

@@ -17,8 +17,7 @@ impl Cluster {
             u16::try_from(self.nodes.len()).expect("there must be fewer than 65,536 processes"),
         );
         let mut node = Node::new(member);
-        // The two processes count their starts from different numbers, so that their HELLOs have
-        // different nonces.
+        // Offset the twin's start counter, so that the two processes use different HELLO nonces.
         node.incarnation = u64::from(twin.get()) << 32;
         self.nodes.push(node);
         self.twins.push(member);
@@ -32,7 +31,7 @@ impl Cluster {
         ReplicaId::all(self.members.count().saturating_add(twins))
     }
 
-    /// The member whose key the process `instance` holds.
+    /// The member that the process `instance` runs as.
     pub fn member_of(&self, instance: ReplicaId) -> ReplicaId {
         let twin = instance.index().checked_sub(usize::from(self.members.count()));
         twin.map_or(instance, |twin| self.twins[twin])
@@ -43,8 +42,8 @@ impl Cluster {
         self.instances().filter(|instance| self.member_of(*instance) == member).collect()
     }
 
-    /// The processes whose key differs from that of `instance`. Two processes with the same key
-    /// never connect to each other.
+    /// The processes that run as a different member than `instance`. Two processes with the same
+    /// key never connect to each other.
     pub(super) fn others(&self, instance: ReplicaId) -> Vec<ReplicaId> {
         let member = self.member_of(instance);
         self.instances().filter(|other| self.member_of(*other) != member).collect()

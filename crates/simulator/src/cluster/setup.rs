@@ -63,7 +63,7 @@ pub(super) fn client_key(client: usize) -> TestSigner {
 }
 
 impl Cluster {
-    /// Signs any statement with a member's key, as that member could if it were Byzantine.
+    /// Signs `statement` with `member`'s key. Tests use this to act as a Byzantine member.
     pub fn signed_by(
         &self,
         member: ReplicaId,

@@ -42,7 +42,7 @@ impl Cluster {
         all
     }
 
-    /// Sends the messages that Byzantine replicas invent, in addition to those that they alter.
+    /// Sends the extra messages that Byzantine replicas make up on their own.
     pub fn send_unsolicited(&mut self) {
         let now = self.now;
         let up: Vec<ReplicaId> =
@@ -116,8 +116,8 @@ impl Cluster {
     }
 
     /// Checks that the log holds the records that a message depends on. For a sample of messages,
-    /// also starts a replica from the disk that a crash would leave now. This replica must refuse to
-    /// contradict the message.
+    /// also simulates a crash on a copy of the sender's disk and starts a replica from it. That
+    /// replica must refuse to contradict the message.
     fn check_sent(&mut self, from: ReplicaId, message: &Message) {
         let incarnation = self.nodes[from.index()].incarnation;
         self.checkers.remembers((from, incarnation), message);
@@ -210,7 +210,8 @@ impl Cluster {
         mix(bytes.len() as u64);
     }
 
-    /// Receives a message. With [`Costs`](crate::Costs), decoding and verification take time first.
+    /// Receives a message. With [`Costs`](crate::Costs), delivery is delayed by the time needed to
+    /// decode and verify it.
     pub(super) fn arrive(&mut self, in_flight: InFlight) {
         let Some(costs) = &self.costs else { return self.deliver(&in_flight) };
         let (sent, meter) = (&in_flight.sent, &mut self.meters[in_flight.to.index()]);

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 impl Runner {
-    /// Sends a message of the scenario's choice, signed with the key of `from`. The checkers then
-    /// count `from` as faulty.
+    /// Sends the message that `words` describes, signed with the key of `from`. The checkers then
+    /// treat `from` as faulty.
     pub(super) fn lie(&mut self, from: ReplicaId, words: &[&str]) -> Result<(), String> {
         let view = View::new(option(words, "view").map_or(Ok(0), number)?);
         let seq = Seq::new(option(words, "seq").map_or(Ok(0), number)?);
@@ -88,7 +88,7 @@ impl Runner {
     }
 
     /// Makes a VIEW-CHANGE without prepared slots. With `prepared=SEQ:DIGEST` the message claims
-    /// one prepared slot, with PREPAREs signed by the members in `by=`.
+    /// one prepared slot. The members listed in `by=` sign its PREPAREs.
     fn view_change(&mut self, from: ReplicaId, view: View, words: &[&str]) -> Result<Message, String> {
         let mut prepared = Vec::new();
         if let Some(claim) = option(words, "prepared") {

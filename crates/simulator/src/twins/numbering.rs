@@ -3,8 +3,8 @@
 //!
 //! A script is a sequence of partitions. A swap exchanges the two copies of a member in all
 //! partitions of a script, and the scenario stays the same. To number each scenario once:
-//! - Partitions that swaps turn into each other form a class. Only one representative of each class
-//!   may begin a script.
+//! - Two partitions are equivalent if a swap turns one into the other. Only one representative of
+//!   each equivalence class may begin a script.
 //! - For the second position, only the swaps that leave the first partition unchanged still count.
 //!   These swaps define new classes, and again only one representative of each class is used. Later
 //!   positions follow the same rule.
@@ -26,20 +26,21 @@ const MAX_PARTS: u8 = 3;
 /// the `i`-th twinned member.
 type Swaps = BTreeSet<u8>;
 
-/// One representative of each class of partitions that swaps turn into each other. The key is the
-/// set of swaps that leave the representative unchanged.
+/// One representative partition per equivalence class. Each key is the set of swaps that leave its
+/// partitions unchanged.
 type Distinct = BTreeMap<Swaps, Vec<Partition>>;
 
 /// All scenarios for one cluster size, with `f` members twinned.
 #[derive(Debug)]
 pub struct Space {
     members: u16,
-    /// Maps each set of remaining swaps to the partitions that can come next in a script.
+    /// The partitions that can come next in a script. The key is the set of swaps that leave all
+    /// earlier partitions unchanged.
     distinct: BTreeMap<Swaps, Distinct>,
-    /// The number of scripts for each length and each set of remaining swaps.
+    /// How many distinct scripts exist for a given length and set of swaps.
     counts: BTreeMap<(usize, Swaps), u128>,
-    /// All choices of twinned members and variant, each with the swaps that leave the scenario the
-    /// same.
+    /// Every combination of twinned members and variant. Each entry also lists the swaps that do
+    /// not change the scenario.
     settings: Vec<(Twinned, Variant, Swaps)>,
 }
 
@@ -132,8 +133,8 @@ fn placed(partition: Partition, twinned: &[ReplicaId]) -> Partition {
     places.fold(partition, |partition, (at, member)| partition.swapped(at, member.index()))
 }
 
-/// Groups the partitions that `swaps` turn into each other. Returns the lowest partition of each
-/// group.
+/// Divides `partitions` into equivalence classes under `swaps`. Returns the smallest partition of
+/// each class.
 fn distinct_under(swaps: &Swaps, partitions: &[Partition], members: usize, twins: usize) -> Distinct {
     let mut distinct = Distinct::new();
     for partition in partitions {
@@ -147,8 +148,8 @@ fn distinct_under(swaps: &Swaps, partitions: &[Partition], members: usize, twins
     distinct
 }
 
-/// Counts the scripts for each length and set of swaps. Each count adds up the possible
-/// continuations of every first partition.
+/// Counts the scripts for each length and set of swaps. For each possible first partition, adds the
+/// number of ways to continue the script.
 fn count(distinct: &BTreeMap<Swaps, Distinct>) -> BTreeMap<(usize, Swaps), u128> {
     let mut counts: BTreeMap<(usize, Swaps), u128> =
         distinct.keys().map(|swaps| ((0, swaps.clone()), 1)).collect();
@@ -166,8 +167,8 @@ fn count(distinct: &BTreeMap<Swaps, Distinct>) -> BTreeMap<(usize, Swaps), u128>
     counts
 }
 
-/// All choices of twinned members and variant. Some variants affect the second copy of the first
-/// twinned member. In those variants, that member's two copies are not interchangeable.
+/// Every combination of twinned members and variant. Some variants affect the second copy of the
+/// first twinned member. In those variants, that member's two copies are not interchangeable.
 fn settings(members: u16, twins: usize, all: &Swaps) -> Vec<(Twinned, Variant, Swaps)> {
     let mut settings = Vec::new();
     for twinned in choices(members, twins) {

@@ -1,6 +1,6 @@
 //! The clients of a Twins scenario. They send each request to two random processes at once, twins
-//! included, so that the copies of a member receive requests in different orders. Clients retry
-//! until they learn the outcome.
+//! included. The two copies of a member therefore receive requests in different orders. Clients
+//! retry until they learn the outcome.
 
 use crate::cluster::{Cluster, StoredOutcome};
 use quorate_engine::Answer;
@@ -59,7 +59,7 @@ impl Requests {
         self.next += 1;
         let client = usize::try_from(number).unwrap_or(0) % CLIENTS;
         let (key, value) = (b"k".to_vec(), number.to_be_bytes().to_vec());
-        // All operations use the same key, so that the order of execution shows in the results.
+        // All operations use the same key, so that the order of execution affects the results.
         let operation = match number % 3 {
             0 => Operation::Put { key, value },
             1 => Operation::Cas { key, expected: Some((number - 1).to_be_bytes().to_vec()), value },

@@ -12,7 +12,7 @@ use quorate_types::{Parameters, ReplicaId, Seq};
 use std::time::Duration;
 
 const STEP: Duration = Duration::from_millis(10);
-/// The first view timeout.
+/// The initial view timeout.
 const TIMEOUT_MS: u64 = 200;
 /// How long a scripted view may last, in microseconds. After that, the messages that end the view
 /// reach all processes, whatever the partition.
@@ -27,8 +27,8 @@ const HEALED_DELAY_MICROS: u64 = 1_000;
 /// The report of a scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// How many votes of twinned members reached the correct members in two conflicting versions
-    /// for the same view and slot. The two versions may have reached different members.
+    /// How often correct members received conflicting votes from a twinned member for the same view
+    /// and slot. The two votes may have reached different members.
     pub conflicts: usize,
     /// How often a view became active at a replica.
     pub view_changes: usize,
@@ -58,13 +58,13 @@ pub struct Failure {
     pub violation: Violation,
 }
 
-/// A callback that is called with the cluster after every step.
+/// A callback that receives the cluster after every step.
 type Watcher<'w> = &'w mut dyn FnMut(&mut Cluster);
 
 /// Runs a scenario. The seed determines everything that is random during the run.
 ///
-/// With more than `f` twinned members, the ledger may fork. Then signed statements must convict
-/// more than `f` members, and the run ends without a healing phase.
+/// With more than `f` twinned members, the ledger may fork. Then signed statements must prove that
+/// more than `f` members are faulty. Such a run has no healing phase.
 ///
 /// # Errors
 /// Returns the first property that the run violated.
@@ -91,8 +91,8 @@ struct Run<'s> {
     scenario: &'s Scenario,
     cluster: Cluster,
     requests: Requests,
-    /// The process that the variant affects, and the virtual times at which the process stops and
-    /// starts, in microseconds.
+    /// The process that the scenario's `Variant` affects, then its stop time and start time in
+    /// virtual microseconds.
     victim: Option<(ReplicaId, u64, u64)>,
     script_ended: bool,
 }
@@ -187,7 +187,7 @@ impl<'s> Run<'s> {
         Ok(())
     }
 
-    /// Stops or starts the process that the variant affects.
+    /// Stops or starts the process that the scenario's `Variant` affects.
     fn stop_or_start(&mut self) {
         let Some((victim, down, up)) = self.victim else { return };
         let now = self.cluster.now();
@@ -215,7 +215,7 @@ impl<'s> Run<'s> {
     }
 
     /// Heals the network and starts all processes, including twins. All waiting requests must be
-    /// answered within the bound (V6).
+    /// answered within V6's time limit.
     fn heal(&mut self, watch: Watcher<'_>) -> Result<(), Box<Failure>> {
         self.cluster.network = Network::Automatic(LinkFaults::healthy(HEALED_DELAY_MICROS));
         if let Some(script) = &mut self.cluster.script {
@@ -260,8 +260,8 @@ impl<'s> Run<'s> {
         (1..=self.cluster.checkers.height()).filter(splits).count()
     }
 
-    /// Whether every correct member is running, has executed the highest block, and is not merely
-    /// following the ledger without voting (property L2).
+    /// Property L2: whether every correct member is running, has executed the highest block, and is
+    /// not a non-voting learner.
     fn converged(&self) -> bool {
         let height = self.cluster.checkers.height();
         self.correct().map(|member| self.cluster.status(member)).all(|status| {

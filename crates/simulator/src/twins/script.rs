@@ -50,7 +50,7 @@ impl Script {
         }
     }
 
-    /// Notes that a view became active at some process.
+    /// Records that a view became active at some process.
     pub(crate) fn entered(&mut self, now: u64, view: View) {
         if view > self.view {
             (self.view, self.since) = (view, now);
@@ -71,9 +71,9 @@ impl Script {
         self.views.get(usize::try_from(view.get()).ok()?)?.get(phase)
     }
 
-    /// Whether the network delivers `message` if it is sent at `now`. A message without a view
-    /// follows the partition of the current view, until that view has lasted for `view_limit`. From
-    /// then on such messages, including the VIEW-CHANGEs that end a view, cross every partition.
+    /// Whether the network delivers `message` if it is sent at `now`. A VIEW-CHANGE follows the
+    /// proposal partition of its target view. A message without a view follows that of the current
+    /// view. Once the current view has lasted for `view_limit`, both kinds cross every partition.
     /// Without this exception, most scripts would never leave their first view.
     pub(crate) fn delivers(&self, now: u64, (from, to): (ReplicaId, ReplicaId), message: &Message) -> bool {
         if self.is_over() {
@@ -107,8 +107,8 @@ impl Script {
         }
     }
 
-    /// How many votes of twinned members reached the correct members in two conflicting versions
-    /// for the same view and slot. The two versions may have reached different members.
+    /// How often correct members received conflicting votes from a twinned member for the same view
+    /// and slot. The two votes may have reached different members.
     pub(crate) fn conflicts(&self) -> usize {
         self.conflicts.len()
     }

@@ -1,6 +1,7 @@
-//! A pseudorandom permutation of `0..size` that needs no table. A Feistel network works on the bit
-//! length of the size, rounded up to an even number. The network is applied repeatedly until the
-//! result is below the size (Black and Rogaway, *Ciphers with Arbitrary Finite Domains*, 2002).
+//! A pseudorandom permutation of `0..size` that needs no table. It uses a Feistel network whose
+//! width is the bit length of `size`, rounded up to an even number. The network is applied
+//! repeatedly until the result is below `size` (Black and Rogaway, *Ciphers with Arbitrary Finite
+//! Domains*, 2002).
 
 use crate::random::Random;
 
@@ -30,7 +31,7 @@ fn network(number: u128, half: u32) -> u128 {
     (left << half) | right
 }
 
-/// The low 64 bits of one half of a number. If the size is below 2^126, a half fits into 64 bits.
+/// Returns the low 64 bits of `half`. No bits are lost if the permutation's size is below 2^126.
 fn low(half: u128) -> u64 {
     u64::try_from(half & u128::from(u64::MAX)).unwrap_or(0)
 }

@@ -41,11 +41,11 @@ fn variants_are_all_drawn() {
 
 #[test]
 fn scripts_that_differ_by_swaps_count_once() {
-    // There are 41 partitions of five processes. 15 of them stay the same when two copies are
-    // swapped: 14 have both copies in one part, and one has each copy alone. A script has nine
-    // partitions. Scripts that differ only by the swap count as one. By Burnside's lemma, the
-    // number of distinct scripts is the average of `all` (all scripts) and `kept` (the scripts that
-    // the swap leaves unchanged).
+    // There are 41 partitions of five processes. Swapping the two copies leaves 15 of them
+    // unchanged. In 14 of those, the copies share a part. In the last one, each copy is alone. A
+    // script has nine partitions. Scripts that differ only by the swap count as one. By Burnside's
+    // lemma, the number of distinct scripts is the average of `all` (all scripts) and `kept` (the
+    // scripts that the swap leaves unchanged).
     let (all, kept) = (41u128.pow(9), 15u128.pow(9));
     let (whole, halved) = (all, all.midpoint(kept));
     // Any of four members can have the twin. Two variants affect one particular copy, so every

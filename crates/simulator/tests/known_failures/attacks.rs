@@ -1,4 +1,4 @@
-//! Measures how much throughput one Byzantine replica costs, and sends mutated messages to honest
+//! Measures how much one Byzantine replica reduces throughput, and sends mutated messages to honest
 //! replicas.
 
 use crate::world::{World, id, small};
@@ -57,7 +57,8 @@ fn answered(ways: &[u16]) -> u64 {
     run_draw(1, &draw).unwrap_or_else(|failure| panic!("{ways:?}: {:?}", failure.violation)).answered
 }
 
-/// Behaviours, each with the percentage of the throughput that must remain.
+/// Pairs of a behaviour number and the minimum throughput under that behaviour, as a percentage of
+/// normal.
 const MIN_ANSWERED_PERCENT: [(u16, u64); 5] = [(1, 80), (10, 80), (11, 80), (16, 50), (17, 80)];
 
 #[test]

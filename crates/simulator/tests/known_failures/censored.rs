@@ -3,9 +3,8 @@
 use crate::world::{World, id, small};
 use quorate_types::{Message, Parameters};
 
-/// V10: the request timer runs for the oldest request, however many other requests are executed
-/// meanwhile. In this test the view timeout is so short that the rule on slow primaries (V12) does
-/// not apply.
+/// V10: the request timer tracks the oldest request. Executing other requests does not reset it. In
+/// this test the view timeout is so short that slow-primary detection (V12) does not apply.
 #[test]
 fn v10_a_request_that_the_primary_skips_changes_the_view() {
     a_skipped_request_changes_the_view();

@@ -54,7 +54,7 @@ fn g1_all_keys_rotate_under_load_one_after_the_other() {
     world.until("all clients are answered", TIME_LIMIT, |world| world.unanswered() == 0 && world.agreed());
 }
 
-/// F1: replicas decide slots beyond the end of an epoch before they know where the epoch ends. They
+/// F1: replicas may commit slots past the end of an epoch before they learn where it ends. They
 /// must not execute these slots.
 #[test]
 fn f1_execution_is_behind_when_an_epoch_ends() {
@@ -103,8 +103,8 @@ fn g2_a_replica_that_was_down_while_an_epoch_ended_follows() {
     busy_until(&mut world, "the replica votes", |world| world.answered > before + 10);
 }
 
-/// After the change of members is executed, all proposals of the first view are lost, so that the
-/// view changes before the epoch ends.
+/// Executes a membership change, then drops all proposals of the first view. This forces a view
+/// change before the epoch ends.
 #[test]
 fn g2_the_view_changes_while_the_members_do() {
     let parameters = Parameters { checkpoint_every: 32, window: 64, ..small() };
@@ -135,7 +135,7 @@ fn g2_the_view_changes_while_the_members_do() {
     world.until("all clients are answered", TIME_LIMIT, |world| world.unanswered() == 0 && world.agreed());
 }
 
-/// No client sends anything after the change of members, so the primary proposes empty blocks until
+/// No client sends anything after the membership change, so the primary proposes empty blocks until
 /// the epoch ends.
 #[test]
 fn k6_an_idle_ledger_ends_its_epoch() {
@@ -149,8 +149,8 @@ fn k6_an_idle_ledger_ends_its_epoch() {
     assert_eq!(world.status(0).executed, last, "after the end of the epoch, an idle ledger makes no block");
 }
 
-/// A wrong time server has put the ledger's time ahead of all clocks. The epoch must end
-/// nevertheless.
+/// A faulty time server briefly sets all clocks ahead, which leaves ledger time in the future. The
+/// epoch must still end.
 #[test]
 fn k6_an_epoch_ends_though_all_clocks_were_ahead() {
     let mut world = World::new(4, Parameters { checkpoint_every: 8, window: 16, ..small() }, 10);
@@ -184,8 +184,8 @@ pub(crate) fn no_key_in_use_joins() {
     assert!(everyone_in(&world, 0), "the members changed");
 }
 
-/// A replica learns of the next epoch before it has executed all blocks of its own epoch, and
-/// restarts.
+/// A lagging replica learns of the next epoch and restarts before it has executed all blocks of the
+/// old epoch.
 #[test]
 fn m1_a_replica_ahead_of_its_blocks_keeps_few_of_them_in_memory() {
     let mut world = loaded(5);
@@ -202,8 +202,8 @@ fn m1_a_replica_ahead_of_its_blocks_keeps_few_of_them_in_memory() {
     let opening = status.stable_checkpoint;
     busy_until(&mut world, "the replica follows", |world| {
         let status = world.status(3);
-        // X1: in the new epoch, clients that read at this replica's executed height must see all
-        // blocks of the old epoch.
+        // X1: the replica may serve up-to-date reads in the new epoch only after it has executed
+        // all blocks of the old epoch.
         assert!(!status.may_serve_read_index || status.executed >= opening, "{status:?}");
         everyone_in(world, 1)
     });
@@ -257,8 +257,8 @@ fn l2_a_member_that_lost_its_disks_votes_again_in_the_next_epoch() {
     world.cluster.crash(id(3));
     let before = world.answered;
     busy_until(&mut world, "the replica votes", |world| world.answered > before + 10);
-    // The replica loses its disks again. The current epoch admits only the store that the replica
-    // has just lost.
+    // The replica loses its disks again. It cannot vote, because the current epoch admits only the
+    // lost store.
     world.cluster.start(id(3));
     world.cluster.crash(id(2));
     world.cluster.replace_store(id(2));
@@ -334,8 +334,8 @@ fn t1_a_replica_that_missed_epochs_continues_from_a_fetched_state() {
         });
         if lost {
             assert_eq!(world.status(3).phase, Phase::Learner);
-            // The READY in a RECOVER call expires after two checkpoints. Checkpoints are close
-            // together in this test, so the load must pause.
+            // A RECOVER call carries a READY statement, which expires after two checkpoints.
+            // Checkpoints are close together in this test, so the load must pause.
             world.until("all clients are answered", TIME_LIMIT, |world| world.unanswered() == 0);
             let close = |world: &World| world.status(3).executed.plus(2) >= world.status(0).executed;
             world.until("the replica has caught up", TIME_LIMIT, close);
@@ -352,7 +352,7 @@ fn t1_a_replica_that_missed_epochs_continues_from_a_fetched_state() {
 }
 
 /// While member 3 is down, the others execute nothing in the new epoch. So member 3 can fetch only
-/// the state that opened the epoch.
+/// the state from the start of the epoch.
 #[test]
 fn g2_the_state_that_opens_an_epoch_needs_no_certificate_of_that_epoch() {
     let mut world = World::new(4, small(), 6);

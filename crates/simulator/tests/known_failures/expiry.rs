@@ -1,5 +1,5 @@
-//! F5: once a transaction is proven never to execute, the proof stays true even after the ledger
-//! forgets old data.
+//! F5: a proof that a transaction will never execute stays valid, even after the ledger discards
+//! old data.
 
 use quorate_crypto::{HashedBatch, genesis_ledger_id, transaction_id};
 use quorate_ledger::{Machine, built_in_applications};
@@ -32,18 +32,18 @@ fn forgetful() -> Genesis {
     }
 }
 
-/// A random history of transactions that share numbers and arrive early, late, repeatedly, or after
-/// their session was forgotten.
+/// A random history of transactions. Some reuse a number. They may arrive early, late, more than
+/// once, or after the ledger has dropped their session.
 struct History {
     machine: Machine,
     parameters: Parameters,
     random: Random,
     pool: Vec<Transaction>,
     executed: BTreeSet<TransactionId>,
-    /// Transactions that are proven never to execute.
+    /// Transactions that provably can never execute.
     ruled_out: BTreeSet<TransactionId>,
-    /// How often a transaction was ruled out because it expired, and how often because another
-    /// transaction used its number.
+    /// How many transactions were ruled out by expiry, and how many by a rival with the same
+    /// number.
     proofs: (usize, usize),
 }
 

@@ -6,8 +6,8 @@ use quorate_simulator::cluster::InFlight;
 use quorate_types::{Message, StatementKind};
 use std::time::Duration;
 
-/// A cluster in which a stored value has changed in the memory of member 3, so that that member's
-/// results differ from those of the other members.
+/// Returns a cluster with a corrupted value in member 3's memory. Member 3 will compute different
+/// results from its peers.
 fn flipped() -> World {
     let mut world = World::new(4, small(), 11);
     world.submit_put(id(0), b"flag".to_vec(), b"up".to_vec());
@@ -46,8 +46,8 @@ fn k4_a_member_whose_memory_failed_is_alone_and_comes_back() {
     }
     assert!(world.status(0).executed > at.plus(10), "the others go on");
     assert_eq!(world.status(3).executed, wrong, "the replica executes nothing more");
-    // From now on the memory of member 3 is sound. The checkers require the replica to be
-    // consistent with all its statements, even those from before the crash.
+    // From now on the memory of member 3 works correctly. The replica must not contradict any of
+    // its statements, even those from before the crash.
     world.cluster.crash(id(3));
     world.cluster.checkers.faulty.remove(&id(3));
     world.cluster.start(id(3));

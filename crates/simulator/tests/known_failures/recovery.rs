@@ -1,4 +1,5 @@
-//! Tests recovery from a restart after each message of a run, and from wiped disks.
+//! Tests recovery from restarts and from wiped disks. The tests try a restart after every message
+//! of a run.
 
 use crate::world::{World, id, small};
 use quorate_pbft::Phase;
@@ -21,8 +22,7 @@ const ENDS: [End; 4] = [
 ];
 
 /// A cluster with two requests in two open slots, submitted through gateways 2 and 3. If `again` is
-/// set, the first primary has left its view, so that the next primary must propose both requests
-/// again.
+/// set, the first primary steps down, and the next primary must re-propose both requests.
 fn two_under_way(again: bool) -> World {
     let mut world = World::new(4, small(), 3);
     world.submit(id(2));
@@ -30,7 +30,7 @@ fn two_under_way(again: bool) -> World {
     world.no_new_traffic();
     if again {
         // All replicas have prepared both slots and committed neither. Then the primary restarts
-        // and abdicates.
+        // and steps down.
         world.deliver(&mut |in_flight| {
             !matches!(in_flight.message(), Message::Vote(vote)
                 if vote.statement.kind() == quorate_types::StatementKind::Commit)
@@ -52,9 +52,9 @@ fn deliver_some(world: &mut World, count: usize) -> bool {
     true
 }
 
-/// Crashes and restarts `victims` after `count` deliveries. Without any client retry, the cluster
-/// must then execute the prepared slots and the requests whose gateways kept running. After that,
-/// clients retry, and all remaining requests must execute.
+/// Crashes and restarts `victims` after `count` deliveries. Prepared slots must then execute
+/// without a client retry. So must any request whose gateway stayed up. After that, clients retry,
+/// and all remaining requests must execute.
 fn restart_after(again: bool, count: usize, victims: &[ReplicaId], end: End) -> bool {
     let mut world = two_under_way(again);
     let reached = deliver_some(&mut world, count);

@@ -1,4 +1,5 @@
-//! Tests what a client's key can still do after it has been removed or replaced (A).
+//! Tests what a client's key can still do after it has been removed or replaced (section A of
+//! docs/protocol.md).
 
 use crate::world::{World, id, small};
 use quorate_crypto::Signer;
@@ -59,9 +60,9 @@ fn a2_a_lying_primary_cannot_write_for_a_removed_client() {
     assert_eq!(world.status(1).view, View::ZERO);
 }
 
-/// Two gateways still hold requests of a client when they execute the client's removal. The primary
-/// gets these requests too late to order them. The gateways do not suspect the primary for leaving
-/// the requests unordered.
+/// Two gateways execute a client's removal while they still hold requests from that client. The
+/// requests reach the primary too late to be ordered. The gateways must not suspect the primary
+/// because of those requests.
 #[test]
 fn a2_requests_of_a_removed_client_change_no_view() {
     removals_change_no_view();
@@ -83,9 +84,9 @@ pub(crate) fn removals_change_no_view() {
     assert_eq!(world.status(1).view, View::ZERO);
 }
 
-/// The primary dies after the replicas have prepared a client's removal and that client's next
-/// transactions. The NEW-VIEW proposes both the removal and the transactions again. The removal
-/// takes effect first, and no further view change follows.
+/// The replicas prepare a client's removal, followed by transactions from that client. Then the
+/// primary crashes, and the NEW-VIEW re-proposes all of them. The removal takes effect first, and
+/// no further view change follows.
 #[test]
 fn a2_a_new_view_cannot_write_for_a_removed_client() {
     let mut world = with_mallory(1);
@@ -115,9 +116,9 @@ fn a2_a_new_view_cannot_write_for_a_removed_client() {
     assert_eq!(world.status(1).view.get(), 1);
 }
 
-/// On an idle ledger, a replaced key expires after an hour. The ledger then makes a block, so that
-/// the state records the expiry. A lying primary that backdates later blocks cannot make the key
-/// valid again.
+/// On an idle ledger, a replaced key expires after an hour. The ledger then produces a block, so
+/// that the state records the expiry. A lying primary that backdates later blocks cannot make the
+/// key valid again.
 #[test]
 fn a7_a_replaced_key_ends_on_an_idle_ledger() {
     replaced_keys_end();
@@ -178,8 +179,7 @@ pub(crate) fn replaced_keys_end() {
     assert!(violations.is_empty(), "{violations:?}");
 }
 
-/// A thief replaces a stolen key. The removal of the client revokes the old and the new key at
-/// once.
+/// A thief rotates a stolen key. Removing the client revokes both the old key and the new one.
 #[test]
 fn a6_a_removed_client_has_no_key_left_for_a_thief() {
     a_removed_client_has_no_key_left();

@@ -1,11 +1,11 @@
-//! Tests the view timeout in views that open in time but order nothing (V6).
+//! Tests the view timeout when view changes succeed but the new views commit nothing (V6).
 
 use crate::world::{World, id, small};
 use quorate_types::Message;
 use std::collections::VecDeque;
 
 /// All proposals and batches are delayed by 1.5 view timeouts, and all other messages arrive at
-/// once. Until the timeout grows, each view therefore opens in time but ends before its first
+/// once. Until the timeout grows, each view therefore starts successfully but ends before its first
 /// proposal arrives.
 pub(crate) fn late_proposals_are_ordered() -> bool {
     are_ordered_after(small().view_timeout_ms * 3 / 2)
@@ -33,8 +33,8 @@ pub(crate) fn are_ordered_after(delay_ms: u64) -> bool {
     world.answered > 0
 }
 
-/// The first primary restarts. The proposals of the next `silent` primaries are lost. Returns the
-/// view timeout of a member, in milliseconds, once a client has an answer.
+/// The first primary restarts. The proposals of the next `silent` primaries are lost. Waits until a
+/// client gets an answer, then returns a member's view timeout in milliseconds.
 pub(crate) fn timeout_after(silent: u16) -> u64 {
     let mut world = World::new(4, small(), 1);
     world.submit(id(3));

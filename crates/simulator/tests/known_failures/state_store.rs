@@ -1,4 +1,4 @@
-//! D1, D4: the state store survives a crash at any write, and a replica repairs damage to it.
+//! D1, D4: the state store survives a crash at any write, and a replica repairs a damaged store.
 
 use crate::world::{World, id, small};
 use quorate_pbft::Phase;
@@ -26,7 +26,7 @@ fn filled(retain_blocks: Option<u64>) -> World {
     world
 }
 
-/// Checks that member 3 votes: with another member down, a quorum needs it.
+/// Checks that member 3 votes. Stops another member, so that no quorum can form without member 3.
 fn votes(mut world: World) {
     world.cluster.crash(id(1));
     world.lost = BTreeSet::from([id(1)]);
@@ -35,8 +35,9 @@ fn votes(mut world: World) {
     assert!(world.cluster.checkers.violations.is_empty(), "{:?}", world.cluster.checkers.violations);
 }
 
-/// The process ends at each write of a checkpoint in turn. The power fails then, or right after the
-/// restart. The checkers object if a replica finds its state damaged.
+/// Stops the process while it writes a checkpoint, at a later write in each round. The power fails
+/// either immediately or right after the restart. The checkers report a violation if the replica
+/// finds its state damaged.
 pub(crate) fn crashes_damage_no_state() {
     let mut world = filled(None);
     for (operations, restarts) in (0..24).flat_map(|operations| [(operations, false), (operations, true)]) {
@@ -60,7 +61,8 @@ fn d1_a_crash_at_any_write_leaves_a_whole_state() {
     crashes_damage_no_state();
 }
 
-/// The replica counts as correct, so the checkers hold it to every promise.
+/// Flips bits in member 3's state store and checks that the member recovers. It is not marked as
+/// faulty, so all properties still apply to it.
 pub(crate) fn damage_is_repaired(retain_blocks: Option<u64>) {
     let mut world = filled(retain_blocks);
     assert_eq!(world.cluster.first_block(id(3)) > Some(Seq::new(1)), retain_blocks.is_some());

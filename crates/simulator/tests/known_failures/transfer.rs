@@ -1,5 +1,5 @@
-//! T1 to T3: after a long absence, a replica fetches a state because its peers have removed the
-//! blocks that it would need to catch up.
+//! T1 to T3: a replica returns after a long absence. Its peers have pruned the blocks that it
+//! missed, so it catches up by state transfer.
 
 use crate::world::{World, id, small};
 use quorate_pbft::Report;
@@ -49,7 +49,8 @@ fn t1_a_replica_that_was_away_for_long_continues_from_a_fetched_state() {
     comes_back(&mut world);
     assert_eq!(installed(&world), 1);
     assert!(world.cluster.first_block(id(3)) > Some(Seq::new(20)), "the replica never had the blocks");
-    // The replica must vote again: with another member down, a quorum needs it.
+    // Check that the replica votes again. With member 1 down, no quorum can form without the
+    // replica.
     world.cluster.crash(id(1));
     world.lost = BTreeSet::from([id(1)]);
     let answered = world.answered;
@@ -58,7 +59,8 @@ fn t1_a_replica_that_was_away_for_long_continues_from_a_fetched_state() {
     assert!(world.cluster.checkers.violations.is_empty(), "{:?}", world.cluster.checkers.violations);
 }
 
-/// A replica that waits for a state drops the requests in the blocks that it skips.
+/// A replica skips blocks while it waits for a state transfer. It must still remove those blocks'
+/// requests from its pool.
 #[test]
 fn m1_requests_in_skipped_slots_are_dropped() {
     let mut world = gone_for_long();
@@ -103,7 +105,8 @@ fn t2_a_new_replica_fetches_each_part_once_despite_wrong_parts() {
     );
 }
 
-/// The height, the part and the cursor of the leaves in `message`.
+/// Identifies the piece of state in `message` by height, part index and, for a slice, its starting
+/// position.
 fn place_of(message: &Message) -> Option<(Seq, u32, Option<Digest>)> {
     match message {
         Message::StateLeaves(part) if part.too_large_part().is_none() => {
@@ -114,7 +117,8 @@ fn place_of(message: &Message) -> Option<(Seq, u32, Option<Digest>)> {
     }
 }
 
-/// Returns how many parts and slices a new replica needs, and how many honest peers send it.
+/// Runs a state transfer to a new replica. Returns how many pieces (parts and slices) the replica
+/// needed, and how many it received from honest peers, including duplicates.
 pub(crate) fn fresh_member() -> (usize, usize) {
     let mut world = World::new(4, small(), 11);
     for member in 0..4 {

@@ -8,19 +8,20 @@ use quorate_simulator::run_seed;
 use quorate_types::{Message, ReplicaId};
 use std::time::Duration;
 
-/// The highest local checkpoint of any present replica.
+/// The highest local checkpoint among the replicas in `world.present()`.
 fn local_checkpoint(world: &World) -> u64 {
     world.present().iter().map(|status| status.local_checkpoint.get()).max().unwrap_or(0)
 }
 
-/// The lowest active view of all present replicas; zero if some replica has no active view.
+/// The lowest view among the replicas in `world.present()`, or zero if any of them has no active
+/// view.
 fn active_view(world: &World) -> u64 {
     let view = |status: &quorate_pbft::ReplicaStatus| if status.active { status.view.get() } else { 0 };
     world.present().iter().map(view).min().unwrap_or(0)
 }
 
 /// Replaces the primary at each checkpoint. The test either cuts the primary off, or restarts it so
-/// that it abdicates.
+/// that it steps down.
 fn change_the_view_at_every_checkpoint(n: u16, changes: u64) {
     let mut world = World::new(n, small(), u64::from(n));
     let (mut view, mut last) = (0, 0);
@@ -65,7 +66,7 @@ fn v2_to_v9_a_view_change_at_every_checkpoint_with_seven_members() {
 const SEEDS: u64 = 6;
 
 /// One replica lags several windows behind when the others leave the view. Because f members are
-/// down, the others need the lagging replica both for the NEW-VIEW and to commit. Messages arrive
+/// down, neither a NEW-VIEW nor a commit is possible without the lagging replica. Messages arrive
 /// in random order.
 fn catch_up_during_a_view_change(n: u16) {
     let dead: Vec<ReplicaId> = (0..(n - 1) / 3).map(id).collect();
@@ -108,7 +109,7 @@ fn catch_up_during_a_view_change(n: u16) {
             world.unanswered() == 0 && world.agreed()
         });
         assert!(world.cluster.checkers.height() > height, "new blocks need the laggard's votes");
-        // The laggard's votes must count at once, because the next block needs all remaining
+        // The lagging replica must vote right away, because the next block needs all remaining
         // members.
         world.load(1);
         world.until("one more request is answered", Duration::from_secs(2), |world| world.unanswered() == 0);
@@ -150,9 +151,9 @@ fn v10_a_replica_that_was_cut_off_disturbs_no_other() {
     }
 }
 
-/// Drops all NEW-VIEWs for 20 seconds, so that views and timeouts grow. Then either q members or
-/// all members restart at once without client traffic. V6 bounds how long they take to reach the
-/// same view.
+/// Drops all NEW-VIEWs for 20 seconds, so that view numbers and timeouts grow. Then either q
+/// members or all members restart at once without client traffic. V6 bounds how long they take to
+/// reach the same view.
 #[test]
 fn v6_restarted_replicas_meet_in_one_view_after_failed_ones() {
     for (n, all) in [(4, false), (4, true), (7, false), (7, true)] {
@@ -182,7 +183,8 @@ fn v6_restarted_replicas_meet_in_one_view_after_failed_ones() {
     }
 }
 
-/// V6: views that open in time but order nothing make the timeout grow, as failed views do.
+/// V6: the timeout grows after views that commit nothing, just as it does after failed view
+/// changes.
 #[test]
 fn v6_timeouts_grow_if_views_open_but_commit_nothing() {
     assert!(short_views::late_proposals_are_ordered());

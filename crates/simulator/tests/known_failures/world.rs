@@ -96,7 +96,7 @@ impl World {
         self.cluster.status(id(member)).unwrap_or_else(|| panic!("{member} is down"))
     }
 
-    /// The primary of the highest view that any present member has reached.
+    /// The primary of the highest view among the members that `present` returns.
     pub(crate) fn primary(&self) -> ReplicaId {
         self.present().iter().max_by_key(|status| status.view).expect("someone is present").primary
     }
@@ -209,9 +209,8 @@ impl World {
         self.ask(gateway, transaction)
     }
 
-    /// The number that [`Self::ask`] will give to its next call. These calls are numbered
-    /// separately. If they used up the clients' transaction numbers, the clients' session windows
-    /// would fill with gaps.
+    /// The number that [`Self::ask`] will give to its next call. These calls have their own
+    /// counter. Sharing the clients' counter would leave gaps in the clients' sessions.
     pub(crate) fn next_call(&self) -> u64 {
         (1 << 40) + self.governance_calls + 1
     }
@@ -227,7 +226,7 @@ impl World {
         number
     }
 
-    /// Raises the ledger's rules to the version that allows changes of clients and operators.
+    /// Upgrades the ledger to the rules version in which clients and operators can be changed.
     pub(crate) fn raise_rules(&mut self) {
         while self.cluster.rules_version() < 3 {
             let raise = self.cluster.raise().expect("a replica runs").to_payload();
@@ -320,7 +319,7 @@ impl World {
             self.cluster.checkers.answered(&transaction, &answer);
             let done = match answer {
                 Answer::Outcome(_) | Answer::Superseded(_) => true,
-                // A gateway that has restarted searches its store for the transaction that used the
+                // A restarted gateway searches its block store for the transaction with this
                 // number.
                 Answer::Refused(_) => match self.cluster.stored_outcome(gateway, &transaction) {
                     StoredOutcome::Proven => true,
@@ -335,7 +334,8 @@ impl World {
         }
     }
 
-    /// Whether all present members are active in one view and have executed the same blocks.
+    /// Whether all running, reachable, honest members are active in the same view and have executed
+    /// the same blocks.
     pub(crate) fn agreed(&self) -> bool {
         let present = self.present();
         let one = |of: fn(&ReplicaStatus) -> u64| present.iter().map(of).collect::<BTreeSet<_>>().len() == 1;

@@ -2,7 +2,7 @@
 
 /// Calls `run` for each case, and returns the results in the order of `cases`.
 pub(crate) fn map<C: Sync, R: Send>(cases: &[C], run: impl Fn(&C) -> R + Sync) -> Vec<R> {
-    // More threads than cores even out cases of different length.
+    // Use more threads than cores to balance the load, because some cases take longer than others.
     let threads = 2 * std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         let shares = cases.chunks(cases.len().div_ceil(threads).max(1));

@@ -1,6 +1,6 @@
-//! Measures how many seeds it takes to detect each deliberate mistake. A seed detects a mistake if
-//! a property fails in the modified code, and the unmodified code passes the same seed. A panic
-//! does not count.
+//! Measures how many seeds it takes to detect each mutant (a deliberately injected bug). A seed
+//! detects a mutant if it violates a property with the mutant but passes without it. A panic does
+//! not count as a detection.
 
 use crate::{Options, publish_result};
 use quorate_simulator::mutants::{Detection, noticed_by_seeds, table};
@@ -12,10 +12,10 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Prints, for each mistake, the properties that fail and the number of seeds needed to detect it.
+/// Prints which properties each mutant violates and how many seeds it takes to detect the mutant.
 /// docs/assurance.md has a shorter table.
 pub(crate) fn measure(options: &Options) -> ExitCode {
-    // Panics do not count, so hide their messages.
+    // Panics do not count as detections, so hide their messages.
     std::panic::set_hook(Box::new(|_| {}));
     let is_wanted = |mutant: &Mutant| options.mutant.is_none_or(|wanted| wanted == *mutant);
     let wanted: Vec<Mutant> = noticed_by_seeds().filter(is_wanted).collect();
@@ -64,8 +64,8 @@ pub(crate) fn measure(options: &Options) -> ExitCode {
     if detections.iter().any(|found| found.seeds.is_none()) { ExitCode::FAILURE } else { published }
 }
 
-/// How many seeds ran until one detected the mistake, and the property that this seed violated.
-/// `None` if no seed detected the mistake.
+/// How many seeds it took to detect a mutant, and which property failed. `None` if no seed detected
+/// the mutant.
 type Kill = Option<(u64, &'static str)>;
 
 /// Runs up to `most` seeds, starting at `from`, until a seed detects `mutant`.

@@ -1,4 +1,4 @@
-//! Runs Twins scenarios (`--twins`) and prints the events of one (`--twins-trace`).
+//! Runs Twins scenarios (`--twins`), or prints the events of a single scenario (`--twins-trace`).
 
 use crate::print_text;
 use quorate_simulator::twins::{Report, Walk, run, story};
@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// The sums over all scenarios that passed.
+/// The totals over all scenarios that passed.
 #[derive(Default)]
 struct Total {
     scenarios: u64,

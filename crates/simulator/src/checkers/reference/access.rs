@@ -1,6 +1,6 @@
-//! Models access control: who may send transactions, and who may change the access rights (A). The
-//! model keeps one entry for each client, with all its keys. The ledger has a record for each key
-//! instead.
+//! Models access control: who may send transactions, and who may change the access rights (section
+//! A of docs/protocol.md). The model keeps one entry for each client, with all its keys. The real
+//! ledger keeps one record for each key.
 
 use quorate_crypto::{Claim, Rule, Verifier};
 use quorate_ledger::State;
@@ -12,12 +12,12 @@ use quorate_types::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The first version of the rules that allows changes of clients and operators.
+/// The first rules version in which clients and operators can be changed.
 const FIRST_VERSION: u32 = 3;
 const HOUR_MS: u64 = 3_600_000;
 /// A proposal stays open for approvals for one day.
 const PROPOSAL_MS: u64 = 24 * HOUR_MS;
-/// How many pending proposals one person may have at a time.
+/// How many pending proposals one operator may have at a time.
 const MAX_WAITING: usize = 4;
 /// The lowest `view_timeout_max_ms` that operators may set.
 const SHORTEST_CAP_MS: u64 = 1_000;
@@ -83,7 +83,7 @@ pub(super) struct Call {
 pub(super) enum Step {
     Refused,
     Done,
-    /// The members change. `None` if a member merely switches to another store.
+    /// The membership changes. Holds `None` if a member only switches to a new data directory.
     Members(Option<Change>),
 }
 
@@ -104,7 +104,7 @@ pub(crate) struct Access {
     member_names: BTreeSet<String>,
     /// The keys of all current and former members.
     member_keys: BTreeSet<PublicKey>,
-    /// The names of all leases that clients hold. Operators can end these leases.
+    /// The names of all leases that clients hold. Operators can revoke these leases.
     pub(super) leases: BTreeSet<Vec<u8>>,
 }
 
@@ -126,7 +126,7 @@ impl Access {
         }
     }
 
-    /// Whether the ledger's rules allow changes of clients and operators.
+    /// Whether the ledger's rules allow changes to clients and operators.
     pub(super) fn can_change(&self) -> bool {
         self.version >= FIRST_VERSION
     }
@@ -148,12 +148,12 @@ impl Access {
             && (registered || self.registry == RegistryMode::Open)
     }
 
-    /// The height of the block that removed the owner of `key`.
+    /// The height at which the owner of `key` was removed, if any.
     pub(super) fn removed(&self, key: &PublicKey) -> Option<Seq> {
         self.client(key)?.removed
     }
 
-    /// The proposals that wait for the approval of more operators.
+    /// The proposals that need more approvals.
     pub(crate) fn waiting(&self) -> impl Iterator<Item = TransactionId> {
         self.proposals.keys().copied()
     }
@@ -203,7 +203,7 @@ impl Access {
         }
     }
 
-    /// Executes a governance call. The model does not check whether a change of members is legal:
+    /// Executes a governance call. The model does not check whether a membership change is legal:
     /// `accepted` says what the ledger decided.
     pub(super) fn govern(&mut self, call: Call, asked: &Governance, accepted: bool) -> Step {
         match asked {
@@ -231,7 +231,8 @@ impl Access {
     fn approve(&mut self, call: Call, id: &TransactionId, accepted: bool) -> Step {
         let lasts = |proposal: &&Proposal| call.time <= proposal.until;
         let Some(mut proposal) = self.proposals.get(id).filter(lasts).cloned() else { return Step::Refused };
-        // Each person can approve once. Approvals of removed operators do not count.
+        // Each operator can approve once, with any of their keys. Approvals from removed operators
+        // do not count.
         let person = |key: &PublicKey| self.persons.get(key);
         let mut present = proposal.approvals.iter().filter(|key| self.operators.contains(key));
         let again = present.any(|key| person(key) == person(&call.sender));
@@ -330,7 +331,8 @@ impl Access {
         }
     }
 
-    /// Changes the client that has or had `key`. Refuses if that client is still an operator.
+    /// Applies `change` to the client that owns or once owned `key`. Returns `false` if `key` still
+    /// belongs to an operator.
     fn change_client(&mut self, key: &PublicKey, change: impl Fn(&mut Client)) -> bool {
         if self.operators.contains(key) {
             return false;

@@ -2,9 +2,9 @@
 
 use super::*;
 
-/// The first client relies on its 10-second lease for 8 seconds. The time of the second block runs
-/// ahead, so the lease has expired by ledger time and goes to the second client. The second grant
-/// violates S15 if the first client still relies on the lease.
+/// The first client relies on its 10-second lease for 8 seconds. The second block has a timestamp
+/// in the future. The ledger therefore treats the lease as expired and grants it to the second
+/// client. The second grant violates S15 if the first client still relies on the lease.
 #[test]
 fn s15_two_holders_at_once() {
     let cluster = cluster();

@@ -16,8 +16,8 @@ fn d_a_message_that_is_not_durable() {
     let other = cluster.signed_by(ONE, prepare(0, 2, 1));
     assert!(durability::holds(ONE, &message, &[Record::Vote(other)]).is_err());
 
-    // A replica can resend a NEW-VIEW that its log lacks, if the log has the record of a higher
-    // view.
+    // Once a replica has logged a higher view, it may resend an older NEW-VIEW that is not in its
+    // log.
     let opened =
         Statement::NewView { view: View::new(1), chosen: Vec::new(), min: Seq::ZERO, proposals: Vec::new() };
     let statement = cluster.signed_by(ONE, opened);
@@ -80,8 +80,8 @@ fn d_a_commit_without_its_certificate_or_batch() {
         assert_eq!(found, Some("certificate"));
     }
 
-    // The batch also counts as logged if it is part of a certified block, or of a proposal for the
-    // same slot in any view.
+    // The batch also counts as logged if a certified block or a proposal contains it. The proposal
+    // may be from any view, but must be for the same slot.
     for (seq, expected) in [(1, None), (2, Some("batch"))] {
         let proposed = Statement::PrePrepare { view: View::ZERO, seq: Seq::new(seq), digest: own.digest };
         let proposal = Proposal { pre_prepare: cluster.signed_by(TWO, proposed), batch: body.clone() };
@@ -102,8 +102,8 @@ fn d_a_commit_that_needs_fewer_records() {
     let (message, [batch, certificate, _]) = commit_with_records(&cluster, batch);
     let Record::Prepared(own) = certificate else { panic!("a certificate") };
 
-    // The log may lack the COMMIT's prepared certificate if it holds a prepared certificate for the
-    // same slot from a higher view.
+    // A prepared certificate from a higher view can replace the COMMIT's own certificate for the
+    // same slot.
     let again = PreparedCertificate { view: View::new(2), digest: digest(2), ..own };
     assert_eq!(missing(&message, &[batch, Record::Prepared(again.clone())]), None);
     assert_eq!(missing(&message, &[Record::Prepared(again)]), Some("batch"));

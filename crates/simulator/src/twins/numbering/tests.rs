@@ -3,8 +3,8 @@ use crate::partitions::Partition;
 use crate::twins::Variant;
 use std::collections::BTreeSet;
 
-/// The lowest script into which `swaps` can turn `script`. Scripts that differ only by swaps have
-/// the same lowest script.
+/// The canonical form of `script`: the smallest script that `swaps` can produce from it. Equivalent
+/// scripts have the same canonical form.
 fn class(script: &[Partition], swaps: &Swaps, members: usize, twins: usize) -> Vec<Partition> {
     let images = swaps
         .iter()
@@ -50,8 +50,7 @@ fn neighbouring_numbers_are_different_scenarios_up_to_swaps() {
             let scenario = space.scenario(number);
             assert_eq!(scenario.twinned.len(), twins);
             assert!(scenario.views.iter().all(|phases| phases.len() == 3) && scenario.views.len() == 3);
-            // Scenarios that differ only by swaps have the same lowest script. The test compares
-            // the lowest scripts.
+            // Compare canonical forms, so that scenarios that differ only by swaps count as equal.
             let swaps: Swaps = match scenario.variant {
                 Variant::TwinRestarts | Variant::TwinForgets => {
                     (0..1u8 << twins).filter(|swap| swap & 1 == 0).collect()
