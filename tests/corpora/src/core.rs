@@ -56,8 +56,8 @@ impl Harness {
         LiarContext { status: self.member.host.status(), sent: &self.sent }
     }
 
-    /// Checks the messages that the member has sent since the last check. Peers must accept each of
-    /// them, and none may contradict an earlier one. The member must also stay within its size
+    /// Checks the messages that the member has sent since the last check. Each message must be
+    /// valid and must not contradict an earlier one. The member must also stay within its size
     /// limits.
     fn check(&mut self) {
         let me = self.member.me;
@@ -143,7 +143,7 @@ impl Harness {
         self
     }
 
-    /// Does the work that other threads of a node would do, until none is left.
+    /// Runs all queued work that a real node would do on other threads.
     fn work(&mut self) {
         while !self.member.work.is_empty() {
             self.member.step();

@@ -1,4 +1,4 @@
-//! Reads choices from a byte string. After the last byte, every choice is zero.
+//! Turns fuzzer input into a sequence of choices. Once the input runs out, every choice is zero.
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cursor<'a> {

@@ -18,8 +18,8 @@ use quorate_types::{
 };
 use std::fmt::Debug;
 
-/// Treats `bytes` as a frame from a peer. Like a replica, decodes the frame within the size limits
-/// and verifies it with the members' keys. Verification must not change the message.
+/// Treats `bytes` as a frame from a peer. Decodes and verifies the frame as a replica would, with
+/// the same size limits and the members' keys. Verification must not change the message.
 pub fn message(bytes: &[u8]) {
     let Ledger { members, caps, .. } = ledger();
     let Ok(message) = bounded(bytes, |bytes| decode_message(bytes, caps)) else { return };
@@ -79,7 +79,7 @@ pub(crate) fn canonical<T: PartialEq + Debug>(
     }
 }
 
-/// Fuzzes the decoders of values whose bytes are signed or hashed. The first byte chooses the type.
+/// Fuzzes the decoders for signed or hashed values. The first byte chooses the type.
 pub fn layouts(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
     match kind % 16 {

@@ -1,6 +1,6 @@
-//! Fuzz target for the recovery of the log (D4). If its files are damaged, the log must refuse to
-//! open, or return a prefix of the written records. That prefix must include all records that the
-//! undamaged frames mark as synced.
+//! Fuzz target for the recovery of the log (D4). A damaged log must either refuse to open or return
+//! a prefix of the written records. That prefix must include all records that the undamaged frames
+//! mark as synced.
 
 use crate::cursor::Cursor;
 use crate::disks::{Files, disk_of, edit, files_of};
@@ -21,8 +21,8 @@ const SEGMENT_BYTES: usize = 2_048;
 /// A position in the log: segment and offset.
 type Position = (u64, usize);
 
-/// A frame of a log file, as docs/formats.md describes it. Its mark (`claim`) records how far the
-/// log had been synced when the frame was written.
+/// A frame of a log file, as docs/formats.md describes it. `claim` is the frame's sync mark. It
+/// records how far the log had been synced when the frame was written.
 struct Frame {
     at: Position,
     end: usize,
@@ -158,8 +158,9 @@ impl Image {
 
     /// How many records the log must recover if it opens at all. The count follows from the
     /// undamaged frames:
-    /// - The log must find all records below the position that a frame claims as synced.
-    /// - If a segment continues earlier ones, the log must find all records in the earlier ones.
+    /// - The log must find all records before any frame's sync mark.
+    /// - If a segment continues an existing log, the log must find all records in the earlier
+    ///   segments.
     /// - If a segment begins a compacted log, the log must find all records that the compaction
     ///   kept, because the earlier log is gone.
     fn claimed(&self, files: &Files) -> usize {

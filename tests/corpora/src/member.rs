@@ -266,7 +266,7 @@ impl Member {
         self.event(Event::Installed { installed: Box::new(installed), admission });
     }
 
-    /// Does the oldest piece of work.
+    /// Runs the oldest item in the work queue.
     pub(crate) fn step(&mut self) {
         match self.work.pop_front() {
             Some(Work::Execute { seq, batch }) => {

@@ -12,8 +12,8 @@ const MAX_BYTES_PER_INPUT_BYTE: usize = 256;
 const BASE_ALLOWANCE: usize = 80 * 1024;
 
 /// Runs `decode` on `bytes` and checks that it allocates memory in proportion to the input, even if
-/// a length field lies. Other threads must not allocate meanwhile, because the measurement covers
-/// the whole process.
+/// a length field is wrong. Other threads must not allocate meanwhile, because the measurement
+/// covers the whole process.
 pub(crate) fn bounded<T>(bytes: &[u8], decode: impl FnOnce(&[u8]) -> T) -> T {
     ALLOCATOR.reset_peak_usage();
     let before = ALLOCATOR.current_usage();

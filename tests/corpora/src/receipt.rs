@@ -72,7 +72,7 @@ fn signed_transaction(trust: &TrustRoot) -> SignedTransaction {
     SignedTransaction { transaction, signature }
 }
 
-/// The receipt of the third of five transactions in block 7.
+/// A receipt for the third transaction in block 7, which has five transactions.
 fn valid(trust: &TrustRoot) -> Receipt {
     let transaction = signed_transaction(trust);
     let id = transaction_id(&transaction.transaction);
@@ -146,8 +146,8 @@ pub(crate) fn linked_receipt() -> &'static Receipt {
     &fixture().linked
 }
 
-/// Checks a receipt. The first byte says whether the other bytes are the receipt's JSON, or edits
-/// of a valid receipt.
+/// Checks a receipt. The first byte says whether the remaining bytes are a receipt in JSON or a
+/// list of edits to a valid receipt.
 pub fn receipt(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
     match kind % 3 {

@@ -1,5 +1,5 @@
-//! The seed inputs of the corpora: messages and files of a cluster that ran the real code, and
-//! inputs that have revealed bugs.
+//! Builds the seed inputs for the fuzz corpora. Some are messages and files from a cluster that ran
+//! the real code. Others are inputs that have revealed bugs.
 
 use crate::mutate::Random;
 use crate::store::samples;
@@ -206,8 +206,8 @@ fn sequences(seeds: &mut Vec<Seed>) {
     }
 }
 
-/// Inputs for the target `core` that commit, attest and checkpoint slots, change the view, restart
-/// the member, and then repeat all this.
+/// An input sequence for the `core` target. It commits, attests and checkpoints slots, changes the
+/// view, and restarts the member. Then it repeats those steps.
 fn ordered(me: u8) -> Vec<u8> {
     const SLOT: [u8; 3] = [1, 0, 9];
     const ATTEST: [u8; 4] = [5, 1, 0, 1];

@@ -29,8 +29,8 @@ pub(crate) fn to_wire(receipt: &Receipt) -> Vec<u8> {
     receipt_to(receipt).encode_to_vec()
 }
 
-/// Parses `bytes` as a configuration file, optionally followed by a zero byte and one `NAME=value`
-/// line per environment variable.
+/// Parses `bytes` as a configuration file. Anything after a zero byte sets environment variables,
+/// with one `NAME=value` per line.
 pub fn config(bytes: &[u8]) {
     let mut parts = bytes.splitn(2, |byte| *byte == 0);
     let mut text = || std::str::from_utf8(parts.next().unwrap_or_default());

@@ -45,7 +45,7 @@ fn run(name: &str, of: &str, bytes: &[u8]) {
     target(input.2);
 }
 
-/// Replays a corpus, then `total` mutations spread over its files.
+/// Replays the corpus `name`, then runs about `total` mutations, divided evenly among its files.
 fn replay(name: &str, total: usize) {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let files = corpus(name);
@@ -53,7 +53,7 @@ fn replay(name: &str, total: usize) {
     for (of, bytes) in &files {
         run(name, of, bytes);
     }
-    // `QUORATE_FUZZ=50` runs 50 times as many mutations, from other seeds.
+    // `QUORATE_FUZZ=50` runs 50 times as many mutations, with different random seeds.
     let longer = std::env::var("QUORATE_FUZZ").ok().and_then(|times| times.parse().ok());
     let rounds = (total / files.len()).max(1) * longer.unwrap_or(1);
     for (number, (of, bytes)) in (0u64..).zip(&files) {
@@ -105,8 +105,7 @@ fn every_corpus_has_a_target() {
     assert_eq!(kept, TARGETS.iter().map(|(name, _)| (*name).to_owned()).collect());
 }
 
-/// Runs the seeds that the current code makes. The seeds in the committed corpora may have an older
-/// encoding.
+/// Runs freshly generated seed inputs, because the committed ones may use an older encoding.
 #[test]
 fn the_seeds_hold() {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);

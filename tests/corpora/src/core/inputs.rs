@@ -71,15 +71,15 @@ fn digest_of(batch: &Arc<Batch>) -> Digest {
     HashedBatch::new(batch.clone()).digest()
 }
 
-/// The HELLO replies that the peers would send if they had never received a statement from the
-/// member.
+/// HELLO replies from all peers of `me`. Each reply claims that the peer has no statement from
+/// `me`.
 pub(super) fn hello_replies(me: ReplicaId, nonce: u8) -> Vec<Sent> {
     let reply = HelloReply { nonce: [nonce; 32], view: None, vote: None, commits: Vec::new() };
     let reply = Message::Notice(Notice::HelloReply(Box::new(reply)));
     ReplicaId::all(4).filter(|peer| *peer != me).map(|peer| (peer, reply.clone())).collect()
 }
 
-/// What the liars know of the member: its status and the statements that it has sent.
+/// What the Byzantine peers know about the member: its status and the statements that it has sent.
 pub(super) struct LiarContext<'s> {
     pub(super) status: ReplicaStatus,
     pub(super) sent: &'s SentStatements,
@@ -109,8 +109,8 @@ impl LiarContext<'_> {
         self.signed(signer, statement.clone()).map(|signed| signed.signature)
     }
 
-    /// Signatures of up to `count` members on a statement, sorted by member. If `without` names a
-    /// member, that member does not sign.
+    /// Signatures on `statement` from up to `count` members, sorted by member. The member
+    /// `without`, if given, does not sign.
     fn signatures(
         &self,
         statement: &Statement,

@@ -29,8 +29,8 @@ impl SentStatements {
         Self { me, statements: BTreeMap::new(), view_changes: BTreeMap::new(), left: View::ZERO }
     }
 
-    /// `statement` with the member's signature, if the member has sent it. Liars can repeat such a
-    /// statement, but cannot sign another one for the member.
+    /// Returns the signed `statement` if the member has sent it. Byzantine peers can replay the
+    /// member's statements but cannot forge new ones.
     pub(super) fn signed(&self, statement: &Statement) -> Option<SignedStatement> {
         self.statements.get(&subject(statement)).filter(|sent| sent.statement == *statement).cloned()
     }
