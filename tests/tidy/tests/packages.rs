@@ -56,7 +56,7 @@ fn packages_contain_what_they_need() {
     }
 }
 
-/// Programs that only call a ledger must not have to build the code of a server.
+/// Programs that use only the client must not have to compile server code.
 #[test]
 fn the_client_depends_on_no_server() {
     let tree = cargo(&["tree", "--locked", "-p", "quorate-client", "-e", "normal", "--prefix", "none"]);
@@ -66,7 +66,7 @@ fn the_client_depends_on_no_server() {
     }
 }
 
-/// Keys and data directories often lie at the top of a working copy. They must not get into a
+/// Keys and data directories are often kept in the root of a checkout. They must not end up in a
 /// container image.
 #[test]
 fn the_container_build_gets_only_sources() {

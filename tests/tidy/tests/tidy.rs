@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 /// Crates that must not use threads, sockets or clocks.
 const PURE: &[&str] = &["types", "crypto", "codec", "pbft", "ledger", "engine", "proof", "simulator"];
 
-/// The crates of this repository on which each crate may depend. ARCHITECTURE.md refers to this
-/// table.
+/// Lists the workspace crates that each crate may depend on. ARCHITECTURE.md refers to this table.
 const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("types", ""),
     ("crypto", "types"),
@@ -120,8 +119,7 @@ fn nothing_banned_is_in_the_sources() {
         }
         // The seed runner catches panics, to report which seed caused them.
         let runs_seeds = name.starts_with("crates/simulator/src/bin/");
-        // `panics.rs` catches panics in applications, and those that redb raises on reading damaged
-        // pages.
+        // `panics.rs` catches application panics. It also catches redb's panics on damaged pages.
         let catches = name == "crates/ledger/src/panics.rs";
         assert!(runs_seeds || catches || !text.contains("catch_unwind"), "catch_unwind in {name}");
         let crate_name = name.split('/').nth(1).unwrap_or_default();
@@ -135,7 +133,7 @@ fn nothing_banned_is_in_the_sources() {
     }
 }
 
-/// The node and the simulator must change their stores with the functions of
+/// The node and the simulator must change their stores through the functions in
 /// `storage/src/steps.rs`, so that the simulator tests the released code.
 #[test]
 fn node_and_simulator_share_the_storage_steps() {
@@ -184,7 +182,8 @@ fn dependencies_have_allowed_licences() {
     }
 }
 
-/// Earlier versions of these dependencies have known vulnerabilities or bugs.
+/// Checks minimum versions for dependencies whose older releases have known vulnerabilities or
+/// bugs.
 #[test]
 fn the_lock_file_keeps_minimum_versions() {
     let lock = std::fs::read_to_string(root().join("Cargo.lock")).unwrap();
