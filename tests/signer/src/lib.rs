@@ -7,12 +7,12 @@
 use quorate_crypto::{Claim, Signer, Verifier, sha256};
 use quorate_types::{PublicKey, Signature};
 
-/// Signs for a public key. There is no private key.
+/// A signer that needs only a public key. There is no private key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TestSigner(pub PublicKey);
 
 impl TestSigner {
-    /// The signer whose public key is the hash of a name.
+    /// Creates a signer whose public key is the hash of `name`.
     pub fn named(name: &str) -> Self {
         Self(PublicKey(sha256(name.as_bytes()).0))
     }
