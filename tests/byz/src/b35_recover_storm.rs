@@ -1,5 +1,5 @@
-//! 35: a member that has lost no data sends RECOVER repeatedly, naming a new store each time.
-//! RECOVER needs only the member's key (L2), and every accepted RECOVER ends an epoch.
+//! Behaviour 35: a member that has lost no data sends RECOVER repeatedly, naming a new store each
+//! time. RECOVER needs only the member's key (L2), and every accepted RECOVER ends an epoch.
 
 use crate::governance::{CallResult, GovernanceCaller};
 use crate::report::Report;

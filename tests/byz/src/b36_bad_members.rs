@@ -1,6 +1,6 @@
-//! 36: an operator proposes members whose keys are weak, are already in use, or belong to someone
-//! else (G5). If the ledger accepted such a proposal, the member would join at once, because the
-//! proposal includes a READY and needs no other operator's approval.
+//! Behaviour 36: an operator proposes members whose keys are weak, are already in use, or belong to
+//! someone else (G5). Each proposal includes the member's READY statement and needs no further
+//! approval. If the ledger accepted it, the member would join at once.
 
 use crate::b40_malformed_frames::NEUTRAL;
 use crate::governance::{CallResult, GovernanceCaller};
@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_millis(20);
-/// The neutral element of the curve as a public key. Under the rules of ZIP-215 alone, [`NEUTRAL`]
-/// would be a valid signature by this key on every message.
+/// The neutral element of the curve as a public key. Plain ZIP-215 verification would accept
+/// [`NEUTRAL`] as this key's signature on any message.
 const WEAK: PublicKey = {
     let mut bytes = [0; 32];
     bytes[0] = 1;
@@ -32,7 +32,7 @@ enum Flaw {
     OneKeyForBoth,
     /// Only the proof of possession of the vote key is missing.
     NoProof,
-    /// Only the READY is wrong: it names another store.
+    /// Only the READY statement is wrong: it names a different store than the proposed member's.
     OtherStore,
 }
 

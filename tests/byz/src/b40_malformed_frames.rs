@@ -1,5 +1,5 @@
-//! 40: a member sends frames that are almost valid. They are truncated, or they have trailing
-//! bytes, invalid tags, lists out of order, or signatures altered without the private key.
+//! Behaviour 40: a member sends frames that are almost valid. They are truncated, or they have
+//! trailing bytes, invalid tags, lists out of order, or signatures altered without the private key.
 
 use crate::outgoing::FrameLie;
 use quorate_codec::encode_message;
@@ -12,7 +12,7 @@ const ORDER: [u8; 32] = [
     0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x10,
 ];
 
-/// The probability, in permille, that the member precedes a message with a malformed copy.
+/// The probability, in permille, that the member sends a malformed copy before a message.
 const CHANCE_PERMILLE: u64 = 200;
 
 pub(crate) struct MalformedFrames;

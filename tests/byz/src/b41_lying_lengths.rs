@@ -1,6 +1,7 @@
-//! 41: a member sends wrong lengths. Some lists declare a length that exceeds their frame, exceeds
-//! the available memory, or is negative when read as a signed integer. Some frames and prefaces
-//! announce more bytes than are allowed, or more than follow.
+//! Behaviour 41: a member sends wrong lengths. Some lists declare a length that exceeds their
+//! frame, exceeds the available memory, or is negative when read as a signed integer. Some frames
+//! and connection prefaces declare a length above the limit, or above the number of bytes actually
+//! sent.
 
 use crate::link::Dialler;
 use crate::outgoing::FrameLie;
@@ -15,8 +16,8 @@ use std::time::Duration;
 const LENGTHS: [u64; 6] = [u64::MAX, 1 << 63, (1 << 63) - 1, 1 << 32, 1 << 29, 100_000];
 /// Invalid lengths for a frame or preface: −1, `i32::MIN`, `i32::MAX` and 16 MiB.
 const ANNOUNCED: [u32; 4] = [u32::MAX, 1 << 31, (1 << 31) - 1, 1 << 24];
-/// The probability, in permille, that the member precedes a message with a frame that declares a
-/// wrong length.
+/// The probability, in permille, that the member sends a frame with a wrong length before a
+/// message.
 const CHANCE_PERMILLE: u64 = 100;
 /// The pause between two connections.
 const PAUSE: Duration = Duration::from_millis(300);

@@ -1,4 +1,4 @@
-//! 42: a peer sends one byte at a time, opens streams endlessly, or never reads.
+//! Behaviour 42: a peer sends one byte at a time, opens streams endlessly, or never reads.
 
 use crate::link::Dialler;
 use crate::report::Report;
@@ -12,8 +12,8 @@ use std::time::Duration;
 const ATTACK_TIME: Duration = Duration::from_millis(1_500);
 /// The pause between two bytes.
 const BYTE_INTERVAL: Duration = Duration::from_millis(20);
-/// The pause between two attack connections, during which the Byzantine member's node can connect
-/// to the peer as usual.
+/// The pause between two attack connections. During the pause, the Byzantine member's node can
+/// connect to the peer as usual.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Connects to `peer` repeatedly, and runs one attack on each connection.

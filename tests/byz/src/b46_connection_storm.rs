@@ -1,6 +1,5 @@
-//! 46: a client opens many connections and drops them.
-//! On each connection it sends nothing, half an HTTP/2 preface, garbage, or a whole preface without
-//! reading the answer.
+//! Behaviour 46: a client opens many connections and drops them. On each connection it sends
+//! nothing, garbage, half an HTTP/2 preface, or a whole preface. It never reads the answer.
 
 use crate::http2;
 use crate::report::Report;

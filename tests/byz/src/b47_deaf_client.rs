@@ -1,4 +1,4 @@
-//! 47: a client submits hundreds of valid transactions and never reads the answers.
+//! Behaviour 47: a client submits hundreds of valid transactions and never reads the answers.
 
 use crate::client::Place;
 use crate::http2;
@@ -17,8 +17,8 @@ const RECEIVE_BUFFER: u32 = 4_096;
 const CALLS: u32 = 200;
 /// The time that a connection stays open after its last call.
 const OPEN_AFTER_LAST_CALL: Duration = Duration::from_secs(2);
-/// The write timeout. A write can block because a gateway may stop reading from a client that never
-/// reads its answers.
+/// The write timeout. This client never reads its answers, so the gateway may stop reading too.
+/// Writes then block.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Submits transactions on successive connections until the process ends. Each connection uses its

@@ -1,4 +1,5 @@
-//! 54: a member floods its peers with FORWARDs of transactions whose signatures are invalid.
+//! Behaviour 54: a member floods its peers with FORWARD messages. The transactions in them have
+//! invalid signatures.
 
 use crate::report::Report;
 use bytes::Bytes;

@@ -1,5 +1,5 @@
-//! 50 to 53 and 56: clients flood a gateway with transactions, on one stream after the other, and
-//! read every answer.
+//! Behaviours 50 to 53 and 56: clients flood a gateway with transactions and read every answer.
+//! When a stream ends, the client opens another.
 
 use crate::client::Place;
 use crate::report::Report;
@@ -29,15 +29,15 @@ const FAR_NUMBER: u64 = 1 << 40;
 /// The kind of transactions in a flood.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flood {
-    /// 50: invalid signatures.
+    /// Behaviour 50: invalid signatures.
     Junk,
-    /// 51: valid transactions from many sessions. The ledger executes every one.
+    /// Behaviour 51: valid transactions from many sessions. The ledger executes every one.
     Good,
-    /// 52: every second signature is invalid.
+    /// Behaviour 52: every second signature is invalid.
     Half,
-    /// 53: valid transactions of almost the maximum size.
+    /// Behaviour 53: valid transactions of almost the maximum size.
     Huge,
-    /// 56: valid signatures, but transaction numbers that the ledger refuses.
+    /// Behaviour 56: valid signatures, but transaction numbers that the ledger refuses.
     Hopeless,
 }
 
@@ -91,8 +91,8 @@ impl Flood {
     }
 }
 
-/// Generates the transactions of a flood. Refused transactions are resent, because a session cannot
-/// advance past a transaction number that the ledger has not executed.
+/// Generates the transactions of a flood. Refused transactions are resent, because a gap in the
+/// transaction numbers would stall the session.
 struct Supply {
     flood: Flood,
     place: Place,

@@ -38,13 +38,14 @@ impl GovernanceCaller {
         LedgerClient::connect(format!("http://{}", self.endpoint)).await.ok()
     }
 
-    /// The executed height of the gateway.
+    /// The height of the last block that the gateway has executed.
     pub(crate) async fn height(&self) -> Option<Seq> {
         let status = self.api().await?.get_status(GetStatusRequest {}).await.ok()?;
         Some(Seq::new(status.into_inner().executed))
     }
 
-    /// A READY for the gateway's height, signed with the key `vote`.
+    /// Builds a READY statement, which claims that `store` has reached the gateway's height. Signs
+    /// it with `vote`.
     pub(crate) async fn ready(&self, vote: &Ed25519Signer, store: StoreId) -> Option<Ready> {
         let unsigned = Signature([0; 64]);
         let ready =

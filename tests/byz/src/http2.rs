@@ -17,7 +17,8 @@ pub(crate) fn connection_preface() -> Vec<u8> {
     [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(SETTINGS, 0, 0, &[])].concat()
 }
 
-/// A header field as a literal without indexing (RFC 7541, 6.2.2), without Huffman coding.
+/// Encodes a header field as a "literal without indexing" (RFC 7541, 6.2.2). Does not use Huffman
+/// coding.
 fn field(name: &str, value: &str) -> Vec<u8> {
     let text = |text: &str| {
         let length = u8::try_from(text.len()).expect("a header field must have fewer than 256 bytes");
@@ -27,7 +28,8 @@ fn field(name: &str, value: &str) -> Vec<u8> {
     [vec![0], text(name), text(value)].concat()
 }
 
-/// All frames of the `number`th unary gRPC call on a connection.
+/// Encodes all frames of a unary gRPC call. `number` is the call's zero-based index on its
+/// connection.
 pub(crate) fn call(path: &str, number: u32, message: &[u8]) -> Vec<u8> {
     let stream = 2 * number + 1;
     let fields = [

@@ -147,8 +147,8 @@ impl Dialler {
         tokio::time::timeout(HANDSHAKE_TIMEOUT, connecting).await.ok()?.ok()
     }
 
-    /// Opens a connection and exchanges prefaces. Returns the connection and the two streams of the
-    /// exchange.
+    /// Opens a connection and exchanges prefaces. Returns the connection and the send and receive
+    /// streams that carried the prefaces.
     pub(crate) async fn exchange_prefaces(
         &self,
         peer: ReplicaId,

@@ -16,12 +16,11 @@ use std::time::{Duration, Instant};
 
 /// The interval at which the adversary may inject messages.
 const UNSOLICITED_INTERVAL: Duration = Duration::from_millis(20);
-/// The maximum number of injected messages that can be queued to go out with the next honest
-/// message.
+/// How many injected messages can be queued. The queue is sent with the next honest message.
 const MAX_UNSOLICITED: usize = 1_024;
 
-/// A behaviour that the simulator's adversary cannot implement, because the Byzantine member sends
-/// bytes that encode no [`Message`], or signs with a retired key.
+/// A behaviour that the simulator's adversary cannot implement. It either sends bytes that are not
+/// a valid [`Message`] or signs with a retired key.
 pub(crate) trait FrameLie: Send {
     /// The number of the behaviour.
     fn way(&self) -> u16;
@@ -40,9 +39,9 @@ struct State {
     adversary: Adversary,
     frames: Vec<Box<dyn FrameLie>>,
     random: Random,
-    /// Messages that the adversary injects. They are sent along with the next honest message. If a
-    /// separate task sent them, that task would keep the port in use when an epoch ends, and the
-    /// node of the next epoch could not open the port.
+    /// Messages that the adversary injects. They are sent along with the next honest message. A
+    /// separate sender task would keep the port bound after the epoch ends. The node could then not
+    /// bind the port for the next epoch.
     unsolicited: Vec<(ReplicaId, Message)>,
 }
 
@@ -134,7 +133,6 @@ impl Liar {
         }
     }
 
-    /// Updates the report.
     pub(crate) fn account(&self) {
         self.report.set_counts(&self.state().adversary.changes);
     }
