@@ -1,7 +1,7 @@
-//! Backups of a ledger. A backup contains the blocks up to the newest certified one, the handovers
-//! between epochs, and the state of the last checkpoint with its proof. Before the first
-//! checkpoint, a backup has the state after block 0 instead. A backup has no keys and no log, so it
-//! has none of a member's votes.
+//! Backups of a ledger. A backup contains all blocks up to the newest certified block, and the
+//! handovers between epochs. It also contains the state at the last checkpoint, with a proof.
+//! Before the first checkpoint, a backup has the state after block 0 instead. A backup has no keys
+//! and no log, so it has none of a member's votes.
 //!
 //! A backup has the layout of a data directory, so the same commands can audit backups and data
 //! directories. A later backup into the same directory copies only the new blocks. A node that is
@@ -47,7 +47,7 @@ pub enum BackupError {
     /// The new log cannot be written.
     #[error("{0}")]
     Log(#[from] LogError),
-    /// The source has removed blocks that the backup lacks.
+    /// The backup needs blocks that the source has already pruned.
     #[error(
         "the backup ends at block {tip}, but the source begins only at block {first}: the blocks between them are missing"
     )]
@@ -74,11 +74,11 @@ pub enum BackupError {
     /// The ledger has no checkpoint yet, but its first blocks are missing.
     #[error("the blocks begin at {0}, and there is no state of an earlier block")]
     NoBeginning(Seq),
-    /// Another process holds a conflicting lock. Either it is writing to the backup, or it is
-    /// reading while this process wants to write.
+    /// Another process holds a conflicting lock. A writer excludes all other processes, and a
+    /// reader excludes writers.
     #[error("{0} is in use by another process")]
     InUse(PathBuf),
-    /// The directory is not a backup but the data directory of a node.
+    /// The path is a node's data directory, not a backup.
     #[error("{0} is the data directory of a node")]
     OfANode(PathBuf),
     /// The directory has files, but no backup of this ledger.
@@ -195,8 +195,8 @@ impl Backup {
             at(&directory, create_folder(&directory).and_then(|()| RealDisk::open(&directory)))
         };
         let blocks = disk("blocks")?;
-        // When the block store opens, it treats any damage above block `durable` as an interrupted
-        // write, and truncates the blocks at the damage. In a backup, truncation could lose blocks
+        // On opening, the block store treats any damage above block `durable` as an interrupted
+        // write. It discards the damaged block and all later ones. A backup could thus lose blocks
         // that the source has already pruned. So this function reads all blocks first, and fails on
         // any damage other than an incomplete frame at the end.
         let durable = state.position()?.unwrap_or(Seq::ZERO);
@@ -233,7 +233,7 @@ impl Backup {
         at(&self.path, self.blocks.header(height))
     }
 
-    /// The certificate of the highest block that has one; `None` if there is none.
+    /// The certificate of the highest certified block, if any.
     ///
     /// # Errors
     /// If the certificate cannot be read.
@@ -241,13 +241,13 @@ impl Backup {
         at(&self.path, self.blocks.certificate(self.blocks.proven()))
     }
 
-    /// Copies the missing blocks up to `upto` from `source`, with their certificates. A node may be
-    /// writing to the source at the same time. `see` is called with the number of bytes read so
+    /// Copies missing blocks and their certificates from `source`, up to height `upto`. A node may
+    /// be writing to the source at the same time. `see` is called with the number of bytes read so
     /// far.
     ///
-    /// If the source has no block `upto` yet, the backup gets the blocks that exist. This is not an
-    /// error, since the node may still write the other blocks, and the caller can copy again.
-    /// [`Backup::finish`] refuses a state above the last block.
+    /// If the source has no block `upto` yet, the backup gets the blocks that exist. That is not an
+    /// error: the caller can copy again once the node has written the rest. [`Backup::finish`]
+    /// refuses a state above the last block.
     ///
     /// # Errors
     /// If a file cannot be read or written, or the source has removed the next block that the
@@ -291,8 +291,8 @@ impl Backup {
         at(&self.path, synced)
     }
 
-    /// Adds blocks and certificates. The index entries of the blocks are stored before the blocks.
-    /// So after a crash, the indexes may name a missing block, but every stored block is indexed.
+    /// Adds blocks and certificates. Each block is indexed before it is stored. So after a crash,
+    /// the indexes may name a missing block, but every stored block is indexed.
     fn add(&mut self, entries: Vec<Entry>) -> Result<(), BackupError> {
         let indexed = entries.iter().flat_map(|entry| match entry {
             Entry::Block(stored) => stored_entries(stored),
@@ -302,8 +302,7 @@ impl Backup {
         let write = |blocks: &mut BlockStore<RealDisk>| {
             entries.into_iter().try_for_each(|entry| match entry {
                 Entry::Block(stored) => blocks.append(stored),
-                // The backup begins above the block of this certificate, so it does not need the
-                // certificate.
+                // Skip the certificate, because its block precedes the backup's first block.
                 Entry::Certificate(certificate) if certificate.height < blocks.first() => Ok(()),
                 Entry::Certificate(certificate) => blocks.append_certificate(certificate),
             })
@@ -312,8 +311,8 @@ impl Backup {
     }
 
     /// Adds the handovers that the backup lacks. Skips a handover if it proves a block above the
-    /// backup's tip. Such a handover would tell a restored node about a later epoch, and the node
-    /// would then not continue from the last block of the backup.
+    /// backup's tip. With such a handover, a restored node would jump to a later epoch instead of
+    /// continuing from the backup's last block.
     ///
     /// # Errors
     /// If the disk fails.
@@ -346,13 +345,13 @@ impl Backup {
         Ok(self.state.begin_replacing()?)
     }
 
-    /// Atomically replaces the backup's state and checkpoint certificate. `header_hash` is the hash
-    /// of the header to which the state belongs. The caller must have verified the state and the
+    /// Atomically replaces the backup's state and checkpoint certificate. `header_hash` identifies
+    /// the last block applied to `state`. The caller must have verified the state and the
     /// certificate.
     ///
     /// # Errors
-    /// If the disk fails, or if the backup lacks the state's block, holds a different block at that
-    /// height, or already holds a later state.
+    /// If the disk fails or the backup already holds a later state. Also fails if the block at the
+    /// state's height is missing or does not match `header_hash`.
     pub fn finish(
         &mut self,
         state: StateDraft,
@@ -369,8 +368,8 @@ impl Backup {
         Ok(header)
     }
 
-    /// Checks that the backup can store the state after the block that `certificate` proves.
-    /// Returns the header of that block.
+    /// Returns the header of the block that `certificate` proves. Fails if the backup cannot accept
+    /// the state at that block.
     fn header_of_state(&self, hash: Digest, certificate: &BlockCertificate) -> Result<Header, BackupError> {
         let height = certificate.height;
         if self.tip() < height {
@@ -389,8 +388,9 @@ impl Backup {
         Ok(header)
     }
 
-    /// Stores the state after block 0, for a ledger without a checkpoint. `genesis` is the state
-    /// machine after block 0. A node that is restored from the backup executes all blocks again.
+    /// Finishes the backup of a ledger that has no checkpoint yet, by storing the genesis state.
+    /// `genesis` is the state machine after block 0. A node that is restored from the backup
+    /// executes all blocks again.
     ///
     /// # Errors
     /// If the backup does not begin with block 1, or the disk fails.

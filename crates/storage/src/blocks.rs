@@ -59,11 +59,11 @@ pub struct BlockStore<D> {
     disputed: Option<Disputed>,
     file: u64,
     offset: usize,
-    /// All frames before this position are durable.
+    /// The position up to which all frames are durable.
     synced: Position,
     /// The sealed files, in order. They precede all other files.
     sealed: Vec<places::Head>,
-    /// The ends of the unsealed files before `file`, in order.
+    /// The end position of each unsealed file before `file`, in order.
     closed: VecDeque<Position>,
     /// The positions of all unsealed blocks, in order.
     blocks: VecDeque<BlockLocation>,
@@ -94,14 +94,14 @@ fn read_part<D: Disk>(disk: &D, name: &str, offset: usize, length: usize) -> io:
     })
 }
 
-/// An empty file, which says that a read has found damage.
+/// The name of an empty marker file. Its presence means that a read has found damage.
 const DAMAGE_MARK: &str = "damage";
-/// The file name suffix that marks damaged files that were set aside.
+/// The suffix that `set_aside` adds to file names.
 const SET_ASIDE_SUFFIX: &str = ".damaged";
 
 /// Sets all blocks on `disk` aside by renaming the block files and the base file. The file
-/// `disputed` stays, since it records the heights at which this replica must not sign again.
-/// This function removes the places files.
+/// `disputed` stays, since it records the heights at which this replica must not sign again. The
+/// `*.places` files are removed.
 ///
 /// # Errors
 /// If the disk fails.
@@ -126,9 +126,9 @@ fn oldest_kept(base: &Option<Base>) -> u64 {
 }
 
 impl<D: Disk> BlockStore<D> {
-    /// Opens the store. If the last file ends with the remains of an interrupted write, this
-    /// function cuts them off: the replica can restore the lost blocks from its log or from peers.
-    /// The remaining blocks are durable when this function returns.
+    /// Opens the store. If an interrupted write has left a torn tail, this function truncates the
+    /// last file. The replica can restore the lost blocks from its log or from peers. The remaining
+    /// blocks are durable when this function returns.
     ///
     /// # Errors
     /// If the disk fails.
@@ -139,16 +139,15 @@ impl<D: Disk> BlockStore<D> {
     /// Like [`BlockStore::open`], but begins a new file after `file_bytes` bytes. The caller
     /// guarantees that the blocks up to `durable` were synced, so damage to them cannot come from
     /// an interrupted write. All blocks above `durable` are rewritten, since the process that wrote
-    /// them may have ended before a sync. The store does not scan sealed files, so it finds damage
-    /// in them only when it reads a block; see [`remove_places`].
+    /// them may have ended before a sync. Sealed files are not scanned, so damage to a sealed block
+    /// shows up only when the block is read; see [`remove_places`].
     ///
     /// # Errors
     /// As [`BlockStore::open`], and `InvalidData` if a block up to `durable` is damaged or missing.
     /// All files then stay unchanged.
     pub fn open_with(mut disk: D, ledger: LedgerId, file_bytes: usize, durable: Seq) -> io::Result<Self> {
-        // The process that wrote the base file may have been killed before the file's name was
-        // durable. The name must be durable before this function removes the block files below the
-        // base.
+        // The previous process may have been killed before the base file's name was durable. The
+        // name must be durable before this function removes the block files below the base.
         if !mutant(Mutant::TrustUnsyncedNames) {
             disk.sync_directory()?;
         }
@@ -230,8 +229,7 @@ impl<D: Disk> BlockStore<D> {
             .expect("the number of stored blocks must fit into a usize")
     }
 
-    /// All blocks up to and including this height are removed, are sealed, or have certificates of
-    /// their own.
+    /// The height up to which every block is pruned, is sealed, or has its own certificate.
     pub fn certified(&self) -> Seq {
         self.certified
     }
@@ -383,8 +381,8 @@ impl<D: Disk> BlockStore<D> {
         Ok(())
     }
 
-    /// Makes the next start read all block files, including the sealed ones. Returns `false` if an
-    /// earlier call has done so.
+    /// Marks the store as damaged, so that the next startup scans all block files, even sealed
+    /// ones. Returns `false` if the store is already marked.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).
@@ -427,8 +425,8 @@ impl<D: Disk> BlockStore<D> {
         Ok(self.block(height)?.map(|stored| stored.block.header))
     }
 
-    /// The certificate of the block at `height`, if that block has one of its own. The block may be
-    /// a stored one or the base.
+    /// The certificate of the block at `height`, if that block has one of its own. `height` may
+    /// also be the height of the base.
     ///
     /// # Errors
     /// If the disk fails or the certificate is damaged.

@@ -39,17 +39,17 @@ struct Meta {
     vote: String,
     transport: String,
     store: String,
-    /// Whether this directory replaces a lost one. A member may vote with such a directory only if
-    /// the current epoch names the directory's id (L2).
+    /// Whether this directory replaces a lost one. A member may vote from a replacement directory
+    /// only if the current epoch lists the directory's id (L2).
     #[serde(default)]
     recovered: bool,
-    /// The versions of the rules that a program must know to open the directory.
+    /// The rules versions that a program must support to open the directory.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     rules: Vec<RulesMark>,
 }
 
 impl Meta {
-    /// Sets the lowest format that describes the directory.
+    /// Sets `format` to the lowest version that supports the directory's contents.
     fn set_format(&mut self, has_state_store: bool) {
         self.format = match (has_state_store, self.rules.is_empty()) {
             (true, _) => limits::PAGED_STORE_FORMAT,
@@ -70,8 +70,8 @@ impl Meta {
     }
 }
 
-/// Reads META.toml. First makes the name of the file durable, since the process that wrote the file
-/// may have been killed before it synced the directory.
+/// Reads META.toml. Syncs the directory first, because the previous process may have been killed
+/// before the file's name was durable.
 fn read_meta<D: Disk>(disk: &mut D) -> io::Result<String> {
     disk.sync_directory()?;
     String::from_utf8(disk.read(META)?).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
@@ -142,7 +142,7 @@ pub enum DirectoryError {
         /// The directory's format version.
         found: u32,
     },
-    /// The directory needs a version of the rules that the program does not know.
+    /// The directory requires a rules version that this program does not support.
     #[error("{0} cannot be opened by this program: {1}")]
     Rules(PathBuf, UnknownRules),
     /// A file in the directory is damaged or missing.
@@ -176,8 +176,8 @@ pub struct StoreAt {
     pub id: StoreId,
     /// The name of the node.
     pub node: String,
-    /// Whether the directory replaces a lost one. The member may then vote with the directory only
-    /// if the current epoch names the directory's id (L2).
+    /// Whether the directory replaces a lost one. If so, the member may vote only if the current
+    /// epoch lists the directory's id (L2).
     pub must_be_named: bool,
 }
 
@@ -227,8 +227,8 @@ impl DataDirectory {
         Self::make(path, node, identity, false)
     }
 
-    /// Creates a data directory that replaces a lost one (L2). A member may vote with the new
-    /// directory only if the current epoch names the directory's id.
+    /// Creates a data directory that replaces a lost one (L2). The member may then vote only if the
+    /// current epoch lists the new directory's id.
     ///
     /// # Errors
     /// As [`DataDirectory::init`].
@@ -297,8 +297,7 @@ impl DataDirectory {
     }
 
     /// Opens and locks the data directory of this node. `identities` has an entry for each pair of
-    /// keys that the node holds, because the directory may still name old keys that the member has
-    /// replaced.
+    /// keys that the node holds. After a key rotation, META.toml may still contain the old keys.
     ///
     /// # Errors
     /// If the directory is uninitialised, in use or damaged, belongs to another ledger or member,
@@ -395,8 +394,8 @@ impl DataDirectory {
         Ok(())
     }
 
-    /// Whether the member may vote with this directory. `named` is the id of the directory that the
-    /// current epoch names for this member, if any (L2).
+    /// Whether the member may vote with this directory. `named` is the member's directory id
+    /// according to the current epoch, if the epoch lists one (L2).
     pub fn may_vote(&self, named: Option<StoreId>) -> bool {
         named.map_or(!self.meta.recovered, |named| named == self.store)
     }
@@ -421,9 +420,10 @@ impl DataDirectory {
         self.path.join("blocks")
     }
 
-    /// Shows other processes that a node runs here, until the returned file is dropped. They cannot
-    /// test the lock of the directory, since a test could keep the node from taking that lock.
-    /// `None` if the file system cannot lock a folder.
+    /// Locks the log folder to show other processes that a node is running. Dropping the returned
+    /// file releases the lock. Other processes must not probe the directory's main lock, because a
+    /// probe could keep a node from acquiring it. Returns `None` if the file system cannot lock
+    /// folders.
     pub fn show_running(&self) -> Option<File> {
         File::open(self.log()).ok().filter(|log| log.lock_shared().is_ok())
     }
@@ -443,12 +443,12 @@ impl DataDirectory {
         Ok(path)
     }
 
-    /// Whether the state store has the state. If not, the state is in the state file, if any.
+    /// Whether the directory keeps its state in the state store rather than in `state.redb`.
     pub fn has_state_store(&self) -> bool {
         self.meta.format == limits::PAGED_STORE_FORMAT
     }
 
-    /// Durably records whether the state store has the state.
+    /// Durably records whether the directory uses the state store.
     pub(crate) fn set_has_state_store(&mut self, has: bool) -> Result<(), DirectoryError> {
         if self.has_state_store() == has {
             return Ok(());

@@ -2,9 +2,9 @@
 //!
 //! The checksum covers the ledger, the file's number and the frame's offset. So a frame is valid
 //! only in its own ledger and file, and at its own offset (D4). The mark is the position up to
-//! which the files were synced when the frame was written. If the mark of a later frame lies beyond
-//! a damaged frame, the damaged frame had been synced, so the file is corrupt. Without such a mark,
-//! the damage counts as a torn tail.
+//! which the files were synced when the frame was written. If a later frame's mark points past a
+//! damaged frame, the damage affects synced data, so the file is corrupt. Without such a mark, the
+//! damage counts as a torn tail.
 
 use quorate_crypto::sha256_of;
 use quorate_types::LedgerId;
@@ -93,12 +93,12 @@ impl FrameBinding {
         self.read_marked(bytes, offset, Position::default())
     }
 
-    /// Reads the frame at `offset` if its mark is at least `least`.
+    /// Reads the frame at `offset`, unless its mark is below `least`.
     fn read_marked<'a>(&self, bytes: &'a [u8], offset: usize, least: Position) -> Option<Frame<'a>> {
         self.read_first(bytes.get(offset..)?, offset, least)
     }
 
-    /// Reads the frame at the start of `bytes` if its mark is at least `least`. `offset` is where
+    /// Reads the frame at the start of `bytes`, unless its mark is below `least`. `offset` is where
     /// `bytes` begin in the file.
     pub(crate) fn read_first<'a>(
         &self,
@@ -133,9 +133,9 @@ impl FrameBinding {
 
     /// Returns the highest mark of any intact frame that begins after `offset`. Frames with a mark
     /// below `least` are skipped without computing their checksums. Skipping matters because a
-    /// reused file still holds old content, which a client could have crafted so that a large frame
-    /// seems to begin at every offset. Hashing all those apparent frames would take a very long
-    /// time.
+    /// reused file still holds old content. A client could have crafted that content so that a
+    /// large frame seems to begin at every offset. Hashing all those apparent frames would take a
+    /// very long time.
     pub(crate) fn highest_mark_after(
         &self,
         bytes: &[u8],

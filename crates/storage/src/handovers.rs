@@ -35,8 +35,8 @@ impl<D: Disk> Handovers<D> {
         replace_file(&mut self.disk, &name_of(epoch), &frame)
     }
 
-    /// Makes all handovers durable. The process that stored the latest handover may have been
-    /// killed after it synced the content of the file and before it synced the file's name.
+    /// Makes all handovers durable. The previous process may have been killed after syncing a
+    /// handover's file but before syncing the directory.
     ///
     /// # Errors
     /// If the disk fails.

@@ -1,8 +1,9 @@
-//! The index that finds a transaction by its id, by its number in a session, or by a topic entry
-//! that it appended.
+//! The transaction index. It can look up a transaction by id, by session and number, or by a topic
+//! entry that the transaction appended.
 //!
-//! New records stay in memory until a checkpoint writes them as a sorted run. Runs of similar size
-//! merge, up to a limit. A run goes away with the last of its blocks.
+//! New records stay in memory until the next checkpoint. The index then writes them to a sorted
+//! file, called a run. It merges runs of similar size, up to a size limit. It deletes a run once
+//! all the blocks that the run covers are pruned.
 
 mod entries;
 mod run;
@@ -20,14 +21,14 @@ pub use entries::{IndexEntry, index_entries, number_key, stored_entries};
 pub(crate) use run::RunInfo;
 
 pub(crate) const SUFFIX: &str = ".index";
-/// The most records in a merged run. The limit keeps each merge short.
+/// The maximum number of records in a merged run. The limit keeps each merge short.
 const MAX_MERGED: usize = 4 << 20;
 /// How many runs of equal size merge into one.
 const FAN_IN: usize = 4;
 
-/// The start of a hash. It is long enough to rule out collisions that a sender could search for.
+/// A truncated hash. It is long enough that a sender cannot find collisions by brute force.
 pub(crate) type Key = [u8; 24];
-/// The height of a block, a transaction's index in it, and an operation's index in the transaction.
+/// The location of an operation: block height, transaction index and operation index.
 pub type Place = (Seq, u32, u32);
 pub(crate) type Record = (Key, Place);
 
@@ -49,15 +50,16 @@ pub(crate) fn key_of_entry(topic: &[u8], entry: u64) -> Key {
 
 #[derive(Default)]
 struct Contents {
-    /// The records that are in no run yet.
+    /// The records that have not been written to a run yet.
     recent: HashMap<Key, Place>,
     /// The runs, oldest first.
     runs: Arc<Vec<Arc<Run>>>,
-    /// The runs whose files the stored manifest may still name.
+    /// Merged or dropped runs. Their files must stay while the manifest on disk may refer to them.
     replaced: Vec<RunInfo>,
     /// The number of the newest file.
     last_number: u64,
-    /// The position of the run that had the last topic entry. Clients read entries in order.
+    /// The position in `runs` where the last topic lookup succeeded. Clients read entries in order,
+    /// so the next lookup tries that run first.
     topic_run: usize,
 }
 
@@ -83,7 +85,8 @@ impl Index {
         self.contents.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds the transactions of `block`. They become durable with the next state at or above it.
+    /// Adds the transactions of `block`. Their records become durable when the store commits a
+    /// state that includes `block`.
     pub fn add_block(&self, block: &ExecutedBlock) {
         self.add_entries(&index_entries(block.header.height, block.transactions()));
     }
@@ -104,8 +107,8 @@ impl Index {
         self.lock().recent.extend(records);
     }
 
-    /// The height and index of the transaction `id`, if it was committed or has failed. The index
-    /// may or may not know the transactions of removed blocks.
+    /// The block height and index of transaction `id`, if it has committed or failed. May return
+    /// `None` if the block has been pruned.
     pub fn transaction(&self, id: &TransactionId) -> io::Result<Option<(Seq, u32)>> {
         Ok(self.find(&key_of_id(&id.0), false)?.map(|(height, index, _)| (height, index)))
     }
@@ -143,7 +146,8 @@ impl Index {
     }
 
     /// Writes the records up to `height` as a run, and drops records below `first_block`. Returns
-    /// the runs for the next manifest. Their contents are durable, but not their names.
+    /// the runs for the next manifest. The run files are synced, but the caller must still sync the
+    /// directory.
     pub(crate) fn write(&self, height: Seq, first_block: Seq) -> io::Result<Vec<RunInfo>> {
         let (mut new, runs, number) = {
             let contents = &mut *self.lock();
@@ -173,26 +177,28 @@ impl Index {
         Ok(infos)
     }
 
-    /// Removes the files of merged and dropped runs. The manifest without them must be durable.
+    /// Removes the files of merged and dropped runs. The caller must first make the new manifest
+    /// durable.
     pub(crate) fn remove_replaced(&self) -> io::Result<()> {
         let replaced = std::mem::take(&mut self.lock().replaced);
         replaced.iter().try_for_each(|run| self.folder.disk.by_name().remove(&run.name()))
     }
 
-    /// The number of records in runs.
+    /// How many records all runs hold in total.
     pub(crate) fn stored_records(&self) -> usize {
         self.lock().runs.iter().map(|run| run.info.records).sum()
     }
 
-    /// Reads all runs, to check their checksums.
+    /// Reads all runs and verifies their checksums.
     pub(crate) fn check(&self) -> io::Result<()> {
         let runs = self.lock().runs.clone();
         runs.iter().flat_map(|run| run.records()).try_for_each(|record| record.map(drop))
     }
 }
 
-/// How many of the newest `runs` merge with `new` records. A run merges once the result is
-/// [`FAN_IN`] times its size, so a record is written again only a few times.
+/// Returns how many of the newest `runs` to merge into the next run. `new` is the number of new
+/// records. A merge must produce at least [`FAN_IN`] times as many records as its oldest run has.
+/// So each record is rewritten only a few times.
 fn runs_to_merge(runs: &[Arc<Run>], new: usize) -> usize {
     let (mut total, mut count) = (new, 0);
     for (taken, run) in (1..).zip(runs.iter().rev()) {
@@ -209,7 +215,7 @@ fn runs_to_merge(runs: &[Arc<Run>], new: usize) -> usize {
 
 type Records<'a> = Box<dyn Iterator<Item = io::Result<Record>> + 'a>;
 
-/// Merges two sorted sequences. If both have a key, the record in `newer` wins.
+/// Merges two sorted sequences. If a key occurs in both, the record from `newer` wins.
 fn merged<'a>(newer: Records<'a>, older: impl Iterator<Item = io::Result<Record>> + 'a) -> Records<'a> {
     let (mut newer, mut older) = (newer.peekable(), older.peekable());
     Box::new(std::iter::from_fn(move || match (newer.peek(), older.peek()) {

@@ -11,18 +11,21 @@
 //! - `wal`: the log, in segments.
 //! - `blocks`: blocks, results and certificates. If old files were removed, `blocks/base` has the
 //!   header and certificate of the last removed block, and the number of the first remaining file.
-//! - `blocks/disputed`: the range of heights at which a replica got different headers when it
-//!   re-executed its blocks after a restart (K4). The files `*.disputed` keep the blocks as they
-//!   were before the restart.
-//! - `handovers`: one file for each epoch that ended, with the proof of the members of the next
-//!   epoch.
+//! - `blocks/disputed`: the disputed heights, where re-execution after a restart did not reproduce
+//!   the stored headers (K4). The files `*.disputed` keep the blocks as they were before the
+//!   restart.
+//! - `handovers`: one file for each finished epoch. The file proves who the next epoch's members
+//!   are.
 //! - `transfer/transfer`: the parts of a state that the replica has fetched so far. Instead of
 //!   frames, this file holds messages from peers, each prefixed with its length as a `u32`. After a
 //!   restart, the replica verifies these messages again.
-//! - `blocks/*.places`: where the blocks of an old block file are. A node can do without them.
-//! - `state`: the state of a recent local checkpoint in `*.pages`, and the index of transactions
-//!   and topic entries in `*.index`. The file `checkpoint` names the state and its files.
-//! - `state.redb`, in backups and before a [`migration`]: the same content as a redb database.
+//! - `blocks/*.places`: the block locations for each sealed block file. A node can rebuild these
+//!   files.
+//! - `state`: the state store. The `*.pages` files hold the state of a recent local checkpoint. The
+//!   `*.index` files index transactions and topic entries. The manifest, `checkpoint`, identifies
+//!   the state and lists its files.
+//! - `state.redb`: a redb database that holds the state and the index. It takes the place of
+//!   `state` in backups, and in data directories before their [`migration`].
 //! - `*.damaged`, `*.damaged.N`: files that a node set aside because blocks or the state were
 //!   damaged. No program reads them.
 

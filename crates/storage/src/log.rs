@@ -73,7 +73,7 @@ pub struct RecoveredLog {
 pub struct SegmentedLog<D> {
     disk: D,
     ledger: LedgerId,
-    /// The number in the current segment's file name. `segment_bytes` is the size of that file.
+    /// The current segment's file number.
     segment: u64,
     segment_bytes: usize,
     /// The offset of the next frame.
@@ -137,8 +137,9 @@ impl<D: Disk> SegmentedLog<D> {
 
     fn recover(&mut self) -> Result<RecoveredLog, LogError> {
         let (segments, mut obsolete, highest) = self.read_segments()?;
-        // Remove spare.log. A crash can undo its renaming to segment N, yet keep the frames written
-        // to it. If the file became segment N again, those stale frames would look valid.
+        // Remove spare.log. When the log reuses this file, it renames the file to segment N. A
+        // crash can undo the rename but keep the new frames. If the file became segment N again,
+        // those stale frames would look valid.
         if self.disk.list()?.iter().any(|name| name == SPARE) {
             obsolete.push(SPARE.to_owned());
         }
@@ -168,9 +169,9 @@ impl<D: Disk> SegmentedLog<D> {
             for name in obsolete {
                 self.disk.remove(&name)?;
             }
-            // The removals must be durable before this function creates the next segment. If an
-            // unfinished segment still existed and had a successor, the next start would take the
-            // unfinished segment for a damaged one.
+            // The removals must be durable before this function creates the next segment. Otherwise
+            // an unfinished segment could reappear before the new one, and recovery would report it
+            // as damaged.
             self.disk.sync_directory()?;
         }
         self.segment = highest;
@@ -186,13 +187,12 @@ impl<D: Disk> SegmentedLog<D> {
         Ok(recovered)
     }
 
-    /// Makes the frames in `segments` durable, after [`SegmentedLog::open`] has read them. The
-    /// frames must be durable before the log writes a mark that covers them, and before it removes
-    /// the files that they replace. The process that wrote the frames may have been killed before
-    /// it synced them, or the sync may have failed. After a failed sync, the operating system
-    /// treats the unwritten pages as clean, so simply syncing again would write nothing. This
-    /// function therefore rewrites every frame that no later mark covers, which means the last
-    /// write to each segment.
+    /// Makes the frames in `segments` durable, after [`SegmentedLog::open`] has read them. The log
+    /// must call this function before it marks the frames as synced or removes obsolete files. The
+    /// previous process may have been killed before it synced the frames, or its sync may have
+    /// failed. After a failed sync, the operating system treats the unwritten pages as clean, so
+    /// simply syncing again would write nothing. This function therefore repeats the last write to
+    /// each segment, because no later mark covers that write.
     fn make_durable(&mut self, segments: &[Segment]) -> Result<(), LogError> {
         for segment in segments.iter().filter(|_| !mutant(Mutant::TrustUnsyncedLog)) {
             let name = name_of(segment.number);
@@ -252,10 +252,10 @@ impl<D: Disk> SegmentedLog<D> {
 
     /// Reads a segment; `None` if its header was never completely written.
     ///
-    /// `alone` means that no earlier segment exists. The header of such a segment was synced either
-    /// before any other frame was written or, in a compaction, before the older log was removed. So
-    /// if the header is damaged and intact frames follow it, the cause is corruption, not an
-    /// interrupted write.
+    /// `alone` means that no earlier segment exists. Such a segment begins either a new log or a
+    /// compacted one. A new log syncs the header before it writes any other frame. A compaction
+    /// syncs the header before it removes the older log. So if the header is damaged and intact
+    /// frames follow it, the cause is corruption, not an interrupted write.
     fn read_segment(&self, number: u64, alone: bool) -> Result<Option<Segment>, LogError> {
         let bytes = self.disk.read(&name_of(number))?;
         let binding = FrameBinding::new(self.ledger, number);
@@ -442,8 +442,9 @@ impl<D: Disk> Log for SegmentedLog<D> {
             let payload = encode_record(record);
             log.pending_bytes += payload.len();
             log.pending.push(payload);
-            // Some records cause no sync, since no message waits for them (D7). Without this limit
-            // such records would accumulate, and the next sync would have to write all of them.
+            // Some records trigger no sync, because no outgoing message depends on them (D7).
+            // Without this limit such records would accumulate, and the next sync would have to
+            // write all of them.
             if log.pending_bytes > MAX_PENDING_BYTES { log.write_pending() } else { Ok(()) }
         })
     }

@@ -1,7 +1,7 @@
 //! Moves a state between a state file (store formats 1 and 2) and the state store (format 3).
 //!
-//! Either direction builds its result beside the source, and leaves the source unchanged. The
-//! format in `META.toml` says which of the two counts, so writing that file is the commit point.
+//! In both directions, a migration writes a new copy and leaves the source unchanged. The format in
+//! `META.toml` determines which copy is in use, so writing that file is the commit point.
 
 use crate::blocks::audit::{newest_height, read_entries};
 use crate::blocks::{Entry, read_disputed, remove_places};
@@ -18,10 +18,10 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// How many index records are in memory at a time.
+/// How many index records a migration buffers before it writes them.
 const RECORDS_PER_WRITE: usize = if cfg!(test) { 100 } else { 200_000 };
 
-/// How far a migration has come.
+/// The progress of a migration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
     /// What the migration is doing, such as "copies the state".
@@ -31,10 +31,10 @@ pub struct Progress {
 }
 
 /// Copies the state file of `directory` into the store on `disk`: first the state, then the index.
-/// Each step is a commit, so the next attempt continues where an interrupted one has stopped.
+/// The import commits in batches, so it can resume after an interruption.
 ///
 /// # Errors
-/// If the disk fails, or the file is damaged ([`is_damage`]). The kind is
+/// If the disk fails, or the file is damaged ([`is_damage`]). The error kind is
 /// [`io::ErrorKind::ResourceBusy`] if another process is using the file.
 pub fn import(
     directory: &Path,
@@ -67,7 +67,8 @@ pub fn import(
     };
     let (mut some, mut done, stored) = (Vec::new(), 0, store.index().stored_records() as u64);
     file.each_record(|record @ (_, (height, ..))| {
-        // A backup also indexes later blocks. The node indexes them when it executes them.
+        // A state file from a backup also indexes blocks above its state. Skip those records,
+        // because the node adds them again when it executes the blocks.
         if height <= state.height {
             done += 1;
             some.extend((done > stored).then_some(record));
@@ -81,13 +82,15 @@ pub fn import(
     commit(some).map(|()| report(Progress { step: "copies the index", done: total, total }))
 }
 
-/// Repairs the state file if it was not closed, and checks all its checksums.
+/// Opens the state file and verifies all its checksums. Repairs the file if it was not closed
+/// properly.
 fn checked(path: &Path) -> io::Result<FileReader> {
     drop(StateFile::open(path)?);
     Ok(FileReader::open(path)?)
 }
 
-/// Copies the keys that `store` lacks, in order, with about `step_bytes` in each commit.
+/// Copies the missing keys from `file` to `store`, in order. Each commit writes about `step_bytes`
+/// bytes.
 fn copy_state(
     file: &FileReader,
     store: &StateStore,
@@ -118,7 +121,7 @@ fn copy_state(
     Ok(state)
 }
 
-/// Opens the store on `disk`. Empties it first, unless it has the state at `position`.
+/// Opens the store on `disk`. Empties the store unless its state matches `position`.
 fn open_at(
     disk: &Arc<dyn SharedDisk>,
     (ledger, sizes): (LedgerId, TreeSizes),
@@ -149,8 +152,9 @@ fn unless_missing(result: io::Result<()>) -> io::Result<()> {
     result.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 
-/// Commits `directory` to the state store, and removes the state file. The caller must have
-/// compared the stored state with the blocks. If `was_damaged`, the file is set aside instead.
+/// Switches `directory` to the state store, and removes the state file. If `was_damaged` is true,
+/// sets the file aside instead of removing it. The caller must have checked the stored state
+/// against the blocks.
 ///
 /// # Errors
 /// If the disk fails.
@@ -165,7 +169,8 @@ pub fn finish(directory: &mut DataDirectory, was_damaged: bool) -> Result<(), Di
     unless_missing(gone).map_err(|error| DirectoryError::Io(file, error))
 }
 
-/// Takes `directory` back to a state file, which programs without the state store can open.
+/// Converts the state store in `directory` back to a state file, so that older programs can open
+/// the directory.
 ///
 /// # Errors
 /// If the disk fails, or the state or the blocks are damaged.
@@ -182,14 +187,15 @@ pub fn downgrade(directory: &mut DataDirectory, ledger: LedgerId) -> Result<(), 
     unless_missing(std::fs::remove_dir_all(path.join(STATE_FOLDER))).map_err(failed)
 }
 
-/// Writes the state file. The store's index has only hashes, so the indexes come from the blocks.
+/// Writes the state file. Rebuilds the file's indexes from the blocks, because the store's index
+/// holds only hashed keys.
 fn export(directory: &DataDirectory, ledger: LedgerId) -> io::Result<()> {
     let mut blocks = RealDisk::open(&directory.blocks())?;
     let newest = newest_height(&blocks, ledger)?;
     if read_disputed(&blocks, ledger)?.is_some_and(|disputed| disputed.to > newest) {
         return Err(damaged("the node has set blocks aside, and must catch up with this program first"));
     }
-    // An older program would change the blocks without updating their places.
+    // An older program would change the block files and leave the `*.places` files stale.
     remove_places(&mut blocks)?;
     std::fs::remove_dir_all(directory.transfer()?)?;
     let path = directory.path().join(state_file::NAME);

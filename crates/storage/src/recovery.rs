@@ -1,5 +1,6 @@
-//! Recovery at the start of a replica: reads the stores on disk, and rebuilds the ledger machine
-//! and the input of the protocol core. The node and the simulator call the same functions.
+//! Recovers a replica at startup. Recovery reads the stores on disk, rebuilds the ledger's state
+//! machine, and prepares the protocol core's input. The node and the simulator call the same
+//! functions.
 
 mod epoch;
 mod ledger;
@@ -55,14 +56,13 @@ impl From<LedgerError> for RecoveryError {
 }
 
 impl RecoveryError {
-    /// Tells damage to the state store from a failed disk.
+    /// Classifies a state store error as either data corruption or a disk failure.
     fn of_state(error: std::io::Error) -> Self {
         if is_damage(&error) { Self::State(error.to_string()) } else { Self::Disk(error) }
     }
 
-    /// Whether the error means that files are missing, too short or damaged on a working disk.
-    /// Returns `false` after a failed write or sync: the process must then stop and must not try
-    /// again (D3).
+    /// Whether the disk works but a file is missing, truncated or damaged. Returns `false` after a
+    /// failed write or sync: the process must then stop and must not try again (D3).
     pub fn is_damage(&self) -> bool {
         match self {
             Self::Disk(error) => is_damage(error),
@@ -104,9 +104,9 @@ pub fn open_blocks<D: Disk>(
 ) -> Result<(BlockStore<D>, Opened), RecoveryError> {
     let local = local_checkpoint_in(records);
     let position = store.position().unwrap_or(Seq::ZERO);
-    // If a crash interrupts the installation of a fetched state, the block store is intact but ends
-    // below the height of that state (T3). In that case, only the blocks up to the local checkpoint
-    // are required.
+    // A crash can interrupt the installation of a fetched state (T3). The block store is then
+    // intact, but ends below the state's height. In that case, only the blocks up to the local
+    // checkpoint are required.
     let durable = if was_fetched(records, opening, position) { local } else { local.max(position) };
     let open = |durable| disk().and_then(|disk| BlockStore::open_with(disk, ledger, file_bytes, durable));
     let (mut blocks, aside) = match open(durable) {
@@ -129,10 +129,10 @@ pub fn open_blocks<D: Disk>(
 
 /// Whether the state stored at height `position` was fetched from other replicas rather than
 /// computed locally. When a replica computes a state itself, it logs the local checkpoint before it
-/// stores the state (K2). So a stored state above the local checkpoint was fetched. If a replica
-/// misses the end of an epoch, however, it starts a new log for a later epoch, without a local
-/// checkpoint. `opening` is the last block before the later epoch, and such a replica has executed
-/// only blocks below `opening` (G2). So a stored state at or above `opening` was fetched.
+/// stores the state (K2). So a stored state above the local checkpoint was fetched. The exception
+/// is a replica that has missed the end of an epoch. Its log belongs to a later epoch and has no
+/// local checkpoint. `opening` is the last block before that later epoch. Such a replica has
+/// executed only blocks below `opening` (G2). So a stored state at or above `opening` was fetched.
 fn was_fetched(records: &[Record], opening: Seq, position: Seq) -> bool {
     match local_checkpoint_in(records) {
         Seq::ZERO if opening > Seq::ZERO => position >= opening,
@@ -222,7 +222,8 @@ fn execute_again<D: Disk>(
         let batch = stored.block.batch.clone().map(|batch| Arc::new(HashedBatch::new(batch)));
         let executed = machine.try_execute(height, batch).map_err(RecoveryError::of_state)?;
         if executed.header != stored.block.header {
-            // Faulty memory may have changed a page before its checksum was computed.
+            // Check whether a corrupt state caused the mismatch. Checksums are not enough: faulty
+            // memory may have changed a page before its checksum was computed.
             store
                 .stored()
                 .map_or(Ok(()), |(state, _)| state.tree.verify())
@@ -230,8 +231,8 @@ fn execute_again<D: Disk>(
             return Ok(Again::Differs(height));
         }
         store.index().add_block(&executed);
-        // Store each checkpoint up to the local one, which frees old pages. If the replay is
-        // interrupted, the next one resumes from there.
+        // Commit the state at each checkpoint up to `local`. Committing frees old pages, and lets
+        // an interrupted replay resume at that checkpoint.
         if height <= local
             && height.is_checkpoint(ledger.1.parameters.checkpoint_every)
             && let Some(state) = machine.take_checkpoint(height).map_err(RecoveryError::of_state)?
@@ -275,10 +276,9 @@ fn stored_machine<D: Disk>(
 /// Makes the protocol core's input: the verified log and the range of the stored blocks.
 ///
 /// # Errors
-/// If a record fails verification, if the blocks end below the local checkpoint, or if a stored
-/// block is more than `window` blocks above the log's stable checkpoint. A replica executes such a
-/// block only after logging a later checkpoint, so the block shows that the end of the log is lost
-/// (D4).
+/// If a record fails verification, or the blocks end below the local checkpoint. Also fails if a
+/// stored block is more than `window` blocks above the log's stable checkpoint. A replica logs a
+/// later checkpoint before it executes such a block, so the end of the log must be lost (D4).
 pub fn recover<D: Disk>(
     members: &Members,
     window: u64,
@@ -296,8 +296,8 @@ pub fn recover<D: Disk>(
     not_cut_short(&records, machine.height(), window)?;
     let verified = verify_records(members, verifier, records)?;
     // The replica has finished voting on the blocks up to `settled`, which is normally the local
-    // checkpoint. But if the replica still lacks blocks from before this epoch, all blocks that it
-    // has executed belong to earlier epochs, so it votes on none of them.
+    // checkpoint. However, the replica may still lack blocks from before this epoch. All its
+    // executed blocks then belong to earlier epochs and need no more votes.
     let settled = if machine.height() < members.after() { machine.height() } else { local };
     // Blocks far below the local checkpoint count as certified even without their own certificates,
     // since the headers up to the checkpoint prove them (M8).
@@ -343,8 +343,8 @@ pub fn local_checkpoint_in(records: &[Record]) -> Seq {
     })
 }
 
-/// Checks that the end of the log is not lost: a replica executes a block only if the log has a
-/// stable checkpoint at most `window` blocks below it (N2, K2).
+/// Checks that the end of the log is not lost. An intact log has a stable checkpoint at most
+/// `window` blocks below `executed` (N2, K2).
 fn not_cut_short(records: &[Record], executed: Seq, window: u64) -> Result<(), RecoveryError> {
     let end = stable_checkpoint_in(records).plus(window);
     if executed <= end {

@@ -31,8 +31,8 @@ enum Change {
         /// Whether a sync of this write has failed. If so, later syncs skip the write.
         clean: bool,
     },
-    /// The file was cut to this length. Since file systems journal this change, a later sync makes
-    /// the truncation durable even if an earlier sync has failed.
+    /// The file was truncated to this length. File systems journal truncations, so a later sync
+    /// makes this change durable even after a failed sync.
     Truncate(usize),
 }
 
@@ -48,8 +48,7 @@ impl Change {
         }
     }
 
-    /// The parts of this change that remain after a later change has replaced the bytes from
-    /// `start` up to `end`.
+    /// Returns what remains of this change after the bytes in `start..end` are overwritten.
     fn without(self, start: usize, end: usize) -> Vec<Self> {
         let Self::Write { offset, bytes, clean } = self else { return vec![self] };
         let piece = |from: usize, to: usize| {
@@ -81,8 +80,8 @@ impl Content {
         self.pending = clean;
     }
 
-    /// Syncs the file, and returns its durable and its current content. Simulated damage must
-    /// change both contents, so that all later reads return the damaged bytes.
+    /// Syncs the file, and returns the `durable` and `current` buffers. Simulated damage must
+    /// change both buffers, so that all later reads see it.
     fn at_rest(&mut self) -> [&mut Vec<u8>; 2] {
         self.sync();
         [&mut self.durable, &mut self.current]
@@ -105,7 +104,7 @@ struct Files {
     durable_names: BTreeMap<String, u64>,
     /// A snapshot of the directory after each unsynced directory operation.
     unsynced_names: Vec<BTreeMap<String, u64>>,
-    /// The id of the content of each open file. Such a content outlives its name.
+    /// The content id of each open file. The disk keeps the content even after the file is removed.
     open: Vec<u64>,
     next: u64,
     operations: u64,
@@ -170,8 +169,7 @@ impl SimulatedDisk {
         self.files().mend();
     }
 
-    /// Makes every operation fail once the disk has performed `operation` operations since its
-    /// creation.
+    /// Makes all operations fail once the disk's total operation count reaches `operation`.
     pub fn fail_at(&self, operation: u64) {
         self.files().fail_at = Some(operation);
     }

@@ -2,7 +2,7 @@
 
 use crate::simulated::SimulatedDisk;
 
-/// The data of a replica that outlives its process.
+/// A replica's persistent storage.
 #[derive(Clone, Debug, Default)]
 pub struct SimulatedDisks {
     pub log: SimulatedDisk,

@@ -1,8 +1,10 @@
-//! The state store: the state of a recent checkpoint, and the index of the blocks up to it (D1).
+//! The state store. It holds the state at a recent checkpoint, and indexes the blocks up to that
+//! checkpoint (D1).
 //!
-//! Execution appends pages to the store's files at any time, but nothing refers to them yet. A
-//! commit syncs the pages and the index, replaces the manifest, and then removes unused files. So
-//! after a crash the store has either the previous checkpoint or the new one.
+//! Block execution may append pages to the store's files at any time. The new pages are not part of
+//! the stored state until a commit. A commit syncs the pages and the index, replaces the manifest,
+//! and then removes unused files. So after a crash the store has either the previous checkpoint or
+//! the new one.
 
 pub(crate) mod folder;
 mod manifest;
@@ -57,7 +59,7 @@ fn is_data_file(name: &str) -> bool {
     name.ends_with(page_files::SUFFIX) || name.ends_with(index::SUFFIX)
 }
 
-/// Opens the files of pages that `manifest` names. Also returns an empty tree in these files.
+/// Opens the page files listed in `manifest`. Also returns an empty tree backed by those files.
 fn open_pages(
     folder: &Arc<Folder>,
     manifest: Option<&Manifest>,
@@ -70,10 +72,12 @@ fn open_pages(
 }
 
 impl StateStore {
-    /// Opens the store, and removes what a process wrote after the last commit. Reads no page.
+    /// Opens the store, and discards everything written after the last commit. Does not read any
+    /// pages.
     pub fn open(disk: Arc<dyn SharedDisk>, ledger: LedgerId, sizes: TreeSizes) -> io::Result<Self> {
         let mut by_name = disk.by_name();
-        // A killed process may have replaced the manifest without syncing its name (D4).
+        // The previous process may have been killed after replacing the manifest but before syncing
+        // the directory (D4).
         if !mutant(Mutant::TrustUnsyncedCheckpoint) {
             by_name.sync_directory()?;
         }
@@ -84,8 +88,8 @@ impl StateStore {
         Self::open_at(Manifest::read(&folder)?, folder, sizes)
     }
 
-    /// Opens a damaged store with an empty index, if the state itself is whole. Reads every page.
-    /// The store stays marked as damaged until [`clear_mark`].
+    /// Opens a damaged store and discards its index. Reads every page, and fails unless the state
+    /// itself is intact. The store stays marked as damaged until [`clear_mark`].
     pub(crate) fn without_index(
         disk: Arc<dyn SharedDisk>,
         ledger: LedgerId,
@@ -145,25 +149,26 @@ impl StateStore {
         &self.index
     }
 
-    /// How many bytes of pages and index entries were written after the last call.
+    /// How many bytes of pages and index entries the store has written since the previous call.
     pub fn take_written_bytes(&self) -> u64 {
         self.folder.written.swap(0, Ordering::Relaxed)
     }
 
-    /// Whether enough pages wait for [`StateStore::sync_pages`].
+    /// Whether enough unsynced pages have accumulated to justify a call to
+    /// [`StateStore::sync_pages`].
     pub fn has_pages_to_sync(&self) -> bool {
         self.pages.unsynced_bytes() >= 1 << 20
     }
 
-    /// Syncs pages ahead of the next commit. One large sync would occupy the disk, and delay the
-    /// syncs of the log. Only the thread that commits may call this method.
+    /// Syncs pages ahead of the next commit. Syncing them all during the commit would keep the disk
+    /// busy and delay log syncs. Only the thread that commits may call this method.
     pub fn sync_pages(&self) -> io::Result<()> {
         self.pages.sync()
     }
 
-    /// Replaces the stored state, atomically and durably, and stores the index entries up to its
-    /// height. The index drops entries below `first_block`. Returns `false` and does nothing if the
-    /// store has a later state.
+    /// Atomically and durably replaces the stored state with `state`. Also stores the index entries
+    /// up to `state.height`. The index drops entries below `first_block`. Returns `false` and does
+    /// nothing if the store has a later state.
     ///
     /// # Panics
     /// If the tree of `state` is not saved.
@@ -202,7 +207,8 @@ impl StateStore {
     }
 }
 
-/// Durably notes that the store on `disk` is damaged, so that the next start rebuilds it.
+/// Durably marks the store on `disk` as damaged, so that the replica rebuilds the store at the next
+/// startup.
 ///
 /// # Errors
 /// If the disk fails.
@@ -210,12 +216,13 @@ pub fn mark_damaged(disk: &dyn SharedDisk, why: &str) -> io::Result<()> {
     replace_file(&mut *disk.by_name(), DAMAGE_MARK, why.as_bytes())
 }
 
-/// Empties a store that is marked as damaged. Keeps its files as `*.damaged`, in place of any
-/// state that was set aside before.
+/// Empties a store that is marked as damaged. Renames the store's files to `*.damaged`, and deletes
+/// any state that was set aside earlier.
 pub(crate) fn set_aside(shared: &dyn SharedDisk) -> io::Result<()> {
     let mut disk = shared.by_name();
     let names = disk.list()?;
-    // Without a manifest, the files `*.damaged` may be those of an interrupted attempt.
+    // If the manifest is missing, an interrupted call may have renamed some files already. In that
+    // case, keep the existing `*.damaged` files.
     let manifest = names.iter().find(|name| *name == manifest::NAME);
     for name in names.iter().filter(|name| manifest.is_some() && name.ends_with(SET_ASIDE_SUFFIX)) {
         disk.remove(name)?;

@@ -40,7 +40,7 @@ impl StateError {
         matches!(self.0, redb::Error::DatabaseAlreadyOpen)
     }
 
-    /// Whether a process ended without closing the file, so that only a writer can open it.
+    /// Whether a process exited without closing the file. Such a file cannot be opened read-only.
     pub(crate) fn is_not_closed(&self) -> bool {
         matches!(self.0, redb::Error::RepairAborted)
     }

@@ -25,8 +25,9 @@ pub fn append_executed<D: Disk>(blocks: &mut BlockStore<D>, block: &ExecutedBloc
     blocks.append(StoredBlock { block: block.block(), results: block.results.clone() })
 }
 
-/// Builds the proof of the state at `height` from that block's header and `certificate`. If
-/// `certificate` is not that of this block, uses the stored one. `None` if there is none.
+/// Builds the proof of the state at `height` from that block's header and `certificate`. Falls back
+/// to the block's stored certificate if `certificate` is `None` or is for another height. Returns
+/// `None` if the header or a certificate is unavailable.
 ///
 /// # Errors
 /// If the block cannot be read.
@@ -41,9 +42,10 @@ pub fn proof_of_state<D: Disk>(
     Ok(blocks.header(height)?.map(|header| StateProof { header, certificate }))
 }
 
-/// Takes from `machine` the state to store for the local checkpoint `seq`. During a catch-up, `seq`
-/// can be any block. The result may then be the state of the checkpoint before it. `None` if the
-/// store has that state, with a proof.
+/// Takes the state for the local checkpoint `seq` out of `machine`, so that the caller can store
+/// it. While the replica catches up, `seq` can be any height. The returned state may then belong to
+/// the last checkpoint before `seq`. Returns `None` if `store` already has a proven state at or
+/// above `seq`.
 ///
 /// # Errors
 /// If the state cannot be written; the process must then stop (D3).
@@ -59,10 +61,10 @@ pub fn state_to_store(
     }
 }
 
-/// Removes or seals old block files, and returns whether any were removed. Leaves alone the blocks
-/// that a restart needs: those above `durable_state`, and those that the replica must still certify
-/// or vote on. Keeps another `retain` blocks below them, and all blocks above `held`. Without
-/// `retain`, keeps all blocks.
+/// Removes or seals old block files, and returns whether any were removed. A restart needs the
+/// blocks above `durable_state`, and the blocks that the replica must still certify or vote on.
+/// These blocks are neither removed nor sealed. The store also keeps the `retain` blocks that
+/// precede them, and all blocks above `held`. If `retain` is `None`, no blocks are removed.
 ///
 /// # Errors
 /// If the disk fails; the process must then stop (D3).
@@ -109,8 +111,8 @@ pub fn blocks_for_peer<D: Disk>(
     Ok(PeerBlocks::Blocks(found.into_iter().map(Arc::new).collect()))
 }
 
-/// A pending change to the block store, which the caller must apply. The change removes all blocks,
-/// and makes the store resume at the first height above a fetched state.
+/// A pending block store change that the caller must apply. The change removes all blocks, and
+/// makes the store resume at the first height above a fetched state.
 #[derive(Debug)]
 pub struct BlockStoreRestart {
     header: Header,
@@ -158,8 +160,8 @@ pub fn install(
     Ok((installed, machine.state().admission_control()))
 }
 
-/// Copies the completely fetched state that `proof` certifies from `transfer` into the pages of
-/// `store`. Nothing refers to these pages before the installation.
+/// Copies a fully fetched state from `transfer` into the page files of `store`. `proof` certifies
+/// that state. The new pages stay unused until the caller installs the state.
 ///
 /// # Errors
 /// If the disk fails or the file is damaged; the process must then stop (D3).

@@ -16,32 +16,34 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
-/// The maximum number of snapshots kept for peers. Each one keeps old files of pages on disk.
+/// The maximum number of snapshots kept for peers. Each snapshot keeps old page files on disk.
 const MAX_STATES: usize = 2;
 
-/// How long a slow peer needs to fetch a state of `bytes`. For this time, a replica keeps the
-/// snapshot and the blocks above it. No peer can prolong the time, or cut it short for another one.
+/// How long a slow peer needs to fetch a state whose size is `bytes`. A replica keeps the snapshot
+/// and all later blocks for that long. Requests from peers can neither extend nor shorten the
+/// period.
 pub fn transfer_time(bytes: u64) -> Duration {
     const MIN_BYTES_PER_SECOND: u64 = 2_000_000;
     Duration::from_secs(bytes / MIN_BYTES_PER_SECOND)
 }
 
-/// The states that peers can fetch. The first request for the stored state takes a snapshot of it.
+/// The states that peers can fetch. The supply takes a snapshot of the stored state when a peer
+/// first requests it.
 #[derive(Debug)]
 pub struct StateSupply {
     /// The snapshots, the newest one last.
     kept: VecDeque<ServedState>,
     now: Duration,
-    /// The most bytes of leaves in a whole part.
+    /// The size limit for the leaves of a part that is sent in one message, in bytes.
     part_bytes: usize,
-    /// The most bytes of leaves in a slice.
+    /// The size limit for the leaves of one slice, in bytes.
     slice_bytes: usize,
 }
 
 #[derive(Debug)]
 struct ServedState {
     state: PartedState,
-    /// Until this time, no later state replaces this one.
+    /// The earliest time at which a newer snapshot may evict this one.
     kept_until: Duration,
     header: Header,
     certificate: BlockCertificate,
@@ -86,21 +88,22 @@ impl StateSupply {
         }
     }
 
-    /// A supply that slices every part above `max_bytes`. Tests use it to slice small states.
+    /// Creates a supply that splits every part larger than `max_bytes` into slices. Tests use it to
+    /// slice small states.
     pub fn with_limit(max_bytes: usize) -> Self {
         Self { kept: VecDeque::new(), now: Duration::ZERO, part_bytes: max_bytes, slice_bytes: max_bytes }
     }
 
-    /// Sets the current time, which may count from any fixed moment.
+    /// Sets the current time. The caller may measure `now` from any fixed starting point.
     pub fn set_time(&mut self, now: Duration) {
         self.now = now;
     }
 
     /// Answers `fetch`, or returns `None` if this replica cannot. For [`Fetch::StateParts`], the
-    /// answer lists the stored state's parts, provided that the state is certified and is above the
-    /// height in `fetch`. For [`Fetch::StateLeaves`], the answer contains the leaves of one part,
-    /// provided that the requested state is in `store` or is still kept as a snapshot.
-    /// If the part fits no frame, the answer is [`StateLeaves::too_large`]. The peer then asks with
+    /// answer lists the stored state's parts. That state must be certified, and above the height in
+    /// `fetch`. For [`Fetch::StateLeaves`], the answer contains the leaves of one part. The
+    /// requested state must be in `store` or in a snapshot. If the part is too large for a frame,
+    /// the answer is [`StateLeaves::too_large`]. The peer then requests the part in slices, with
     /// [`Fetch::StateSlice`].
     ///
     /// # Errors
@@ -136,7 +139,8 @@ impl StateSupply {
         }
     }
 
-    /// Takes a snapshot of the stored state, unless `kept` has that state or has no room.
+    /// Takes a snapshot of the stored state. Does nothing if that snapshot already exists, or if
+    /// `kept` has no room for it.
     fn load(&mut self, blocks: &impl CertifiedHeaders, store: &StateStore) -> Result<(), SupplyError> {
         let newest = self.kept.back().map(|kept| kept.state.height());
         let stored = store.stored().filter(|(state, _)| newest < Some(state.height));
@@ -200,8 +204,9 @@ impl ServedState {
         }))
     }
 
-    /// The slice of part `index` that begins at `from`. If there is none, the peer has a false list
-    /// of parts. The answer is then an empty slice, which contradicts that list.
+    /// Returns a slice of part `index`, starting at the key hash `from`. If no such slice exists,
+    /// the peer's list of parts is wrong. The answer is then an empty slice, which will not match
+    /// the peer's list.
     fn slice(&self, index: u32, from: Digest, max_bytes: usize) -> io::Result<Message> {
         let (height, depth) = (self.state.height(), self.state.depth());
         let in_part = part_of_key(&from, depth) == index as usize;

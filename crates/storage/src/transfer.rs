@@ -1,7 +1,8 @@
-//! The file that holds the only copy of what a replica has fetched of a state (T2).
+//! The transfer file, which holds the state parts that a replica has fetched so far (T2). The
+//! replica keeps no other copy of them.
 //!
-//! The file is a sequence of entries. The first entry is a list of parts. A further list switches
-//! the transfer to a later state. All other entries are parts and slices.
+//! The file is a sequence of entries. The first entry is a list of parts. Each additional list
+//! switches the transfer to a later state. All other entries are parts and slices.
 //!
 //! | bytes | field of an entry |
 //! |---|---|
@@ -30,7 +31,8 @@ const CHECKSUM_AT: usize = 4;
 const PREVIOUS_AT: usize = 12;
 const MESSAGE_AT: usize = 20;
 
-/// The entries of one part. Each entry names its predecessor, so memory holds only the last one.
+/// The entries of one part. Each entry on disk points to its predecessor, so only the last offset
+/// is kept in memory.
 #[derive(Clone, Copy, Debug, Default)]
 struct Chain {
     /// The offset of the last entry, or zero if there is none.
@@ -50,7 +52,7 @@ impl Chain {
 pub struct TransferFile<D> {
     disk: D,
     caps: Caps,
-    /// The entries that belong to the state being fetched, by the index of their part.
+    /// The entries of the state being fetched, keyed by part index.
     chains: BTreeMap<usize, Chain>,
     /// The offset of the next entry; zero if no transfer has begun.
     end: u64,
@@ -59,8 +61,8 @@ pub struct TransferFile<D> {
 }
 
 impl<D: Disk> TransferFile<D> {
-    /// Opens the transfer file on `disk`, and verifies its entries one at a time. Returns the
-    /// transfer that the file holds. Removes a file that holds none.
+    /// Opens the transfer file on `disk`, and verifies its entries one at a time. Also returns the
+    /// transfer to resume. If there is nothing to resume, removes the file.
     ///
     /// # Errors
     /// If the disk fails.
@@ -151,7 +153,7 @@ impl<D: Disk> TransferFile<D> {
         Some(())
     }
 
-    /// The index of the part in `message`, and the entries that `message` continues.
+    /// Returns the part index of `message`, and the chain to append `message` to.
     fn chain_before(&self, message: &Message) -> Option<(usize, Chain)> {
         match message {
             Message::StateLeaves(part) => Some((part.index as usize, Chain::default())),
@@ -163,8 +165,8 @@ impl<D: Disk> TransferFile<D> {
         }
     }
 
-    /// Begins the transfer of the state that `parts` lists. Discards all earlier parts except those
-    /// in `kept`. Rewrites the file unless the kept parts fill more than half of it.
+    /// Begins a state transfer. `parts` describes the state to fetch. Discards all earlier parts
+    /// except those in `kept`. Rewrites the file unless the kept parts fill more than half of it.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).
@@ -175,7 +177,7 @@ impl<D: Disk> TransferFile<D> {
         if 2 * live > self.end { self.append(&list) } else { self.rewrite(&list) }
     }
 
-    /// Replaces the file by one with `list` and the entries in `chains`.
+    /// Rewrites the file so that it contains only `list` and the entries in `chains`.
     fn rewrite(&mut self, list: &[u8]) -> io::Result<()> {
         self.disk.create(DRAFT, 0)?;
         self.disk.write_at(DRAFT, 0, list)?;
@@ -196,11 +198,12 @@ impl<D: Disk> TransferFile<D> {
         self.disk.sync_directory()
     }
 
-    /// Appends the verified part or slice in `message`. A part replaces its earlier slices.
+    /// Appends the verified part or slice in `message`. A complete part replaces any slices stored
+    /// for that part.
     ///
     /// # Errors
-    /// If the disk fails, no transfer has begun, or `message` is of another kind. The process must
-    /// then stop (D3).
+    /// If the disk fails, no transfer has begun, or `message` is neither a part nor a slice. The
+    /// process must then stop (D3).
     pub fn add(&mut self, message: &Message) -> io::Result<()> {
         let found = self.chain_before(message).filter(|_| self.end > 0);
         let (index, chain) = found.ok_or_else(|| io::Error::other("the record belongs to no transfer"))?;
@@ -219,8 +222,9 @@ impl<D: Disk> TransferFile<D> {
         Ok(())
     }
 
-    /// Reads the kept parts and slices one at a time, in ascending order of key hashes. The leaves
-    /// within one item have any order. An item may be empty. A damaged entry yields an error.
+    /// Reads the kept parts and slices one at a time, in ascending order of key hashes. Within one
+    /// item, the leaves are in no particular order. An item may be empty. A damaged entry yields an
+    /// error.
     pub fn leaves(&self) -> impl Iterator<Item = io::Result<PartLeaves>> {
         let offsets = self.chains.values().flat_map(|chain| match self.offsets(*chain) {
             Ok(offsets) => offsets.into_iter().map(Ok).collect(),
@@ -233,7 +237,7 @@ impl<D: Disk> TransferFile<D> {
         })
     }
 
-    /// The offsets of the entries in `chain`, the first entry first.
+    /// The offsets of the entries in `chain`, oldest first.
     fn offsets(&self, chain: Chain) -> io::Result<Vec<u64>> {
         let mut offsets = Vec::new();
         let mut offset = chain.last;

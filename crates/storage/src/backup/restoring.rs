@@ -17,7 +17,7 @@ use std::path::Path;
 /// Copies a backup into a new data directory. Returns the height of the last copied block.
 ///
 /// At startup, the new node re-executes the blocks above the last checkpoint. A node with an intact
-/// log has at most `window` such blocks, so this function copies no more than that many.
+/// log has at most `window` such blocks, so this function applies the same limit.
 ///
 /// # Errors
 /// If the backup has no state with a proof, another process is writing to the backup, or the disk
@@ -47,8 +47,7 @@ pub fn restore(backup: &Path, data: &Path, (ledger, window): (LedgerId, u64)) ->
     let upto = newest.min(base.base().plus(window)).max(base.base());
     copy_blocks_upto(&blocks, &data.join("blocks"), ledger, upto)?;
     // The new log has only the checkpoint, and none of the member's earlier votes. So the member
-    // may vote with this data directory only after the members of the ledger have admitted the
-    // directory (L2).
+    // may not vote until the ledger's members have admitted this data directory (L2).
     if base != BaseProof::Genesis {
         let (view, active) = (View::ZERO, true);
         let anchor =
@@ -60,9 +59,9 @@ pub fn restore(backup: &Path, data: &Path, (ledger, window): (LedgerId, u64)) ->
     Ok(upto)
 }
 
-/// The epoch and the checkpoint with which the log of a restored node begins. Normally the log
-/// begins at the checkpoint of the stored state. If the newest block belongs to a later epoch, the
-/// log begins with the last block before that epoch.
+/// Returns the initial epoch and checkpoint for a restored node's log. Normally the log begins at
+/// the checkpoint of the stored state. If the newest block belongs to a later epoch, the log begins
+/// with the last block before that epoch.
 fn log_begin(
     checkpoint: Option<BlockCertificate>,
     newest: Option<&BlockCertificate>,

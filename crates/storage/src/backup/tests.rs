@@ -31,7 +31,7 @@ fn state(height: u64) -> (StoredState, BlockCertificate) {
     (state, certificate(height, CertificateKind::Checkpoint))
 }
 
-/// Blocks up to `tip`, each with a certificate, in small files.
+/// Creates a store with certified blocks up to `tip`, spread over small files.
 fn source(tip: u64) -> (SimulatedDisk, BlockStore<SimulatedDisk>) {
     let disk = SimulatedDisk::new();
     let mut store = BlockStore::open_with(disk.clone(), LEDGER, 1_000, Seq::ZERO).unwrap();
@@ -89,7 +89,8 @@ fn a_backup_adds_new_blocks_and_can_be_restored() {
     assert_eq!((backup.tip(), backup.checkpoint().unwrap()), (Seq::new(18), Some(Seq::new(8))));
     let (second, proof) = state(16);
     finish(backup, (second.clone(), proof.clone())).unwrap();
-    // A node with an intact log has at most a window of blocks above its checkpoint.
+    // A node with an intact log has at most `window` blocks above its checkpoint, so `restore`
+    // copies no more.
     assert_eq!(restored(&path, &place.path().join("narrow"), LEDGER, 1).0, Seq::new(17));
     let (height, opened) = restored(&path, &place.path().join("data"), LEDGER, 8);
     assert_eq!(height, Seq::new(18), "blocks above the checkpoint are restored too");
@@ -106,9 +107,9 @@ fn a_backup_adds_new_blocks_and_can_be_restored() {
     assert_eq!((stable, local), (&BaseProof::Checkpoint(proof.clone()), &BaseProof::Checkpoint(proof)));
 }
 
-/// The newest blocks can belong to a later epoch than the state. A node does not start if its log
-/// belongs to an earlier epoch than its last block, so the restored log must begin in the later
-/// epoch.
+/// The newest blocks can belong to a later epoch than the state. The restored log must then begin
+/// in the later epoch. A node refuses to start if its log is in an earlier epoch than its last
+/// block.
 #[test]
 fn a_backup_made_after_a_change_of_members_continues_in_the_new_epoch() {
     let place = tempfile::tempdir().unwrap();
@@ -200,8 +201,8 @@ fn a_backup_of_pruned_blocks_begins_with_the_first_stored_one() {
     let backup = copied(&place.path().join("new"), &disk, 24).unwrap();
     assert_eq!((backup.blocks.first(), backup.tip()), (first, Seq::new(24)));
     assert!(first > Seq::new(1));
-    // An older backup ends below the first block that the source still has, so copying would leave
-    // a gap.
+    // The source has pruned the next blocks that an older backup needs, so copying would leave a
+    // gap.
     let old = place.path().join("old");
     let (before, _) = source(5);
     copied(&old, &before, 5).unwrap();
@@ -255,8 +256,8 @@ fn only_its_owner_may_enter_a_new_backup() {
     drop(Backup::open(&path, LEDGER).unwrap());
     let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!((mode(&path), mode(&path.join("blocks"))), (0o700, 0o700));
-    // An existing directory keeps its permissions even if other users can enter it, but the state
-    // file is private.
+    // An existing directory keeps its permissions, which may let other users in. The state file
+    // must still be private.
     let open = place.path().join("open");
     std::fs::create_dir(&open).unwrap();
     drop(Backup::open(&open, LEDGER).unwrap());
@@ -307,8 +308,9 @@ fn a_directory_with_other_files_is_refused() {
     Backup::open(place.path(), LEDGER).unwrap();
 }
 
-/// Without a state, nothing shows how many blocks the backup had. If the backup has lost blocks,
-/// the source may have pruned them in the meantime. So a damaged backup is refused.
+/// An interrupted first backup has no state, so there is no record of how many blocks it had. The
+/// source may already have pruned any blocks that the backup has lost. So `Backup::open` refuses
+/// such a backup if it is damaged.
 #[test]
 fn a_first_backup_that_was_interrupted_is_continued_only_if_it_is_whole() {
     let place = tempfile::tempdir().unwrap();

@@ -115,8 +115,8 @@ pub fn newest_certificate<D: Disk>(disk: &D, ledger: LedgerId) -> io::Result<Opt
     })
 }
 
-/// Passes each entry of the last file to `see`, and returns the last `Some` that `see` returns. If
-/// `see` returns only `None`, continues with the previous file.
+/// Calls `see` on each entry of the last file, and returns the last `Some` result. If `see` returns
+/// only `None`, continues with the previous file.
 fn from_last_file<D: Disk, T>(
     disk: &D,
     ledger: LedgerId,

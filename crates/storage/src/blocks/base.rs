@@ -1,6 +1,6 @@
-//! The base of a block store whose first blocks were removed: the header and certificate of the
-//! block before the first stored one. The store writes its base into a small file before it removes
-//! any block file.
+//! The base of a pruned block store. The base consists of the header and certificate of the block
+//! just before the first stored block. The store writes its base into a small file before it
+//! removes any block file.
 
 use super::small_file;
 use crate::disk::Disk;

@@ -11,7 +11,7 @@ use quorate_types::{LedgerId, Seq};
 use std::io;
 
 const NAME: &str = "disputed";
-/// The file name suffix that marks the copies of disputed blocks, which are kept as evidence.
+/// The file name suffix for copies of disputed blocks. The store keeps the copies as evidence.
 const EVIDENCE_SUFFIX: &str = ".disputed";
 
 /// The heights at which a replica may have signed wrong headers.
@@ -27,15 +27,15 @@ pub(crate) fn read_disputed<D: Disk>(disk: &D, ledger: LedgerId) -> io::Result<O
     small_file::read(disk, ledger, NAME)
 }
 
-/// Durably adds the heights `from..=to` to the disputed ones, and returns all of them.
+/// Durably extends the disputed range to cover `from..=to`, and returns the new range.
 fn widen<D: Disk>(disk: &mut D, ledger: LedgerId, from: Seq, to: Seq) -> io::Result<Disputed> {
     let earlier = read_disputed(disk, ledger)?.unwrap_or(Disputed { from, to });
     let disputed = Disputed { from: earlier.from.min(from), to: earlier.to.max(to) };
     small_file::write(disk, ledger, NAME, &disputed).map(|()| disputed)
 }
 
-/// Treats all blocks up to `to` as disputed. A replica does so before it gives up a damaged state
-/// together with its blocks.
+/// Marks all heights up to `to` as disputed. A replica calls this function before it sets aside its
+/// damaged state and its blocks.
 pub(crate) fn abstain_up_to<D: Disk>(disk: &mut D, ledger: LedgerId, to: Seq) -> io::Result<()> {
     widen(disk, ledger, Seq::new(1), to).map(drop)
 }
@@ -48,8 +48,7 @@ impl<D: Disk> BlockStore<D> {
 
     /// Sets aside all blocks from `height` on: copies their files as evidence, and removes these
     /// blocks from the store. The change is durable when this function returns. If the process
-    /// crashes during this call, the next start executes the blocks again, gets a different header
-    /// again, and repeats the call.
+    /// crashes during this call, recovery finds the same header mismatch and repeats the call.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).
@@ -60,7 +59,8 @@ impl<D: Disk> BlockStore<D> {
         assert!(height > self.proven(), "a certified block cannot be disputed");
         let place = self.locate(height)?.expect("the disputed block must be stored").block;
         if self.sealed.iter().any(|head| head.reach > place.start()) {
-            // No places file may point to the frames that this function removes.
+            // Remove the `*.places` files, because they point to frames that are about to be
+            // deleted.
             self.sync()?;
             remove_places(&mut self.disk)?;
             self.load(self.tip())?;

@@ -13,7 +13,7 @@ pub(super) struct FrameLocation {
 }
 
 impl FrameLocation {
-    /// The exclusive upper limit on the file offset at which a frame may begin.
+    /// Every frame must begin at a file offset below this limit.
     pub(super) const OFFSET_LIMIT: usize = u32::MAX as usize;
 
     /// # Panics
@@ -49,7 +49,6 @@ impl FrameLocation {
         Position { file: self.file(), offset: self.offset() + self.length() }
     }
 
-    /// Whether this frame is before the one at `other`.
     pub(super) fn is_before(self, other: Self) -> bool {
         (self.file, self.offset) < (other.file, other.offset)
     }
@@ -64,10 +63,11 @@ pub(super) struct BlockLocation {
 }
 
 impl BlockLocation {
-    /// The size of a location in a places file.
+    /// The size of an encoded location in a `*.places` file.
     pub(super) const BYTES: usize = 24;
 
-    /// The file, offset and length of both frames. Zeros stand for a missing certificate.
+    /// Encodes the file number, offset and length of the block, and then of the certificate. Zeros
+    /// stand for a missing certificate.
     pub(super) fn encode(self) -> impl Iterator<Item = u8> {
         let numbers = |place: FrameLocation| [place.file, place.offset, place.length.get()];
         numbers(self.block)

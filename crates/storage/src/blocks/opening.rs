@@ -1,4 +1,4 @@
-//! How the store finds its blocks at a start, and makes them durable.
+//! Finds the stored blocks at startup, and makes them durable.
 
 use super::location::{BlockLocation, FrameLocation};
 use super::places::{self, Head};
@@ -18,7 +18,8 @@ impl<D: Disk> BlockStore<D> {
         self.read_heads(&files);
         let mut torn = self.scan_unsealed(&files, durable)?;
         if self.sealed.iter().any(|head| head.reach > self.end()) {
-            // A places file points to a lost certificate, whose space the store will use again.
+            // A `*.places` file points to a lost certificate. New frames will reuse that position,
+            // so ignore the `*.places` files and scan all block files.
             self.sealed.clear();
             torn = self.scan_unsealed(&files, durable)?;
         }
@@ -49,7 +50,8 @@ impl<D: Disk> BlockStore<D> {
         self.sealed.last().map_or(oldest_kept(&self.base), |head| head.end.file + 1)
     }
 
-    /// Accepts the leading `files` as sealed while their heads are valid and leave no gap.
+    /// Loads the `Head` of each file in `files` into `sealed`. Stops at the first head that is
+    /// missing, is invalid, or does not follow the previous head.
     fn read_heads(&mut self, files: &[u64]) {
         self.sealed.clear();
         for &file in files {
@@ -60,8 +62,8 @@ impl<D: Disk> BlockStore<D> {
         }
     }
 
-    /// Scans the unsealed ones of `files` without changing them. Returns whether the scan has
-    /// stopped at the remains of an interrupted write.
+    /// Scans each unsealed file in `files` without changing it. Returns whether the scan stopped at
+    /// a torn tail.
     fn scan_unsealed(&mut self, files: &[u64], durable: Seq) -> io::Result<bool> {
         self.blocks.clear();
         self.closed.clear();
@@ -74,7 +76,7 @@ impl<D: Disk> BlockStore<D> {
                 break;
             }
         }
-        // The store continues to write the last file.
+        // The last file is not closed, because the store keeps appending to it.
         self.closed.pop_back();
         if self.tip() >= durable {
             return Ok(torn);
@@ -90,8 +92,8 @@ impl<D: Disk> BlockStore<D> {
         Err(io::Error::new(io::ErrorKind::InvalidData, what))
     }
 
-    /// Records the positions of the intact frames of `file`, and moves the end of the store behind
-    /// these frames. Returns whether more bytes follow.
+    /// Records the position of each intact frame in `file`. Moves the store's write position past
+    /// the last intact frame. Returns whether more bytes follow.
     fn scan(&mut self, file: u64) -> io::Result<bool> {
         let mut reader = FrameReader::new(&self.disk, self.ledger, file, 0)?;
         (self.file, self.offset) = (file, 0);
@@ -101,9 +103,9 @@ impl<D: Disk> BlockStore<D> {
                 Ok(Entry::Block(stored)) if stored.block.header.height == self.tip().next() => {
                     self.blocks.push_back(BlockLocation { block: place, certificate: None });
                 }
-                // A certificate is always written after its block. If its block is missing, earlier
-                // frames are lost, perhaps at the end of the previous file, and the rest of the
-                // frames cannot be used.
+                // A certificate is always written after its block. A missing block therefore means
+                // that earlier frames are lost, perhaps at the end of the previous file. The
+                // remaining frames are then unusable.
                 Ok(Entry::Certificate(certificate)) if certificate.height <= self.tip() => {
                     // The store keeps no location in memory for a removed or sealed block.
                     if let Some(at) = self.at(certificate.height) {
@@ -117,8 +119,8 @@ impl<D: Disk> BlockStore<D> {
         Ok(self.offset < reader.length())
     }
 
-    /// Rewrites the bytes that follow block `durable` in the file that ends at `end`. The process
-    /// that wrote these bytes may have been killed before it synced the file, or the sync may have
+    /// Rewrites the file `end.file` up to `end.offset`, skipping the blocks up to `durable`. The
+    /// previous process may have been killed before it synced the file, or its sync may have
     /// failed. After a failed sync the operating system treats the unwritten pages as clean, so
     /// simply syncing again would write nothing.
     fn write_again(&mut self, end: Position, durable: Seq) -> io::Result<()> {

@@ -1,5 +1,5 @@
-//! The files `NNNN.places`. Each holds the locations of the blocks of one sealed block file, and
-//! of their certificates. The store can derive these files from the block files.
+//! The `NNNN.places` files. Each one records where to find the blocks and certificates for one
+//! sealed block file. The store can rebuild these files from the block files.
 //!
 //! The first frame is the [`Head`]. Each further frame holds the locations of one group of blocks.
 
@@ -18,14 +18,16 @@ const HEAD_BYTES: usize = OVERHEAD + 6 * 8;
 /// What the store keeps in memory about a sealed file.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Head {
-    /// The number and the length of the block file.
+    /// The end of the block file, given as its file number and length.
     pub(super) end: Position,
-    /// The height of the first block. A file without blocks has the height of the next block.
+    /// The height of the first block. If the file has no blocks, this is the height of the next
+    /// block.
     pub(super) first: Seq,
     pub(super) count: usize,
-    /// The highest block of the file that has a certificate of its own, or zero.
+    /// The height of the file's last block that has its own certificate, or zero.
     pub(super) proven: Seq,
-    /// The file and the certificates of its blocks end at this position.
+    /// The end of the block file or of its blocks' certificates, whichever comes later. A
+    /// certificate can be in a later file than its block.
     pub(super) reach: Position,
 }
 
@@ -33,14 +35,15 @@ pub(super) fn name_of(file: u64) -> String {
     format!("{file:016}.places")
 }
 
-/// Parses the number from the name of a places file or of its draft.
+/// Parses the file number from `NNNN.places` or `NNNN.places.new`.
 fn number_of(name: &str) -> Option<u64> {
     let name = name.strip_suffix(".new").unwrap_or(name);
     let number = name.strip_suffix(".places")?.parse().ok()?;
     (name_of(number) == name).then_some(number)
 }
 
-/// The highest bit keeps the frames of a places file from being valid in a block file.
+/// Sets the highest bit of the file number, so that a frame from a `*.places` file is never valid
+/// in a block file.
 fn binding(ledger: LedgerId, file: u64) -> FrameBinding {
     FrameBinding::new(ledger, file | 1 << 63)
 }
@@ -59,13 +62,13 @@ fn read_frame<D: Disk>(
 }
 
 impl Head {
-    /// The height of the last block in this file or before it.
+    /// The height of the file's last block, or of the preceding block if the file has no blocks.
     pub(super) fn last(&self) -> Seq {
         self.first.plus(self.count as u64).previous()
     }
 
-    /// Reads the head for the block file `file`. Returns `None` if the head cannot be read, or if
-    /// the block file has another length. The caller then scans the block file.
+    /// Reads the head for the block file `file`. Returns `None` if the head is unreadable or does
+    /// not match the block file's length. The caller then scans the block file.
     pub(super) fn read<D: Disk>(disk: &D, ledger: LedgerId, file: u64) -> Option<Self> {
         let payload = read_frame(disk, ledger, file, 0, HEAD_BYTES).ok()?;
         let number = |at: usize| Some(u64::from_be_bytes(*payload.get(at * 8..)?.first_chunk()?));
@@ -81,7 +84,7 @@ impl Head {
         (reaches(head.end.offset)? && !reaches(head.end.offset + 1)?).then_some(head)
     }
 
-    /// Writes the places file, atomically and durably.
+    /// Writes the `*.places` file atomically and durably.
     pub(super) fn write<D: Disk>(
         &self,
         disk: &mut D,
@@ -105,7 +108,8 @@ impl Head {
         replace_file(disk, &name_of(self.end.file), &bytes)
     }
 
-    /// Reads the locations from `height` to the end of its group. The result is never empty.
+    /// Reads the locations of block `height` and of the later blocks in the same group. The result
+    /// is never empty.
     pub(super) fn locations_from<D: Disk>(
         &self,
         disk: &D,
@@ -125,8 +129,9 @@ impl Head {
     }
 }
 
-/// Durably removes the places files and drafts whose numbers are `unwanted`. The oldest file goes
-/// first, so the next start trusts none of the rest after an interruption.
+/// Durably removes each `*.places` or `*.places.new` file whose number satisfies `unwanted`.
+/// Removes the oldest file first. After a crash, the store then finds a gap and ignores the later
+/// files.
 pub(super) fn remove<D: Disk>(disk: &mut D, unwanted: impl Fn(u64) -> bool) -> io::Result<()> {
     let mut names = disk.list()?;
     names.retain(|name| number_of(name).is_some_and(&unwanted));
@@ -135,13 +140,13 @@ pub(super) fn remove<D: Disk>(disk: &mut D, unwanted: impl Fn(u64) -> bool) -> i
     if names.is_empty() { Ok(()) } else { disk.sync_directory() }
 }
 
-/// Durably removes all places files, so that the next start scans every block file. A store that is
-/// still open may then fail with `InvalidData` when it looks up a sealed block.
+/// Durably removes all `*.places` files, so that the next startup scans every block file. A store
+/// that is still open may then fail with `InvalidData` when it looks up a sealed block.
 ///
 /// # Errors
 /// If the disk fails.
 pub fn remove_places<D: Disk>(disk: &mut D) -> io::Result<()> {
-    // An earlier process may have removed the files and ended before its sync.
+    // An earlier process may have removed the files but exited before syncing the directory.
     disk.sync_directory()?;
     remove(disk, |_| true)
 }

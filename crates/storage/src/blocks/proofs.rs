@@ -52,8 +52,8 @@ impl<D: Disk> BlockStore<D> {
     }
 
     /// Returns blocks with their proofs for a peer, starting at height `from`. The list has at most
-    /// `most` blocks. The list ends early once its size reaches `most_bytes`, or before a block
-    /// whose proof would need more than `most_links` headers (M8).
+    /// `most` blocks. It ends early once its size reaches `most_bytes`. It also ends if the next
+    /// block's proof would need more than `most_links` headers (M8).
     ///
     /// # Errors
     /// If the disk fails.

@@ -1,4 +1,4 @@
-//! Reads the frames of a block file through a window of bounded size.
+//! Reads the frames of a block file through a bounded buffer, called the window.
 
 use super::name_of;
 use crate::disk::Disk;
@@ -38,7 +38,7 @@ fn length_of<D: Disk>(disk: &D, name: &str) -> io::Result<usize> {
 /// An intact frame of a block file.
 pub(super) struct ReadFrame<'a> {
     pub(super) offset: usize,
-    /// The frame with its head and its checksum.
+    /// The whole frame, including its header and checksum.
     pub(super) bytes: &'a [u8],
     pub(super) payload: &'a [u8],
 }
@@ -65,7 +65,6 @@ impl FrameReader {
         Ok(Self { name, binding, length, offset, window: Vec::new(), start: offset, whole: false })
     }
 
-    /// The length of the file.
     pub(super) fn length(&self) -> usize {
         self.length
     }
@@ -97,7 +96,7 @@ impl FrameReader {
     }
 
     /// Moves the window so that it holds the next `needed` bytes, if the file has them. The window
-    /// never exceeds the file, whatever a damaged length field claims.
+    /// never grows larger than the file, even if a frame's length field is corrupt.
     fn fill<D: Disk>(&mut self, disk: &D, needed: usize) -> io::Result<()> {
         if needed <= self.unread().len() {
             return Ok(());
@@ -112,8 +111,8 @@ impl FrameReader {
                 }
             }
         }
-        // The frame is damaged, or a running node has changed the length of the file. The reader
-        // judges the rest of the file from a single read.
+        // The frame is damaged, or a running node has changed the length of the file. Read the
+        // whole file at once, so that the remaining checks all see the same content.
         self.read_whole(disk)
     }
 

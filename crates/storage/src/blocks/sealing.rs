@@ -1,5 +1,5 @@
-//! Sealed block files. The store keeps the locations of their blocks on disk, and does not read
-//! these block files when it starts.
+//! Seals old block files. Sealing moves the locations of a file's blocks from memory into a
+//! `*.places` file. The store does not scan sealed files at startup.
 
 use super::BlockStore;
 use super::location::BlockLocation;
@@ -9,10 +9,10 @@ use quorate_types::Seq;
 use std::io;
 
 impl<D: Disk> BlockStore<D> {
-    /// Seals the oldest closed files whose blocks are all below `below`. A file qualifies only
-    /// if the file and the certificates of its blocks are synced and stand before block `below`.
-    /// Sealed blocks count as certified, and the store ignores further certificates for them. The
-    /// store does not touch the disk if there is nothing to seal.
+    /// Seals the oldest closed files that contain only heights less than `below`. The file and its
+    /// blocks' certificates must be synced, and must precede block `below` on disk. Sealed blocks
+    /// count as certified, and the store ignores further certificates for them. The store does not
+    /// touch the disk if there is nothing to seal.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).
@@ -53,7 +53,7 @@ impl<D: Disk> BlockStore<D> {
         self.blocks.partition_point(|kept| kept.block.file() <= file)
     }
 
-    /// The sealed files from the one that holds the block at `height`.
+    /// The sealed file that holds block `height`, and all later sealed files.
     pub(super) fn sealed_from(&self, height: Seq) -> &[Head] {
         &self.sealed[self.sealed.partition_point(|head| head.last() < height)..]
     }

@@ -1,9 +1,9 @@
-//! Marks in META.toml: the versions of the rules that a program must know to open the data
-//! directory.
+//! Rules marks in META.toml. Each mark names a rules version that a program must support to open
+//! the data directory.
 //!
 //! Only a directory without marks can go back to format 1, which older programs can open. A node
-//! marks its directory in two cases: before the member declares support for the next version of the
-//! rules, and before the node stores blocks that follow newer rules.
+//! marks its directory before it declares support for the next rules version. It also does so
+//! before it stores blocks that follow newer rules.
 
 use super::{DataDirectory, DirectoryError, Meta};
 use quorate_ledger::{UnknownRules, applications};
@@ -11,7 +11,7 @@ use quorate_types::{LedgerTime, RaiseTarget, raise, rules};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
-/// A version of the rules that a program must know.
+/// A rules version that a program must support.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RulesMark {
@@ -25,8 +25,8 @@ pub struct RulesMark {
     pub until_ms: Option<u64>,
 }
 
-/// The newest rules version that this program knows for `application`, which may also name the
-/// ledger itself.
+/// The newest rules version that this program supports for `application`. Pass `raise::LEDGER` for
+/// the ledger's own rules.
 pub fn newest_known(application: &str) -> u32 {
     if application == raise::LEDGER {
         return rules::NEWEST;
@@ -51,16 +51,16 @@ impl Meta {
 }
 
 impl DataDirectory {
-    /// The versions of the rules that a program must know to open the directory.
+    /// The rules versions that a program must support to open the directory.
     pub fn marks(&self) -> &[RulesMark] {
         &self.meta.rules
     }
 
-    /// Durably marks the directory for the raise `target`. A raise is a proposed upgrade of the
-    /// ledger to a newer rules version. As long as the raise can take effect, only programs that
-    /// know the new version can open the directory. If the directory already has a mark for the
-    /// same version, the mark keeps the later deadline, since the member may have signed
-    /// declarations for both raises.
+    /// Durably marks the directory with the version that the raise `target` proposes. A raise is a
+    /// proposed upgrade of the ledger to a newer rules version. As long as the raise can take
+    /// effect, only programs that know the new version can open the directory. If that version is
+    /// already marked, the later deadline wins. The member may have declared its support for both
+    /// raises.
     ///
     /// # Errors
     /// If the disk fails.
@@ -83,9 +83,9 @@ impl DataDirectory {
         self.set_marks(marks)
     }
 
-    /// Durably marks the directory with the versions in `followed`. These are the versions in force
-    /// after the block whose time is `time`. Removes marks for raises that can no longer take
-    /// effect.
+    /// Durably marks the directory with the versions in `followed`. `followed` lists the versions
+    /// in force after a block, and `time` is that block's ledger time. Removes marks for raises
+    /// that can no longer take effect.
     ///
     /// # Errors
     /// If the disk fails.

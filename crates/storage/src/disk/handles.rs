@@ -33,7 +33,7 @@ pub trait SharedDisk: Send + Sync {
     /// If the disk fails, or the file is missing. [`Access::Create`] fails if the file exists.
     fn open_file(&self, name: &str, access: Access) -> io::Result<Arc<dyn OpenFile>>;
 
-    /// The same directory, for operations by name.
+    /// Returns a `Disk` for the same directory, to access files by name.
     fn by_name(&self) -> Box<dyn Disk>;
 }
 

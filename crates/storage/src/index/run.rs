@@ -1,5 +1,5 @@
-//! A run: an immutable file of index records, sorted by key. The file consists of frames, each with
-//! [`RECORDS_PER_FRAME`] records except the last. Keys are hashes, so a search can guess the frame.
+//! A run: an immutable file of index records, sorted by key. Every frame but the last holds
+//! [`RECORDS_PER_FRAME`] records. Keys are hashes, so a lookup can use interpolation search.
 
 use super::{Key, Place, Record, SUFFIX};
 use crate::disk::{Access, OpenFile};
@@ -15,15 +15,16 @@ const RECORD_BYTES: usize = size_of::<Key>() + 16;
 const RECORDS_PER_FRAME: usize = 64;
 const FRAME_BYTES: usize = RECORDS_PER_FRAME * RECORD_BYTES + OVERHEAD;
 const WRITE_BYTES: usize = 256 << 10;
-/// After this many guesses, a search bisects. Senders can choose ids that mislead the guesses.
+/// After this many interpolation steps, a lookup falls back to binary search. Senders could
+/// otherwise slow down lookups by choosing unevenly distributed ids.
 const MAX_GUESSES: usize = 4;
 
 /// What the manifest says about a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct RunInfo {
     pub(super) number: u64,
-    /// The file number that the checksums cover. It tells this file from another one that
-    /// had the same name before a crash.
+    /// The value that the frame checksums use as the file number. It distinguishes this file from
+    /// one that had the same name before a crash.
     salt: u64,
     pub(super) records: usize,
     /// The highest block with a record in this run.
@@ -65,7 +66,6 @@ fn decode(bytes: &[u8]) -> Option<Record> {
     Some((*key, (height, u32::from_be_bytes(transaction), u32::from_be_bytes(operation))))
 }
 
-/// The first 64 bits of `key`.
 fn prefix(key: &Key) -> u64 {
     u64::from_be_bytes(*key.first_chunk().expect("a key has more than 8 bytes"))
 }
@@ -76,8 +76,8 @@ impl Run {
         Ok(Self { info, binding: FrameBinding::new(folder.ledger, info.salt), file })
     }
 
-    /// Writes and syncs a run. `records` must be sorted, with distinct keys. `height` is that of the
-    /// state that the caller is storing.
+    /// Writes and syncs a run. `records` must be sorted, with distinct keys. `height` is the height
+    /// of the state being committed.
     pub(super) fn write(
         folder: &Folder,
         (number, height): (u64, Seq),
@@ -107,7 +107,7 @@ impl Run {
         }
     }
 
-    /// The records of one frame; at least one.
+    /// Reads the records in frame `number`. The result is never empty.
     fn frame(&self, number: usize) -> io::Result<Vec<Record>> {
         let offset = number * FRAME_BYTES;
         let bytes = self.file.read(offset as u64, FRAME_BYTES.min(self.info.bytes() - offset))?;

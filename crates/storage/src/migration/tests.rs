@@ -18,7 +18,8 @@ static UNPACKED: LazyLock<[Files; 3]> = LazyLock::new(|| NAMES.map(unpack));
 fn unpack(name: &str) -> Files {
     let (place, data) = (tempfile::tempdir().unwrap(), format!("{name}/node0/data"));
     let archive = format!("{}/../../tests/ledgers/format-1/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
-    // A child process would briefly share the file locks of other tests, so a library unpacks.
+    // Unpack in this process. A `tar` child process would briefly inherit the file locks of other
+    // tests.
     let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(std::fs::File::open(archive).unwrap()));
     for mut entry in archive.entries().unwrap().map(Result::unwrap) {
         if entry.path().unwrap().starts_with(&data) {
@@ -34,14 +35,14 @@ fn unpack(name: &str) -> Files {
     names.map(|name| (name.clone(), std::fs::read(data.join(name)).unwrap())).collect()
 }
 
-/// A data directory of format 1, and what it held at first.
+/// A data directory in format 1, with a record of its original contents.
 struct Old {
     directory: DataDirectory,
     ledger: LedgerId,
     position: (Seq, Digest),
     proof: Option<StateProof>,
     leaves: Vec<Leaf>,
-    /// The transactions in the stored blocks up to the state.
+    /// The index entries of the stored blocks, up to the state's height.
     entries: Vec<IndexEntry>,
     _place: tempfile::TempDir,
 }

@@ -20,9 +20,9 @@ pub struct OpenedEpoch {
 }
 
 /// Opens the log's epoch, or the next epoch if the log's epoch has ended for this replica (G2). An
-/// epoch has ended for a replica once two conditions hold: the replica's disk has enough data to
-/// restore the epoch's final state, and the executed state names the next members. This function
-/// then stores the handover, and replaces the log with a new one for the next epoch.
+/// epoch has ended for a replica once two conditions hold. First, the replica can restore the
+/// epoch's final state from its disk. Second, the executed state names the next members. This
+/// function then stores the handover, and replaces the log with a new one for the next epoch.
 ///
 /// A replica can receive an epoch's handover from its peers before it has that epoch's blocks. In
 /// that case, this function replaces the log with a new one for the latest known epoch. The replica
@@ -37,8 +37,8 @@ pub fn open_epoch<D: Disk>(
     (blocks, machine): (&mut BlockStore<D>, &Machine),
     records: Vec<Record>,
 ) -> Result<OpenedEpoch, RecoveryError> {
-    // The log drops the records of an epoch once the handover of this epoch exists, so the handover
-    // must be durable first.
+    // Once an epoch has a handover, the log drops that epoch's records. So the handover must be
+    // durable first.
     handovers.make_durable()?;
     let epoch = match records.first() {
         Some(Record::Anchor { epoch, .. }) => *epoch,

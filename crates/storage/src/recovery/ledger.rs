@@ -48,17 +48,19 @@ pub struct OpenedLedger<D> {
 /// How a replica replaces a damaged state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Repair {
-    /// The state itself is whole. The replica builds the index again from its blocks.
+    /// The state itself is intact. The replica rebuilds the index from its blocks.
     Index,
     /// The replica executes all blocks again.
     Execute,
-    /// The replica has removed old blocks. It sets the others aside, and catches up from its peers.
+    /// The replica has pruned old blocks, so it cannot re-execute them. It sets the remaining
+    /// blocks aside and catches up from its peers.
     Fetch,
 }
 
 impl<D: Disk> LedgerSource<'_, D> {
-    /// Opens the ledger. `records` is the content of `log`, and a repair may change both. If the
-    /// state is damaged, `on_damage` learns why before the repair begins.
+    /// Opens the ledger. `records` is the content of `log`. A repair may change both `log` and
+    /// `records`. If the state is damaged, calls `on_damage` with the reason and the kind of repair
+    /// before repairing it.
     ///
     /// # Errors
     /// If the disk fails, or the replica cannot repair the damage.
@@ -84,11 +86,13 @@ impl<D: Disk> LedgerSource<'_, D> {
             self.check_log(records)?;
         }
         on_damage(&why, if is_pruned { Repair::Fetch } else { Repair::Execute });
-        // The mark stays until the last step, so the next start repeats an interrupted repair.
+        // The store stays marked as damaged until the last step. So if the repair is interrupted,
+        // the replica repeats it after a restart.
         state::mark_damaged(&*self.state, &why)?;
         if is_pruned {
             hit("a replica fetches a state in place of a damaged one");
-            // The core must know how far this replica had come: see `Recovered::disputed`.
+            // Record the heights that this replica may already have signed. The protocol core
+            // receives them in `Recovered::disputed`.
             let stable = stable_checkpoint_in(records);
             blocks::abstain_up_to(&mut (self.blocks)()?, self.ledger, stable)?;
             *records =
@@ -100,14 +104,15 @@ impl<D: Disk> LedgerSource<'_, D> {
         self.open_stores(records)
     }
 
-    /// Builds the index again, if the state is whole. Calls `begin` once that is certain.
+    /// Verifies that the state is intact, then calls `begin` and rebuilds the index.
     fn rebuild_index(&self, records: &[Record], begin: impl FnOnce()) -> Result<Opened, RecoveryError> {
         const ENTRIES_PER_COMMIT: usize = 100_000;
         let store = StateStore::without_index(self.state.clone(), self.ledger, self.sizes)
             .map_err(RecoveryError::of_state)?;
         let (state, proof) = store.stored().expect("a whole state is stored");
         begin();
-        // This function reads all blocks, so the block store must find any damage first.
+        // The rebuild reads every block. Force a scan of all block files, so that `open_blocks`
+        // finds any damage first.
         remove_places(&mut (self.blocks)()?)?;
         let opening = self.handovers.opening(records)?;
         let (blocks, opened) =
@@ -127,8 +132,8 @@ impl<D: Disk> LedgerSource<'_, D> {
         Ok(opened)
     }
 
-    /// Checks that the log has not lost its end. Only the blocks can show such a loss, so this
-    /// check must come before they are set aside.
+    /// Checks that the log has not been truncated. The check compares the log with the blocks, so
+    /// it must run before the blocks are set aside.
     fn check_log(&self, records: &[Record]) -> Result<(), RecoveryError> {
         if stable_checkpoint_in(records) == Seq::ZERO {
             return Err(RecoveryError::Corrupt("the state is damaged, and the log was lost".to_owned()));
@@ -158,8 +163,8 @@ impl<D: Disk> LedgerSource<'_, D> {
 
     fn open_stores(&self, records: &[Record]) -> Result<OpenedLedger<D>, RecoveryError> {
         match self.open_once(records) {
-            // The block store does not check sealed files when it opens. Without their places, it
-            // reads all files, and finds the damage.
+            // The block store does not check sealed files when it opens. Removing the `*.places`
+            // files makes it scan all block files and find the damage.
             Err(RecoveryError::Disk(error)) if is_damage(&error) => {
                 remove_places(&mut (self.blocks)()?)?;
                 self.open_once(records)
@@ -174,7 +179,8 @@ impl<D: Disk> LedgerSource<'_, D> {
         let opening = self.handovers.opening(records)?;
         let (mut blocks, opened) =
             open_blocks(self.blocks, (self.ledger, self.block_file_bytes), &state, (records, opening))?;
-        // The rest of the recovery reads no sealed block but this one.
+        // Read this block early to detect damage. It is the only sealed block that the rest of
+        // recovery may read.
         blocks.header(blocks.certified())?;
         let certificate = self.local_certificate(records)?;
         let Replayed { machine, disputed } = replay(
@@ -187,8 +193,9 @@ impl<D: Disk> LedgerSource<'_, D> {
     }
 }
 
-/// Turns the log into that of a replica that knows the stable checkpoint, but has executed nothing.
-/// All votes stay, so the replica keeps its promises.
+/// Removes the local checkpoint from `record`. The resulting log describes a replica that knows the
+/// stable checkpoint but has executed nothing. Votes are kept, so the replica cannot contradict
+/// them.
 fn without_local_checkpoint(mut record: Record, stable: Seq) -> Option<Record> {
     if let Record::Anchor { local_checkpoint, .. } = &mut record {
         *local_checkpoint = BaseProof::Genesis;

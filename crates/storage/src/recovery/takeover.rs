@@ -1,5 +1,4 @@
-//! Lets a replica enter the next epoch with the stores that it has open, without loading the state
-//! from disk.
+//! Lets a replica reuse its open stores in the next epoch instead of reloading the state from disk.
 
 use super::epoch::local_certificate;
 use crate::blocks::BlockStore;

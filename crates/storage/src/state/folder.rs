@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// What the pages, the index and the manifest share.
+/// The folder that holds the page files, the index and the manifest.
 pub(crate) struct Folder {
     pub(crate) disk: Arc<dyn SharedDisk>,
     pub(crate) ledger: LedgerId,
@@ -18,7 +18,7 @@ pub(crate) fn damaged(what: impl std::fmt::Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what.to_string())
 }
 
-/// Whether `error` means that a working disk has a damaged, short or missing file.
+/// Whether `error` reports a damaged, truncated or missing file rather than a disk failure.
 pub fn is_damage(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
     matches!(error.kind(), InvalidData | NotFound | UnexpectedEof)

@@ -1,5 +1,5 @@
-//! The file `checkpoint`, which names the stored state and its files. Replacing this file is the
-//! only commit point of the state store.
+//! The manifest: a file named `checkpoint` that identifies the stored state and lists its files.
+//! Replacing this file is the only commit point of the state store.
 
 use super::folder::Folder;
 use super::page_files;
@@ -20,7 +20,7 @@ pub(super) struct Manifest {
     pub(super) proof: Option<(Header, BlockCertificate)>,
     /// See [`Tree::roots`].
     pub(super) roots: Vec<u8>,
-    /// The first address of each file of pages, in order.
+    /// The start address of each page file, in order.
     pub(super) page_files: Vec<u64>,
     /// The address after the last page of the state.
     pub(super) end: u64,
@@ -42,7 +42,7 @@ impl Manifest {
         self.page_files.iter().copied().map(page_files::name_of).chain(self.runs.iter().map(RunInfo::name))
     }
 
-    /// The state, whose pages are in the log of `empty`.
+    /// Opens the stored state. `empty` is an empty tree backed by the store's page files.
     pub(super) fn state(&self, empty: &Tree) -> io::Result<(StoredState, Option<StateProof>)> {
         let state = StoredState {
             height: self.height,

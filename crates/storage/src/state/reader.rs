@@ -49,8 +49,9 @@ impl std::fmt::Debug for StateReader {
     }
 }
 
-/// Opens the state in `directory`, which has either a state store or a state file. A node may be
-/// running on a state store: the reader keeps the files of the last checkpoint open.
+/// Opens the state in `directory`, which has either a state store or a state file. A state store
+/// can be read while its node is running, because the reader keeps the last checkpoint's files
+/// open.
 ///
 /// # Errors
 /// If the state is damaged or cannot be read.
@@ -65,7 +66,8 @@ pub fn open_state(directory: &Path, ledger: LedgerId) -> io::Result<OpenedState>
     let folder = Folder::new(Arc::new(RealDisk::open(&store)?), ledger);
     while let Some(manifest) = Manifest::read(&folder)? {
         match open_store(&folder, &manifest) {
-            // The node has stored a later checkpoint, and removed a file of this one.
+            // The node has meanwhile committed a later checkpoint and removed an old file. Retry
+            // with the new manifest.
             Err(_) if Manifest::read(&folder)? != Some(manifest) => {}
             opened => return opened.map(OpenedState::Open),
         }
@@ -118,8 +120,8 @@ impl StateReader {
         Ok(self.leaves_below(key)?.next().transpose()?.is_some_and(|(first, _)| first == key))
     }
 
-    /// Computes the root of the state from all keys and values. A large state file needs an unnamed
-    /// temporary file in `folder`, with 64 bytes for each key.
+    /// Computes the root of the state from all keys and values. For a large state file, this method
+    /// creates an unnamed temporary file in `folder`. The temporary file takes 64 bytes per key.
     pub fn root(&self, folder: &Path) -> io::Result<Digest> {
         match &self.source {
             Source::Store(tree, _) => tree.verify().map(|()| tree.root()),
@@ -127,7 +129,8 @@ impl StateReader {
         }
     }
 
-    /// Checks the checksums of the index. A state file has none that a reader can check.
+    /// Verifies the index's checksums. Does nothing for a state file, whose checksums cannot be
+    /// verified in read-only mode.
     pub fn check_index(&self) -> io::Result<()> {
         match &self.source {
             Source::Store(_, index) => index.check(),

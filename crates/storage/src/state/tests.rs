@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 pub(crate) const LEDGER: LedgerId = LedgerId([7; 32]);
-/// Power cuts that none, all or a part of the unsynced changes survive.
+/// Three kinds of power cut, which keep none, all or half of the unsynced changes.
 pub(crate) const CUTS: [fn(usize) -> usize; 3] = [|_| 0, |all| all, |all| all / 2];
 const KEYS: u8 = 24;
 const COMMITS: u8 = 16;
@@ -25,7 +25,7 @@ pub(crate) fn leaves_of(tree: &Tree) -> Vec<Leaf> {
     tree.leaves(&[], &[]).map(Result::unwrap).collect()
 }
 
-/// The same state, in the pages of `store`.
+/// Copies `state` into the page files of `store`.
 pub(crate) fn copied_to(store: &StateStore, state: &StoredState) -> StoredState {
     let mut builder = TreeBuilder::beside(store.empty_tree());
     builder.add(leaves_of(&state.tree)).unwrap();
@@ -96,8 +96,8 @@ fn filled(commits: u8) -> (SimulatedDisk, StateStore) {
     (disk, store)
 }
 
-/// Reads everything, even after an error. Panics on a wrong answer, or an error other than damage.
-/// Returns whether all reads succeeded.
+/// Reads all the data in `store`, and returns whether every read succeeded. Continues after a read
+/// reports damage. Panics on any other error, or if a read returns wrong data.
 fn is_whole(store: &StateStore) -> bool {
     let (height, tree) = (height_of(store), tree_of(store));
     let model = expected(height);
@@ -123,7 +123,7 @@ fn finds_damage(disk: &SimulatedDisk) -> bool {
     !open(disk).inspect_err(|error| assert!(is_damage(error), "{error}")).is_ok_and(|store| is_whole(&store))
 }
 
-/// Checks that the store has one of `heights`, and that its next commit is durable.
+/// Checks that the store's height is in `heights`, and that its next commit is durable.
 fn goes_on(disk: &SimulatedDisk, heights: &[u8]) {
     let store = open(disk).unwrap();
     let height = height_of(&store);
@@ -136,7 +136,7 @@ fn goes_on(disk: &SimulatedDisk, heights: &[u8]) {
     assert!(height_of(&again) == height + 1 && is_whole(&again));
 }
 
-/// Checks [`goes_on`] after each kind of power cut, and after a kill.
+/// Runs [`goes_on`] after each kind of power cut, and after a process kill.
 fn survives(disk: &SimulatedDisk, heights: &[u8]) {
     for cut in CUTS {
         goes_on(&after_cut(disk, cut), heights);
@@ -177,7 +177,7 @@ fn d4_lying_syncs_cause_no_wrong_answer() {
         let (disk, store) = filled(commits);
         disk.lie_about_syncs();
         (0..3).for_each(|_| advance(&store).unwrap());
-        // Each cut loses all or half of one change.
+        // Each power cut undoes one change, either completely or by half.
         for (lost, cut) in (0..20).flat_map(|lost| [(lost, CUTS[0]), (lost, CUTS[2])]) {
             let (disk, mut numbers) = (disk.fork(), 0..);
             disk.crash(|all| if numbers.next() == Some(lost) { cut(all) } else { all });
@@ -197,7 +197,7 @@ fn d4_a_flipped_bit_or_a_lost_file_causes_no_wrong_answer() {
             disk.flip(&name, offset, bit);
             found += usize::from(finds_damage(&disk));
         }
-        // Only files of pages contain garbage.
+        // Damage may go unnoticed only in page files, because only they contain unused bytes.
         assert!(found == bytes.len() || (found > 0 && name.ends_with(page_files::SUFFIX)), "{name}: {found}");
         let mut disk = disk.fork();
         disk.truncate(&name, bytes.len() as u64 - 1).unwrap();

@@ -1,4 +1,5 @@
-//! Sorts bytes into numbered buckets, which spill to a temporary file to limit memory use.
+//! Distributes bytes among numbered buckets. The buckets spill to a temporary file to limit memory
+//! use.
 
 use std::fs::File;
 use std::io;

@@ -51,8 +51,8 @@ impl Source {
         Self { list: StateParts { header, certificate, parts }, leaves }
     }
 
-    /// Opens the file, switches it to this state, and adds up to `most` slices, the last part
-    /// first. Returns the file and the number of added slices.
+    /// Opens the transfer file and switches the transfer to this state. Adds at most `most` slices,
+    /// starting with the last part. Returns the file and the number of added slices.
     fn fetch(&self, disk: &SimulatedDisk, most: usize) -> io::Result<(File, usize)> {
         let (mut file, resumed) = open(disk)?;
         let StateParts { header, parts, .. } = &self.list;
@@ -80,7 +80,8 @@ impl Source {
         Ok((file, most))
     }
 
-    /// Fetches the rest, and checks the leaves and their order. Returns the number of added slices.
+    /// Fetches the remaining slices, and checks the leaves and their order. Returns the number of
+    /// added slices.
     fn complete(&self, disk: &SimulatedDisk) -> usize {
         let sorted = |mut leaves: PartLeaves| {
             leaves.sort_by_cached_key(|(key, _)| key_hash(key));

@@ -96,7 +96,7 @@ impl Replica {
         Self { genesis: self.genesis.clone(), disks: self.disks.fork() }
     }
 
-    /// One copy for each kind of damage to the state.
+    /// Returns copies of the replica, each with a different kind of damage to its state.
     fn damaged(&self) -> [Self; 4] {
         let pages = &self.disks.state.list().unwrap()[0];
         let zeros = vec![0; self.disks.state.read(pages).unwrap().len()];
@@ -109,7 +109,7 @@ impl Replica {
         copies
     }
 
-    /// One copy for each disk operation of a start, killed at that operation.
+    /// Returns copies of the replica, each killed at a different disk operation during startup.
     fn interrupted(&self) -> Vec<Self> {
         let (whole, mut copies) = (self.fork(), Vec::new());
         whole.start().unwrap();
@@ -124,7 +124,8 @@ impl Replica {
         copies
     }
 
-    /// Checks a copy after each kind of power cut, and one without a cut.
+    /// Runs `check` on a copy of the replica after each kind of power cut, and once without a power
+    /// cut.
     fn after_any_cut(&self, check: impl Fn(&Self)) {
         for cut in CUTS {
             let copy = self.fork();
@@ -182,7 +183,7 @@ fn d4_a_pruned_replica_fetches_a_state_and_keeps_its_votes() {
 fn d4_the_repair_of_a_pruned_replica_can_be_interrupted_at_any_operation() {
     for killed in Replica::new(4, true).damaged()[0].interrupted() {
         killed.after_any_cut(is_ready_to_fetch);
-        // The blocks look as if they were set aside, but a power cut may bring some of them back.
+        // The block files have been set aside, but a power cut may still undo some of the renames.
         if killed.disks.blocks.read("base").is_err() {
             for again in killed.interrupted() {
                 for lost in 0..4 {

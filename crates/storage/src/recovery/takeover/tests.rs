@@ -60,7 +60,7 @@ fn checkpoint(header: &Header) -> BlockCertificate {
     }
 }
 
-/// The stores and the machine of a running replica, and the disks with its blocks and its state.
+/// A running replica's stores, state machine and disks.
 struct Replica {
     disk: SimulatedDisk,
     blocks: BlockStore<SimulatedDisk>,
