@@ -1,5 +1,6 @@
-//! Tests that measure time or rates, and therefore need the whole machine. Tests start in the order
-//! of their names, so the tests of this module come first and need not wait for long tests to end.
+//! These tests measure times or rates, so they need the whole machine. The test runner starts tests
+//! in alphabetical order. This module therefore comes first, and need not wait for long tests to
+//! finish.
 
 mod chaos;
 mod old_image;

@@ -12,7 +12,6 @@ fn verified(net: &Net<'_>, node: &str, options: &[&str]) -> Value {
     document
 }
 
-/// The first block file of a replica.
 fn blocks_of(net: &Net<'_>, node: &str) -> PathBuf {
     net.dir().join(node).join("data/blocks/0000000000000001.blk")
 }
@@ -32,8 +31,8 @@ const CHECKPOINT_EVERY: u64 = 16;
 /// some time after it has executed the blocks.
 fn at_rest(place: &Place) -> Net<'_> {
     let net = place.testnet(&["--checkpoint-every", &CHECKPOINT_EVERY.to_string()]);
-    // Wait for a number of transactions rather than for a time, because a slow machine makes few
-    // blocks in a given time.
+    // Wait for a fixed transaction count. In a fixed time, a slow machine might produce too few
+    // blocks.
     let load = Load::start(&net, 4);
     load.progress(400);
     load.stop();

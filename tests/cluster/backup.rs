@@ -56,7 +56,7 @@ fn a_backup_grows_under_load_and_a_replica_is_made_from_it() {
         executed(2) > height(&added) && executed(2) + 20 > executed(0)
     });
     assert_eq!(replica(2)["state"], "learner", "node2 does not know its earlier votes");
-    // The restored replica has all blocks from block 1 on, and finds old transactions.
+    // The restored replica has every block since block 1, and can look up old transactions.
     let own = net.json(&["node", "status", "--dir", "node2"])["nodes"][0]["api"].as_str().unwrap().to_owned();
     let alone = ["-e", own.trim_start_matches("http://"), "--genesis", "genesis.toml"];
     let status = net.json(&[&alone[..], &["tx", "status", put["txid"].as_str().unwrap()]].concat());
@@ -74,7 +74,7 @@ fn a_backup_grows_under_load_and_a_replica_is_made_from_it() {
     net.succeed(&["testnet", "start", "3"]);
     load.stop();
     until("all replicas have the same blocks", || all_equal(&net));
-    // The newest blocks of the next backup belong to the epoch that began when node2 was admitted.
+    // Admitting node2 began a new epoch. The next backup must include blocks from that epoch.
     let later = net.json(&["backup", "create", "copy", "--dir", "node1"]);
     assert_eq!((&later["epoch"], &later["missing"]), (&1.into(), &0.into()), "{later}");
     net.succeed(&["backup", "verify", "copy"]);

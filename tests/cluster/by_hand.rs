@@ -20,7 +20,7 @@ impl Drop for Nodes {
     }
 }
 
-/// A port of `address` that is free for TCP and UDP.
+/// Finds a port on `address` that is free for both TCP and UDP.
 pub(crate) fn free_port(address: &str) -> u16 {
     loop {
         let port = TcpListener::bind((address, 0)).unwrap().local_addr().unwrap().port();
@@ -97,7 +97,7 @@ fn four_operators_set_up_a_ledger() {
     let locked = place.fail(&[&["kv", "put", "deal", "broken"][..], &signing].concat(), 8);
     assert!(locked["what"].as_str().unwrap().contains("encrypted"), "{locked}");
     place.succeed(&["node", "status", "--dir", "alice"]);
-    // Dave's disk is lost. His node takes no transactions, so `node recover` also contacts the
+    // Dave's disk is lost. His node accepts no transactions, so `node recover` also contacts the
     // members listed in the genesis.
     let dave = &mut nodes.0[3];
     dave.kill().unwrap();

@@ -21,7 +21,7 @@ pub(crate) fn compile_shim(place: &Place) -> PathBuf {
 pub(crate) struct SharedClock(File);
 
 impl SharedClock {
-    /// Gives this clock to every process that the test starts from now on.
+    /// Creates the clock. Every process that the test starts afterwards uses it.
     pub(crate) fn preload(place: &mut Place) -> Self {
         let file = place.path("clock");
         let clock = Self(File::create(&file).unwrap());
@@ -31,7 +31,7 @@ impl SharedClock {
         clock
     }
 
-    /// Sets the clock to `ahead` seconds ahead of this machine's clock.
+    /// Sets the clock to the host's time plus `ahead` seconds.
     pub(crate) fn set(&self, ahead: i64) {
         self.0.write_all_at(&ahead.to_ne_bytes(), 0).unwrap();
     }

@@ -48,7 +48,7 @@ fn every_command_runs_against_a_live_testnet() {
     let put = net.json(&["kv", "put", "a", "1", "--receipt", "receipt.json"]);
     let txid = put["txid"].as_str().unwrap();
     run.insert("kv put".to_owned());
-    // `lease end` ends the lease of the very lock that it runs under.
+    // `lease end` runs under the lock `job`, and ends that same lock's lease.
     net.succeed(&["lock", "job", "--", env!("CARGO_BIN_EXE_quorate"), "lease", "end", "job"]);
     run.insert("lease end".to_owned());
     for (command, arguments) in [
@@ -150,7 +150,7 @@ fn every_command_runs_against_a_live_testnet() {
         "node recover",
     ];
     run.extend(changes.map(str::to_owned));
-    // rules.rs tests raising the rules version, and going back.
+    // rules.rs tests raising the rules version and downgrading a node.
     run.extend(["rules raise", "node downgrade"].map(str::to_owned));
     // The tests of `quorate-examples` read the state of an application.
     run.insert("app get".to_owned());

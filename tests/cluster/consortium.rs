@@ -139,7 +139,7 @@ fn a_client_replaces_its_key(net: &Net<'_>, after_an_hour: impl Fn()) {
     assert_eq!(names(&clients["clients"]).iter().filter(|name| **name == "till").count(), 1, "{clients}");
 }
 
-/// Three of four operators leave. The ledger does not let the last one leave.
+/// Three of four operators leave. The ledger refuses to remove the last operator.
 fn operators_leave(net: &Net<'_>) {
     let spam = new_key(net, "spam.pem");
     let proposed = net.json(&["client", "add", "spam", &spam, "--key", "keys/operator2.pem"]);
@@ -191,7 +191,7 @@ async fn a_leaked_key_is_replaced(net: &Net<'_>) -> (Vec<Receipt>, Arc<TrustRoot
     assert!(thief.await.unwrap() <= last, "the thief wrote after block {last}");
     refuses(net, "stolen.pem");
     write(net, "shop2.pem");
-    // A proof for auditors: the removed client has not been able to write since block `last`.
+    // Auditors can get a proof that the removed client has been unable to write since block `last`.
     for key in ["shop", "shop.pem"] {
         let shown = net.json(&["client", "show", key, "--receipt", "removal.json"]);
         assert_eq!((&shown["may_write"], &shown["changed"]), (&json!(false), &json!(last)), "{shown}");
@@ -234,8 +234,8 @@ async fn take_orders(
         let order = format!("{program}/{}", receipts.len());
         let mut outcome = ledger.topic("orders").append(order).await.unwrap();
         if let Outcome::Refused { id, code: ErrorCode::Unregistered, .. } = outcome {
-            // A gateway's refusal does not prove that the order was not executed, so ask whether
-            // the order is in the ledger.
+            // An order may have been executed even though a gateway refused it. So ask whether the
+            // order is in the ledger.
             ledger = next.clone();
             outcome = ledger.outcome(id, Duration::ZERO).await.unwrap();
         }

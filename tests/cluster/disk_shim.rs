@@ -28,7 +28,7 @@ pub(crate) struct DiskShim {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Lost {
     pub(crate) writes: usize,
-    /// Created, renamed and removed files.
+    /// How many file creations, renames and removals were undone.
     pub(crate) names: usize,
 }
 
@@ -134,8 +134,8 @@ fn take_names_back(lines: &Path, folder: &Path) -> usize {
     let kept = |id: &str| PathBuf::from(format!("{}.{id}", lines.display()));
     for line in text.lines().rev() {
         let words: Vec<&str> = line.split(' ').collect();
-        // Ignore errors: the shim lists a change before it happens, and the process may have been
-        // killed in between.
+        // Ignore errors. The shim records each change before making it, so a killed process may
+        // never have made the change.
         let _ = match words[..] {
             ["+", name, _] => std::fs::remove_file(folder.join(name)),
             ["-", name, id] => std::fs::rename(kept(id), folder.join(name)),

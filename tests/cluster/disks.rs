@@ -28,8 +28,9 @@ enum Fate {
 /// Damages a file. The second argument says how many bytes at the start of the file are in use.
 type Damage = fn(&Path, usize);
 
-/// How many bytes of a numbered file (docs/formats.md) consist of complete frames. Log files are
-/// preallocated, so they may end with stale frames from an earlier file.
+/// How many leading bytes of `bytes` form complete frames. `file` is the number in the file's name
+/// (docs/formats.md). Log files are preallocated, so they may end with stale frames from an earlier
+/// file.
 fn framed(bytes: &[u8], ledger: LedgerId, file: u64) -> usize {
     let mut end = 0;
     while let Some(head) = bytes.get(end..end + 12) {
@@ -115,7 +116,7 @@ fn stop(child: &mut Child) {
     assert!(child.wait().unwrap().success());
 }
 
-/// Starts node2, and waits until it votes, follows or ends.
+/// Starts node2, and waits until it votes, becomes a learner or exits.
 fn fate(net: &Net<'_>) -> Fate {
     let log = net.dir().join("node2/log");
     let file = std::fs::File::create(&log).unwrap();

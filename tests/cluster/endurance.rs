@@ -1,5 +1,5 @@
-//! Kills replicas under the load of 32 clients, then checks the stopped replicas' directories
-//! against the clients' receipts.
+//! Kills replicas while 32 clients send transactions. Then stops the replicas, and checks their
+//! data directories against the clients' receipts.
 
 use crate::harness::{Net, Place, all_equal, until};
 use crate::ledgers;

@@ -144,9 +144,9 @@ fn a_replica_whose_log_does_not_sync_stops_with_74() {
     until("node2 votes again", || net.run(&["-q", "status"]).status.success());
 }
 
-/// With node3 down, every quorum needs node2, a backup. Before each vote, node2 waits 200 ms for
-/// its log to sync, so no write can commit in less time. A write may commit after a single sync,
-/// because one sync can cover both the PREPARE and the COMMIT.
+/// Node2 is not the primary, but every quorum needs it because node3 is down. Before each vote,
+/// node2 waits 200 ms for its log to sync, so no write can commit in less time. A write may commit
+/// after a single sync, because one sync can cover both the PREPARE and the COMMIT.
 #[test]
 fn commits_wait_for_log_syncs() {
     const SLOW: Duration = Duration::from_millis(200);
@@ -242,8 +242,8 @@ fn a_deleted_data_directory_is_refused() {
     assert!(!net.dir().join("node1/data").exists(), "`node run` must not create a data directory");
 }
 
-/// A replica and `quorate lock` write their stderr to a full disk. The write errors stop neither
-/// the replica nor the command that runs under the lock.
+/// A replica and `quorate lock` write their stderr to a full disk. Despite the write errors, the
+/// replica and the lock's command must keep running.
 #[test]
 fn a_replica_and_a_lock_outlive_a_full_disk_of_logs() {
     let place = Place::beside_others(171);

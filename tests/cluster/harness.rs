@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-/// The time limit of every wait.
+/// The longest time that a test waits for any condition.
 pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(60);
 
 /// A temporary directory in which a test runs its commands. It also contains the home directory
@@ -15,7 +15,7 @@ pub(crate) struct Place {
     _turn: Turn,
     pub(crate) dir: tempfile::TempDir,
     address: String,
-    /// Additional environment variables of all processes.
+    /// Extra environment variables for every process that the test starts.
     pub(crate) environment: Vec<(&'static str, PathBuf)>,
 }
 
@@ -89,8 +89,8 @@ impl Place {
         net
     }
 
-    /// Creates and starts a testnet that is still on version 1 of the rules, as if its operators
-    /// had upgraded the binary without raising the rules version.
+    /// Creates and starts a testnet that stays on rules version 1. It models a ledger whose
+    /// operators have upgraded the binary but not raised the rules version.
     pub(crate) fn testnet_with_first_rules(&self, options: &[&str]) -> Net<'_> {
         let net = self.new_testnet(options);
         // `testnet up --only` neither waits for the replicas nor raises the rules version.
@@ -178,8 +178,8 @@ impl Net<'_> {
     }
 
     /// Verifies the stored ledger of `node`. If the node has all blocks, also replays them. Returns
-    /// whether the node has all blocks. Blocks can be missing because a node that is behind during
-    /// a membership change catches up by state transfer (T1).
+    /// whether the node has all blocks. A node may lack blocks if it lagged during a membership
+    /// change and caught up by state transfer (T1).
     pub(crate) fn verify(&self, node: &str) -> bool {
         let has_all = !self.dir().join(node).join("data/blocks/base").exists();
         let replay: &[&str] = if has_all { &["--replay"] } else { &[] };
@@ -225,7 +225,8 @@ pub(crate) fn all_equal(net: &Net<'_>) -> bool {
     same_in_all(net, "executed").is_some()
 }
 
-/// The value of the field `name` in `status`, if all replicas vote and have the same value.
+/// The value that all replicas report for the status field `name`. Returns `None` if the values
+/// differ or a replica is not voting.
 pub(crate) fn same_in_all(net: &Net<'_>, name: &str) -> Option<u64> {
     let (all_vote, status) = net.status();
     let nodes = status["nodes"].as_array()?;
@@ -239,7 +240,7 @@ pub(crate) fn is_alive(pid: u64) -> bool {
     stat.rsplit_once(')').is_some_and(|(_, rest)| !rest.trim_start().starts_with('Z'))
 }
 
-/// The child processes of a process.
+/// The process ids of the children of `parent`.
 pub(crate) fn children(parent: u32) -> Vec<u64> {
     let path = format!("/proc/{parent}/task/{parent}/children");
     let text = std::fs::read_to_string(path).unwrap_or_default();
@@ -257,7 +258,7 @@ pub(crate) fn end(mut process: Child) {
     process.wait().unwrap();
 }
 
-/// Waits until a file exists.
+/// Waits until `path` exists. Panics if `child` exits first.
 pub(crate) fn appears(path: &Path, child: &mut Child) {
     let start = Instant::now();
     while !path.exists() {

@@ -170,8 +170,8 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
     assert!(asked >= 15, "{asked}");
 }
 
-/// Checks the HTTP responses of the replica at `address`. The replica must be missing block 1 and
-/// the first entry of the topic `log`, but have the second entry.
+/// Checks the HTTP responses of the replica at `address`. The replica must lack block 1. In the
+/// topic `log`, it must lack the first entry but have the second.
 pub(crate) fn old_blocks_are_missing(address: &str) {
     for path in ["/v1/topics/log", "/v1/blocks/1", "/v1/events?from=1"] {
         let answer = ask(address, &format!("GET {path}"), "");
@@ -185,7 +185,7 @@ pub(crate) fn old_blocks_are_missing(address: &str) {
     let first = ask(address, "GET /v1/topics/log", "").json();
     assert!(first["detail"].as_str().unwrap().contains("entries from 1 on"), "{first}");
     assert_eq!(ask(address, "GET /v1/topics/log?from=1", "").json()["entries"][0]["index"], 1);
-    // The replica can never serve events from the missing blocks, so it responds with status 204,
+    // The replica can never serve events from the missing blocks. It responds with status 204,
     // which stops an EventSource from reconnecting.
     let headers = format!("Host: {address}\r\nAccept: text/event-stream\r\n");
     let mut text = String::new();
@@ -282,8 +282,8 @@ fn errors_are_problem_documents() {
     assert_eq!(ask_as(&address, "localhost", "GET /v1/kv", "").status, 200);
 }
 
-/// If an HTTP client has no valid token, a private ledger answers only on routes that reveal no
-/// ledger data, such as /readyz.
+/// A private ledger requires a valid token from HTTP clients. The only exceptions are routes that
+/// reveal no ledger data, such as /readyz.
 #[test]
 fn a_private_ledger_asks_for_a_token() {
     let place = Place::beside_others(104);

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// Running clients. Each sends one transaction after the other until it is stopped.
+/// Running clients. Each client sends transactions one at a time until it is stopped.
 pub(crate) struct Load {
     stopped: Arc<AtomicBool>,
     acknowledged: Arc<AtomicU64>,
@@ -54,7 +54,8 @@ impl Load {
         self.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Waits until `more` further transactions are acknowledged. Returns how long that took.
+    /// Waits until the count of acknowledged transactions has grown by `more`. Returns how long
+    /// that took.
     pub(crate) fn progress(&self, more: u64) -> Duration {
         let (start, from) = (Instant::now(), self.acknowledged());
         while self.acknowledged() < from + more {

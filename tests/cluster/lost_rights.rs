@@ -25,8 +25,8 @@ const AT_ONCE: usize = 4;
 /// After this many refusals, a client stops using a gateway.
 const REFUSALS: usize = 10;
 
-/// A client that keeps several transactions in flight at every gateway until all gateways refuse
-/// the client.
+/// A client that keeps several transactions in flight at each gateway. It stops once all gateways
+/// refuse it.
 struct Insistent {
     committed: Arc<AtomicU64>,
     writers: Vec<JoinHandle<u64>>,
@@ -92,13 +92,13 @@ fn admit(net: &Net<'_>, name: &str) -> (Ed25519Signer, u64) {
     (Ed25519Signer::read_file(&net.dir().join(file), None).unwrap(), added)
 }
 
-/// For each key, the ranges of block heights in which it may write, as reported by the commands
-/// that changed its permissions.
+/// The block heights at which each key may write. The ranges come from the output of the commands
+/// that changed the permissions.
 type Rights = BTreeMap<PublicKey, Vec<RangeInclusive<u64>>>;
 
-/// For each transaction in `blocks` whose sender is in `rights`, checks that the ledger executed it
-/// if and only if the sender had the right to write in that block. Returns the number of void
-/// transactions for each sender.
+/// Checks the transactions in `blocks` whose senders are in `rights`. The ledger must have executed
+/// a transaction if and only if its sender could write at that height. Returns how many of each
+/// sender's transactions were void (included but not executed).
 fn judge(blocks: &[StoredBlock], rights: &Rights) -> BTreeMap<PublicKey, usize> {
     let mut void = BTreeMap::new();
     for block in blocks {

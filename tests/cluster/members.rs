@@ -39,8 +39,8 @@ fn change_at(net: &crate::harness::Net<'_>, gateways: &[&str], arguments: &[&str
     done.into_inner()
 }
 
-/// Runs a command that changes the members, while the machine of node0 is so busy that the node
-/// answers no request for some seconds.
+/// Runs a command that changes the membership. Meanwhile, pauses node0 for a few seconds to
+/// simulate an overloaded machine.
 fn change_with_busy_node(net: &crate::harness::Net<'_>, arguments: &[&str]) -> Value {
     /// How long the node is unresponsive. The command's timeout for a single request is half as
     /// long.
@@ -252,8 +252,8 @@ fn a_member_leaves_once_most_operators_agree() {
     let members = net.json(&["member", "list"])["members"].as_array().cloned().unwrap();
     let names: Vec<&str> = members.iter().filter_map(|member| member["name"].as_str()).collect();
     assert_eq!(names, ["node0", "node2", "node3", "node4"]);
-    // The removed replica logs that it is not a member. Any one of the remaining members may now
-    // fail.
+    // The removed replica logs that it is not a member. The ledger must still tolerate the failure
+    // of one remaining member.
     until("the removed replica stops", || {
         let log = std::fs::read_to_string(net.dir().join("node1/node.log")).unwrap_or_default();
         log.contains("belongs to no member")
@@ -348,8 +348,8 @@ fn every_replica_is_replaced_and_every_key_changed_while_one_is_down() {
         });
     }
     replace(3);
-    // At this point, every original member has been replaced. One of them is down while the others
-    // change their keys.
+    // At this point, every original member has been replaced. One new member is down while the
+    // others change their keys.
     let last = nodes.0.last_mut().unwrap();
     last.kill().unwrap();
     last.wait().unwrap();

@@ -1,5 +1,5 @@
-//! Migrates the stored ledgers of format 1 with a kill at every write, and takes them back. The top
-//! of `upgrades.rs` says how to build the old program.
+//! Migrates the stored format 1 ledgers, killing the node at each write in turn. Then downgrades
+//! the ledgers again. The top of `upgrades.rs` says how to build the old program.
 
 use crate::disk_shim::DiskShim;
 use crate::harness::{Net, Place, copy, until};
@@ -11,8 +11,8 @@ use std::process::Command;
 
 const SIGKILL: i32 = 9;
 
-/// Runs node0 until it has removed its state file, or is killed before change number `kill_at`.
-/// Returns whether it was killed there.
+/// Runs node0 until it has removed its state file. The disk shim kills the node if it reaches disk
+/// change number `kill_at` first. Returns whether the shim killed the node.
 fn migrate(net: &Net<'_>, kill_at: u32) -> bool {
     let log = net.place.path("migration.log");
     let mut command = net.command(&["node", "run", "--dir", "node0"]);

@@ -99,7 +99,8 @@ pub(crate) fn set_up(network: &Network, blocks: &Blocks, prepare: impl Fn(&Machi
     machines
 }
 
-/// A machine and a disk are lost, a member joins and leaves, and another gets new keys.
+/// One member loses its machine, and another loses its disk. Then a new member joins and leaves,
+/// and an existing member gets new keys.
 fn one_organisation(blocks: &Blocks) {
     let place = Place::beside_others(131);
     let network = Network::new(&place);

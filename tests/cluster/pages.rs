@@ -14,8 +14,8 @@ pub(crate) fn blocks_in<'t>(page: &'t str, language: &str) -> Vec<&'t str> {
     page.split(&begin).skip(1).filter_map(|rest| Some(rest.split_once("```")?.0)).collect()
 }
 
-/// Runs the shell code `block` in `directory`, with the directory of `program` in PATH and `home`
-/// as the home directory. The block must succeed.
+/// Runs the shell code `block` in `directory`. Puts `program` on the PATH, and uses `home` as the
+/// home directory. The block must succeed.
 pub(crate) fn run(block: &str, program: &str, directory: &Path, home: &Path) {
     let beside = Path::new(program).parent().unwrap().display();
     let path = format!("{beside}:{}", std::env::var("PATH").unwrap_or_default());

@@ -1,5 +1,5 @@
-//! Runs replicas on disks that lose unsynced writes in a power cut, that are full, or that fail.
-//! The library `shim/disk.c` simulates these disks: it is preloaded into the replicas and replaces
+//! Tests replicas with full disks, failing disks, and power cuts that lose unsynced writes. The
+//! library `shim/disk.c` simulates these disks: it is preloaded into the replicas and replaces
 //! their file functions.
 
 use crate::disk_shim::DiskShim;

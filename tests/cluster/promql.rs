@@ -40,7 +40,7 @@ fn labels_of(text: &str) -> Labels {
 enum Value {
     Scalar(f64),
     Vector(Vector),
-    /// Each series with its samples in a range of time.
+    /// A range vector: each series with its samples from a time range.
     Range(Vec<(Labels, Vec<(f64, f64)>)>),
 }
 
@@ -221,7 +221,7 @@ impl<'t> Parser<'t> {
     }
 }
 
-/// The growth of a counter. A counter begins at zero again when its process restarts.
+/// The growth of a counter. A counter resets to zero when its process restarts.
 fn increase(samples: &[(f64, f64)]) -> f64 {
     samples.windows(2).map(|pair| if pair[1].1 < pair[0].1 { pair[1].1 } else { pair[1].1 - pair[0].1 }).sum()
 }

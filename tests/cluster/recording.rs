@@ -5,8 +5,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-/// The recordings in the directory that QUORATE_NODE__RECORD names, in the order in which the nodes
-/// started.
+/// The recordings in the QUORATE_NODE__RECORD directory, sorted by the nodes' start times.
 pub(crate) fn recordings(place: &Place) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(place.path("recordings")).unwrap();
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
@@ -73,8 +72,8 @@ fn recordings_under_load_and_a_kill_replay_byte_for_byte() {
     // Replay detects a recording with a missing or changed input.
     let bytes = std::fs::read(&recorded[0]).unwrap();
     let starts = frames(&bytes);
-    // The first two frames of a recording describe the start of the protocol core and its outcome.
-    // Each further pair is an input and its outcome. The last frame may be truncated.
+    // The first two frames record the protocol core's startup and the resulting outcome. Each later
+    // pair of frames records an input and its outcome. The last frame may be truncated.
     let refused = |name: &str, damaged: &[u8]| {
         let path = place.path(name);
         std::fs::write(&path, damaged).unwrap();

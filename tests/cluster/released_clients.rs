@@ -51,7 +51,7 @@ fn old_python(net: &Net<'_>, script: &str) -> Command {
     command
 }
 
-/// Running programs, which are killed when the test ends.
+/// Child processes that are killed when the test ends.
 struct Watchers(Vec<Child>);
 
 impl Drop for Watchers {

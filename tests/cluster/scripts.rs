@@ -4,8 +4,7 @@ use crate::harness::{Net, Place};
 use crate::pages;
 use serde_json::json;
 
-/// A script that checks that each value round-trips byte for byte, whichever options are used to
-/// write and read it.
+/// Checks that values round-trip byte for byte with each option for writing and reading them.
 const VALUES: &str = r#"
 head -c 200000 /dev/urandom > big
 printf 'name: trade\r\nport: 7238\n\n' > app.yaml
@@ -44,8 +43,8 @@ quorate tx submit --file - < order.json | grep -x 'get a = "x\\ny"'
 "#;
 
 /// The file `big` has 200,000 random bytes, too many for an environment variable. With `--stdin`,
-/// the command that `kv watch` runs gets the bytes on its standard input. Without this option, the
-/// command does not run.
+/// `kv watch` passes the bytes to its command on standard input. Without this option, the command
+/// does not run.
 const WATCH: &str = r#"
 quorate kv put large --file big
 quorate kv watch large --from 1 --once --stdin -- sh -c 'cat > got'

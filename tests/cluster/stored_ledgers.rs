@@ -1,4 +1,5 @@
-//! Opens ledgers that older versions wrote (tests/ledgers), and commits new transactions to them.
+//! Opens the ledgers in tests/ledgers, which were written by older versions, and commits new
+//! transactions to them.
 
 use crate::harness::{Net, Place, all_equal, same_in_all, until};
 use std::path::Path;

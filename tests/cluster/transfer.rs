@@ -1,4 +1,5 @@
-//! Tests a replica that was down for so long that its peers have pruned the blocks it needs.
+//! Tests a replica that returns after a long outage. Its peers have pruned the blocks that it
+//! needs.
 
 use crate::harness::{Net, Place, all_equal, until};
 use crate::http::old_blocks_are_missing;

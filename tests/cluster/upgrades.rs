@@ -23,7 +23,7 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
-/// The program of this build, or the one that an environment variable names.
+/// The path in the environment variable `variable`, or this build's binary if `variable` is `THIS`.
 pub(crate) fn program(variable: &str) -> PathBuf {
     match variable {
         THIS => PathBuf::from(env!("CARGO_BIN_EXE_quorate")),
@@ -137,8 +137,8 @@ async fn client(mixed: &Mixed<'_>) -> Client {
     builder.key_file(dir.join("keys/client.pem")).unwrap().connect().await.unwrap()
 }
 
-/// Both program versions treat a rules raise as malformed if its signatures are missing or invalid,
-/// so their ledgers stay equal.
+/// A transaction tries to raise the rules version with missing or invalid signatures. Both program
+/// versions treat it as malformed, so their ledgers stay equal.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of an older version: see the top of this file"]
 async fn an_early_raise_does_not_fork_the_ledger() {
@@ -211,8 +211,8 @@ fn operations_of_the_next_rules_fail_until_the_raise() {
     assert!(!put(&mixed, "trial:early") && !put(&mixed, &long));
     assert!(mixed.command(NEXT, &["-q", "rules", "raise"]).status().unwrap().success());
     assert!(put(&mixed, "trial:now") && put(&mixed, &long));
-    // The program of this build does not know the new rules. So it must refuse to start, and leave
-    // the store unchanged.
+    // This build does not support the new rules. So it must refuse to start, and leave the store
+    // unchanged.
     mixed.stop(0);
     let meta = mixed.net.dir().join("node0/data/META.toml");
     let before = std::fs::read_to_string(&meta).unwrap();
@@ -261,7 +261,7 @@ fn a_member_can_downgrade_until_it_has_declared_itself_ready() {
     mixed.verify_ledger();
 }
 
-/// Programs of the old version verify the answers of a ledger whose rules were raised.
+/// Old clients can still verify a ledger's answers after its rules version has been raised.
 #[test]
 #[ignore = "needs the program of an older version: see the top of this file"]
 fn old_clients_verify_answers_of_a_raised_ledger() {

@@ -1,5 +1,5 @@
-//! Tests that mostly wait for timeouts, and leave the cores nearly idle. Tests start in the order
-//! of their names, so grouping them in one module lets their waits overlap.
+//! These tests mostly wait for timeouts, so they use little CPU. The test runner starts tests in
+//! alphabetical order, so the tests in this module wait concurrently.
 
 mod at_rest;
 mod causes;

@@ -11,7 +11,7 @@ fn access_log(net: &Net<'_>, node: usize) -> Vec<Value> {
     text.lines().map(|line| serde_json::from_str(line).expect("a line is JSON")).collect()
 }
 
-/// The field `name` of all writes in a history.
+/// The value of the field `name` for each write in `history`.
 fn each<'a>(history: &'a Value, name: &str) -> Vec<&'a Value> {
     history["writes"].as_array().unwrap().iter().map(|write| &write[name]).collect()
 }

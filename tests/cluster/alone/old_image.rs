@@ -19,8 +19,8 @@ fn received(net: &Net<'_>, member: usize) -> Value {
     net.json(&["debug", "show", &starts(net, member).pop().unwrap().to_string_lossy()])
 }
 
-/// The position of the first recorded input that came from member `from` and whose description
-/// starts with `what`.
+/// The position of the first matching input in `received`. The input's sender must be `from`, and
+/// its description must start with `what`.
 fn place_of(received: &Value, from: usize, what: &str) -> Option<usize> {
     let inputs = received["inputs"].as_array().unwrap();
     let is_it = |input: &Value| input["from"] == from && input["what"].as_str().unwrap().starts_with(what);
@@ -39,9 +39,9 @@ fn arrivals_from(received: &Value, signer: usize) -> Vec<u64> {
 /// view. Only the slow replica has received the third replica's VIEW-CHANGE. The test then restores
 /// the third replica from an older disk image. The primary, still in the old view, sends the
 /// restored replica a proposal. The slow replica answers the restored replica's HELLO late. The
-/// restored replica must sign nothing before both peers have answered the HELLO. It must sign
-/// nothing afterwards either, because the slow replica's answer shows that the restored replica has
-/// forgotten its own VIEW-CHANGE.
+/// restored replica must sign nothing before both peers have answered the HELLO. The slow replica's
+/// answer then reveals the forgotten VIEW-CHANGE. So the restored replica must sign nothing
+/// afterwards either.
 #[test]
 fn d6_a_replica_with_an_old_disk_image_signs_nothing() {
     let mut place = Place::new(88);

@@ -25,7 +25,7 @@ fn found(document: &Value) -> Vec<(&str, &str)> {
         .collect()
 }
 
-/// A put command that waits until the test ends it.
+/// A `kv put` command that blocks until the test kills it.
 struct Waiting(Child);
 
 impl Waiting {
@@ -145,8 +145,8 @@ fn links_that_fail_are_named() {
     drop(put);
 }
 
-/// A testnet fault, with the steps that cause and undo it. Also lists what `why` must report: the
-/// replicas, their phases, and words expected in the cause and the suggested action.
+/// A testnet fault, with the steps that cause and undo it. `why` must report the replicas and
+/// phases in `found`. Its explanation and advice must contain the given words.
 struct Fault {
     what: &'static str,
     done: fn(&Net<'_>),
@@ -305,8 +305,8 @@ const FAULTS: [Fault; 12] = [
     },
 ];
 
-/// `why` names each fault with its cause and an action, and stops naming the fault once the test
-/// has undone it.
+/// `why` reports each fault with its cause and a suggested action. The report disappears once the
+/// test has undone the fault.
 #[test]
 fn twelve_faults_are_named() {
     let place = Place::waiting(58);

@@ -1,5 +1,6 @@
-//! Causes the faults that docs/troubleshooting.md lists, and checks that all operator tools report
-//! each fault consistently: `quorate why`, `status` and `health`, `/readyz`, and the alerts.
+//! Causes each fault listed in docs/troubleshooting.md, and checks that all operator tools report
+//! it consistently. The tools are `quorate why`, `quorate status`, `quorate health`, `/readyz` and
+//! the alerts.
 
 use crate::clocks::compile_shim;
 use crate::harness::Place;
@@ -11,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Alerts that also depend on the load of the host and on the free space of its disk.
+/// Alerts that can fire without an injected fault, because the test host is busy or low on disk
+/// space.
 const OF_THIS_MACHINE: [&str; 4] = ["DiskFillsUp", "DiskFull", "SyncSlow", "ViewChangesFrequent"];
 
 /// How long the tools may take to agree on a fault. Connections to a silent machine end after 10 s.
@@ -68,8 +70,8 @@ struct Said {
     found: BTreeSet<(String, String)>,
     /// The exit codes of `why`, `status` and `health`.
     exits: Vec<i32>,
-    /// The members that are ready according to `health`, and the members that are ready according
-    /// to `/readyz`.
+    /// The members that are ready according to `health`. The field `ready` has the corresponding
+    /// result from `/readyz`.
     healthy: BTreeSet<String>,
     ready: BTreeSet<String>,
     alerts: BTreeSet<String>,
@@ -134,9 +136,9 @@ impl Operator<'_> {
         }
     }
 
-    /// Waits until every tool reports what docs/troubleshooting.md says about `faults`, and nothing
-    /// that contradicts that page. Each entry of `faults` names a fault and the affected member.
-    /// For a fault of the whole ledger, the name of the member is empty.
+    /// Waits until every tool reports `faults` as docs/troubleshooting.md describes. No tool may
+    /// contradict that page. Each entry of `faults` names a fault and the affected member. For a
+    /// fault of the whole ledger, the name of the member is empty.
     fn expect(&mut self, faults: &[(&'static str, &str)]) {
         self.expect_while(faults, || ());
     }
@@ -286,7 +288,7 @@ fn all_tools_say_the_same_about_each_fault() {
     dave.run("quorate node recover --dir dave --key client.pem");
     alice.until(ALL_VOTE);
 
-    // The first certificate was issued a hundred days ago.
+    // To get an expired certificate, issue it with the clock set back by 100 days.
     for (fault, ahead) in [("a certificate has expired", -100 * 86_400), ("a certificate expires soon", 0)] {
         alice.run(&format!("({}; quorate tls add --host 10.0.0.4 --days 20 --out renewed)", clock(ahead)));
         for file in ["tls.pem", "tls-key.pem"] {

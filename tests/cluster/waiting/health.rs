@@ -45,7 +45,7 @@ fn health_checks_one_replica_and_the_whole_ledger() {
 }
 
 /// The data directory of node1 exceeds the operator's limit. `status`, `why` and the log report the
-/// excess, and the replica keeps running.
+/// problem, and the replica keeps running.
 #[test]
 fn a_full_disk_is_reported() {
     let place = Place::waiting(62);

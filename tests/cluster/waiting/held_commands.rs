@@ -18,8 +18,7 @@ pub(crate) fn hold(net: &Net<'_>, arguments: &[&str], script: &str) -> Command {
     command
 }
 
-/// Waits until the script of `holder` has written numbers into the file `path`, and returns the
-/// numbers.
+/// Waits until `holder`'s script has written the file `path`, and returns the numbers in that file.
 pub(crate) fn written_numbers(path: &Path, holder: &mut Child) -> Vec<u64> {
     appears(path, holder);
     std::fs::read_to_string(path).unwrap().split_whitespace().map(|word| word.parse().unwrap()).collect()
@@ -45,7 +44,8 @@ fn a_signal_ends_the_command_and_what_it_started() {
     assert_eq!(holder.wait().unwrap().code(), Some(7), "the command handles the signal itself");
 }
 
-/// `timeout` starts its command in a new process group, and `setsid` in a new session.
+/// `timeout` starts its command in a new process group, and `setsid` starts its command in a new
+/// session. Both commands must still end when the lock holder exits.
 #[test]
 fn what_the_command_started_in_other_groups_ends_with_the_lock() {
     let place = Place::waiting(105);

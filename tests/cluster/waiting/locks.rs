@@ -1,5 +1,5 @@
-//! Tests `quorate lock` and `quorate elect`: one process at a time runs a command, even if the
-//! holder is killed or paused.
+//! Tests `quorate lock` and `quorate elect`. Only one process at a time runs its command, even if
+//! the lock holder is killed or paused.
 
 use crate::harness::{Net, Place, end, is_alive, signal, until};
 use crate::waiting::held_commands::{hold, written_numbers};
@@ -21,7 +21,7 @@ fn holder(net: &Net<'_>, ttl: &str, file: &str) -> Child {
     hold(net, &["lock", "job", "--ttl", ttl], &script).spawn().unwrap()
 }
 
-/// Waits until a holder has the lock. Returns the fencing token and the pid that it wrote.
+/// Waits until `holder` has the lock. Returns the fencing token and the pid from `file`.
 fn held(net: &Net<'_>, file: &str, holder: &mut Child) -> (u64, u64) {
     let found = written_numbers(&net.dir().join(file), holder);
     (found[0], found[1])
