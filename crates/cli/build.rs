@@ -1,5 +1,5 @@
-//! Sets `QUORATE_COMMIT`, which `quorate version` prints. Its value is the git commit of the
-//! sources in a release build, and "unknown" in other builds. Warns if `RUSTFLAGS` slows down
+//! Sets `QUORATE_COMMIT`, which `quorate version` prints. The value is the current git commit in
+//! release builds and "unknown" in other builds. The script also warns if `RUSTFLAGS` slows down
 //! signature verification.
 
 use std::path::Path;
@@ -34,7 +34,7 @@ fn main() {
     }
 }
 
-/// The commit of the sources. Cargo runs this script again when the commit changes.
+/// Returns the current git commit, and tells Cargo to rerun this script when the commit changes.
 fn head() -> Option<String> {
     // Every commit and checkout changes `logs/HEAD`. Watch only files that exist: if a watched file
     // is missing, Cargo runs this script again on every build.

@@ -57,16 +57,16 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// The TLS files that a node's configuration names. Commands on the machine of the node use these
-/// files too.
+/// The TLS files from a node's configuration. Commands that run on the node's machine also use
+/// them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeTls {
     /// The certificate of the node's client API.
     pub(crate) certificate: Option<PathBuf>,
     /// The certificates that the node trusts. The option `--tls-trust` overrides them.
     pub(crate) trust: Option<PathBuf>,
-    /// The certificate that the node shows to gateways, and its key. The option `--tls-identity`
-    /// overrides both files.
+    /// The node's TLS client certificate and private key, for connections to gateways. The option
+    /// `--tls-identity` overrides both files.
     pub(crate) identity: Option<(PathBuf, PathBuf)>,
 }
 
@@ -75,9 +75,9 @@ pub(crate) struct NodeTls {
 pub(crate) struct Global {
     /// Gateways to ask: HOST:PORT or https://HOST:PORT, separated by commas
     ///
-    /// A gateway is the client API of a replica. By default, commands ask the replicas of the
-    /// testnet in this directory. Without a testnet, commands ask the replicas of a running
-    /// `quorate dev`, or else the replicas that the genesis names.
+    /// A gateway is the client API of a replica. By default, commands connect to the testnet in the
+    /// current directory. If there is none, they connect to a running `quorate dev`. As a last
+    /// resort, they use the addresses in the genesis.
     #[arg(short, long, global = true, env = "QUORATE_ENDPOINTS", value_delimiter = ',', value_name = "URL")]
     pub(crate) endpoint: Vec<String>,
     /// CA certificates (PEM) to trust for https gateways
@@ -96,12 +96,13 @@ pub(crate) struct Global {
     pub(crate) tls_identity: Option<PathBuf>,
     /// Genesis to check answers against: a file, or the ledger id (64 hex digits)
     ///
-    /// By default, this is the genesis of the testnet in this directory or of `quorate dev`.
+    /// The default is the genesis of the testnet in the current directory, or of `quorate dev`.
     #[arg(long, global = true, env = "QUORATE_GENESIS", value_name = "FILE|HASH")]
     pub(crate) genesis: Option<String>,
     /// Key file that signs transactions
     ///
-    /// By default, this is keys/client.pem of the testnet in this directory or of `quorate dev`.
+    /// The default is keys/client.pem from the testnet in the current directory, or from
+    /// `quorate dev`.
     #[arg(short, long, global = true, env = "QUORATE_KEY", value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
     /// File whose first line is the passphrase of the key file; `key new` encrypts the new key with
@@ -123,8 +124,8 @@ pub(crate) struct Global {
 }
 
 impl Global {
-    /// Makes commands ask only the node that `config` describes. If the node uses TLS, commands
-    /// accept the node's own certificate, even if they do not know its issuer.
+    /// Makes commands connect only to the node that `config` describes. If the node uses TLS,
+    /// commands accept its certificate even if the issuer is unknown.
     pub(crate) fn ask_node(&mut self, config: &FileConfig) {
         self.endpoint = vec![config.api.own_endpoint()];
         self.node_tls.certificate = config.api.tls_cert.clone();
@@ -147,7 +148,7 @@ pub(crate) enum Command {
                       world"
     )]
     Dev(Dev),
-    /// Run a ledger on this machine, stop and resume it, and make its replicas and links fail
+    /// Run, stop and resume a ledger on this machine, and inject faults into its replicas and links
     #[command(subcommand, alias = "testnets")]
     Testnet(Testnet),
     /// Submit, look up, cancel and measure transactions
@@ -159,9 +160,9 @@ pub(crate) enum Command {
     /// Append to, read and watch replicated logs
     #[command(subcommand, alias = "topics")]
     Topic(Topic),
-    /// Show who wrote a key or a topic, when and how, newest first
+    /// List the writes to a key or topic, newest first, with the author, time and kind of each
     ///
-    /// A quorum of members has signed every write, and none is left out.
+    /// Every listed write is signed by a quorum of members, and the list has no gaps.
     #[command(after_help = "Examples:\n  quorate history price\n  quorate history price --before 17.3 \
                             --receipts proofs\n  quorate history --topic audit\n\nThe ledger has an \
                             index of the last write of each key, and of all entries of topics. To find \
@@ -171,7 +172,7 @@ pub(crate) enum Command {
     /// Read the state of an application other than `kv`
     #[command(subcommand)]
     App(App),
-    /// Run a command while this process alone holds a lock
+    /// Run a command while holding an exclusive lock
     #[command(
         after_help = "Example:\n  quorate lock backup -- ./backup.sh\n\nExit codes: the exit code of the \
                       command; 124 if quorate stopped the command because the lease was lost; 125 if the \
@@ -185,7 +186,7 @@ pub(crate) enum Command {
     #[command(after_help = "On each machine:\n  quorate elect scheduler --restart -- ./scheduler --port \
                             9000\n\nFor exit codes and environment variables, see: quorate lock --help")]
     Elect(Elect),
-    /// Show who holds a lock and until when, or end the lock
+    /// Show who holds a lock and until when, or revoke the lock
     #[command(subcommand, alias = "leases")]
     Lease(Lease),
     /// Run a command that the kernel kills when the process `parent` ends
@@ -195,12 +196,11 @@ pub(crate) enum Command {
         #[arg(last = true, required = true)]
         command: Vec<String>,
     },
-    /// Run a command. When the process `parent` ends, end the command and everything that it
-    /// started
+    /// Run a command. If the process `parent` exits, terminate the command and its descendants
     #[command(hide = true)]
     Guard {
         parent: u32,
-        /// Do not end the processes that the command leaves behind when it ends
+        /// Let the command's descendants keep running after the command exits
         #[arg(long)]
         rest_stays: bool,
         #[arg(last = true, required = true)]
@@ -240,8 +240,7 @@ pub(crate) enum Command {
     /// Show and change the operators, who approve changes
     #[command(subcommand, alias = "operators")]
     Operator(Operators),
-    /// Show the rules by which the ledger executes transactions, and raise their version after an
-    /// upgrade
+    /// Show the version of the ledger's execution rules, or raise it after a software upgrade
     #[command(subcommand)]
     Rules(Rules),
     /// Set up, run and recover one replica
@@ -250,8 +249,8 @@ pub(crate) enum Command {
     /// Show the state of every replica, and whether the ledger can commit
     #[command(after_help = "Exit codes: 0 normal, 10 works but tolerates no further fault, 7 no quorum")]
     Status,
-    /// Check that a replica accepts transactions; with --deep, that the ledger commits and its
-    /// replicas agree
+    /// Check that a replica accepts transactions. With --deep, also check that the ledger commits
+    /// and that the replicas agree
     #[command(after_help = "Exit codes: 0 healthy, 7 not healthy, 6 replicas contradict each other. --deep \
                             submits an empty transaction.")]
     Health {
@@ -259,8 +258,8 @@ pub(crate) enum Command {
         #[arg(long)]
         deep: bool,
     },
-    /// Find out why nothing commits, or what else is wrong: which replica, in which phase, and what
-    /// to do
+    /// Diagnose a stalled or degraded ledger: name the replica and the protocol phase, and suggest
+    /// a fix
     #[command(
         after_help = "Exit codes: 0 nothing is wrong, 10 the ledger works but something is wrong, 7 the ledger \
                       cannot commit"
@@ -309,7 +308,7 @@ pub(crate) struct Dev {
     /// Application that executes the transactions
     #[arg(long, value_name = "NAME", default_value = "kv", value_parser = application)]
     pub(crate) app: String,
-    /// Once the network is ready, write the path of its directory to this file
+    /// Once the network is ready, write the path of its directory to FILE
     #[arg(long, value_name = "FILE")]
     pub(crate) ready_file: Option<PathBuf>,
     /// Command to run once the network is ready; when the command ends, the network stops
@@ -327,14 +326,14 @@ pub(crate) enum Debug {
         /// The recording
         file: PathBuf,
     },
-    /// Read the recording of a replica, and list the messages that the replica received: when, from
-    /// whom, and what each message states
+    /// List the received messages in a replica's recording, with the time, sender and content of
+    /// each
     #[command(after_help = "What member 2 sent:\n  quorate debug show /tmp/recordings/FILE --from 2\n\nA \
                             repeated message is listed once: the node drops repetitions before they reach its core.")]
     Show {
         /// The recording
         file: PathBuf,
-        /// Number of a member: list only what this member sent
+        /// List only the messages from the member with this index
         #[arg(long, value_name = "MEMBER")]
         from: Option<u16>,
     },
@@ -373,12 +372,12 @@ pub(crate) struct Verify {
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum VerifyWhat {
-    /// Find the first block, transaction and key in which two ledgers differ, and show which of the
-    /// two versions the members signed
+    /// Find the first block, transaction and key in which two ledgers differ. Also show which
+    /// version the members signed
     Compare {
         /// Directory of a node, its data directory, or a directory of block files
         a: PathBuf,
-        /// Directory of the other ledger, given in the same way
+        /// Node directory, data directory or block directory of the second ledger
         b: PathBuf,
     },
 }

@@ -1,7 +1,7 @@
-//! Decides which ledger a command talks to. The first choice is the ledger that the options or
-//! environment variables name. The second is the testnet with the nearest testnet.toml, in the
-//! working directory or above it. The third is a running dev network. If there is no such ledger,
-//! the error names all three choices.
+//! Decides which ledger a command talks to. Options and environment variables take precedence.
+//! Next, the command looks for a testnet.toml in the working directory and its ancestors. Finally,
+//! it looks for a running `quorate dev`. If it finds no ledger, the error lists all three
+//! possibilities.
 
 use crate::args::{Global, KeyUse, NodeFile};
 use crate::commands::verify::files::LedgerFiles;
@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use zeroize::Zeroizing;
 
-/// What every command gets: the global options, and how to write output.
+/// The global options and the output settings, which are passed to every command.
 #[derive(Clone, Debug)]
 pub(crate) struct Context {
     pub(crate) global: Global,
@@ -35,7 +35,7 @@ fn user_dir(name: &str, fallback: &str) -> Option<PathBuf> {
     Some(set.or_else(home)?.join("quorate"))
 }
 
-/// The directory that contains the directories of dev networks.
+/// The directory under which `quorate dev` creates its networks.
 pub(crate) fn cache_dir() -> Result<PathBuf> {
     user_dir("XDG_CACHE_HOME", ".cache").ok_or_else(|| {
         Failure::input("there is no directory for temporary files", "neither XDG_CACHE_HOME nor HOME is set")
@@ -113,12 +113,11 @@ impl Context {
         self.read_key(&path)
     }
 
-    /// Returns a context for the ledger of the node that `config` describes. In a testnet's
-    /// directory, the result is a copy of `self`, since commands use the testnet by default.
-    /// Elsewhere, the node's configuration supplies the genesis and the gateways, unless options
-    /// name them. The context uses the gateways that the node asks, and also the node itself if
-    /// `is_member` is true. The node alone is not enough, since it accepts no transactions while it
-    /// does not vote.
+    /// Returns a context for talking to the ledger of the node in `config`. Inside a testnet's
+    /// directory, returns a copy of `self`, because commands already default to the testnet.
+    /// Elsewhere, `config` supplies the genesis and the gateways, unless options override them. If
+    /// `is_member` is true, the node itself is added to the gateways. The other gateways are still
+    /// needed, because a non-voting node accepts no transactions.
     pub(crate) fn near(&self, config: &FileConfig, is_member: bool) -> Result<Self> {
         let mut context = self.clone();
         if nearest_testnet().is_some() {
@@ -135,16 +134,17 @@ impl Context {
             global.use_node_tls(config);
         }
         let trust = read_genesis(&config.node.genesis)?;
-        // The stored handovers name members that joined later. If the node has no handovers, use
-        // the members in the genesis.
+        // The node's stored handovers list the members that joined after the genesis. If there are
+        // no handovers, use the members in the genesis.
         let later = LedgerFiles::find(&config.node.dir).and_then(|files| files.follow(trust.clone()));
         let others = quorate_node::gateways(config, &later.unwrap_or(trust));
         let own = global.endpoint.clone();
         let node_tls = &global.node_tls;
         let trusts_some =
             global.tls_trust.is_some() || node_tls.trust.is_some() || node_tls.certificate.is_some();
-        // If no certificate is trusted, the client refuses any list with an https:// gateway. In
-        // that case, leave the https:// gateways out, provided that the node itself can answer.
+        // Without a trusted certificate, the client rejects any endpoint list that contains an
+        // https:// URL. In that case, drop the https:// gateways, provided that the node itself is
+        // on the list.
         let usable = |api: &String| own.is_empty() || trusts_some || !api.starts_with("https://");
         global.endpoint.extend(others.into_iter().filter(|api| usable(api) && !own.contains(api)));
         Ok(context)
@@ -183,8 +183,8 @@ impl Context {
         Ok(client)
     }
 
-    /// Configures `builder` with the TLS files from the options, or else with those of the local
-    /// node.
+    /// Configures TLS on `builder`. Files given in options take precedence over the local node's
+    /// files.
     fn with_tls(&self, mut builder: Builder) -> Result<Builder> {
         let node = &self.global.node_tls;
         let refused = |path: &Path, error, needed| match error {
@@ -214,8 +214,8 @@ impl Context {
         Ok(builder)
     }
 
-    /// Reads the key, if this command needs it. Anybody may read a ledger that is not private;
-    /// `is_private` is `None` if the client does not know the genesis yet.
+    /// Reads the user's key if the command needs one. A read-only command can run without a key
+    /// unless the ledger is private. `is_private` is `None` if the genesis is not known yet.
     fn needed_key(&self, is_private: Option<bool>) -> Result<Option<Ed25519Signer>> {
         let Some(path) = self.key_path().filter(|_| self.global.key_use != KeyUse::Nothing) else {
             return Ok(None);
@@ -270,7 +270,7 @@ impl Context {
         Ok(path.map(read_passphrase).transpose()?)
     }
 
-    /// Whether requests of this context are signed.
+    /// Whether a key file is available for signing requests.
     pub(crate) fn has_key(&self) -> bool {
         self.key_path().is_some()
     }

@@ -30,12 +30,12 @@ pub enum DevError {
     NotReady(String),
 }
 
-/// Four replicas on loopback for a test. They keep their files in a temporary directory, and stop
-/// when this value is dropped. Any key may send transactions.
+/// A test ledger with four replicas on the loopback interface. The replicas keep their files in a
+/// temporary directory, and stop when the `DevLedger` is dropped. Any key may send transactions.
 ///
-/// To test single payloads with a state and a time of your choice, use [`crate::TestLedger`].
+/// To test individual payloads while controlling the state and the time, use [`crate::TestLedger`].
 ///
-/// Without optimisation, replicas need a second to check the signatures of a transaction. To make
+/// In an unoptimised build, the replicas take a second to check a transaction's signatures. To make
 /// tests ten times as fast, add the following lines to your workspace's `Cargo.toml`:
 ///
 /// ```toml
@@ -77,21 +77,21 @@ pub struct DevLedger {
     endpoints: Vec<String>,
     stop: watch::Sender<bool>,
     replicas: Option<JoinHandle<()>>,
-    /// Must be dropped after the replicas have stopped, since a replica ends this process if it
-    /// finds its files missing. The `drop` below waits for the replicas.
+    /// The directory must outlive the replicas, because a replica exits the process if its files
+    /// disappear. `DevLedger::drop` therefore waits for the replicas to stop.
     directory: tempfile::TempDir,
 }
 
 impl DevLedger {
-    /// Starts a ledger that runs `application`, which is either `kv` or the name of one of
-    /// `applications`. Waits until the ledger commits transactions and follows the newest rules of
-    /// this program and of the application.
+    /// Starts a ledger that runs the application named `application`. The name must be `kv` or
+    /// belong to one of `applications`. Returns once the ledger can commit transactions. By then,
+    /// the ledger and the application both use their newest rules.
     ///
-    /// A process registers only the first application with a given name. So different applications
-    /// need different names if their tests run in one process.
+    /// Applications are registered by name for the whole process, and the first registration wins.
+    /// Tests that share a process must therefore give different applications different names.
     ///
     /// # Errors
-    /// If files or sockets cannot be created, or there is no application of this name.
+    /// Fails if files or sockets cannot be created, or if `application` is unknown.
     ///
     /// # Panics
     /// If the system cannot start a thread.
@@ -133,8 +133,8 @@ impl DevLedger {
             .collect::<Result<_, _>>()?;
         let (stop, stopped) = watch::channel(false);
         let (results, started) = mpsc::channel();
-        // Expect one result from each replica when it has started, and one more when the ledger
-        // commits.
+        // Each replica sends one result after starting. One more result arrives when the ledger can
+        // commit.
         let count = configs.len() + 1;
         let files_in = directory.path().to_owned();
         let replicas = std::thread::Builder::new()
@@ -192,15 +192,15 @@ impl DevLedger {
     /// ```
     ///
     /// # Errors
-    /// As [`quorate_client::Builder::connect`].
+    /// Returns the same errors as [`quorate_client::Builder::connect`].
     pub async fn client(&self) -> Result<Client, ClientError> {
         let builder = Client::builder().endpoints(self.endpoints.clone());
         builder.genesis_file(self.genesis())?.key_file(self.key())?.connect().await
     }
 }
 
-/// Runs all replicas on their own runtime, until `stopped` is true. On the caller's runtime, the
-/// replicas could not end while `drop` blocks the caller's thread.
+/// Runs the replicas on a dedicated runtime until `stopped` is true. `drop` blocks the caller's
+/// thread, so replicas on the caller's runtime would be unable to shut down.
 fn run(
     configs: Vec<FileConfig>,
     directory: &Path,
@@ -218,7 +218,7 @@ fn run(
             tokio::spawn(async move {
                 let stop = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
                 if let Err(error) = quorate_node::run(config, ready, stop).await {
-                    // Once the ledger has started, nothing receives this error.
+                    // Ignore a failed send: the receiver is dropped once the ledger has started.
                     let _ = results.send(Err(error.into()));
                 }
             })

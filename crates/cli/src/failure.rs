@@ -1,5 +1,5 @@
-//! Errors as users see them on stderr: an error code, what happened, why, and what to do. An error
-//! appears as lines of text, or as one JSON document.
+//! Reports errors to the user on stderr, as text or as one JSON document. Each error has a code, a
+//! description, a cause and a suggested fix.
 
 use crate::output::{escaped, harmless, shell_word, to_stderr};
 use quorate_client::ClientError;
@@ -22,8 +22,7 @@ pub(crate) struct Failure {
     exit: Option<u8>,
 }
 
-/// A result whose error is a [`Failure`], unless the second type parameter names another error
-/// type.
+/// A `Result` whose error type defaults to [`Failure`].
 pub(crate) type Result<T = (), E = Failure> = std::result::Result<T, E>;
 
 impl Failure {
@@ -255,7 +254,8 @@ impl From<NodeError> for Failure {
     }
 }
 
-/// Says what to do if no gateway answered. `why` contains the reasons that the client found.
+/// Suggests a fix for the case that no gateway answered. `why` contains the client's error
+/// messages.
 fn unreachable_fix(why: &str) -> &'static str {
     let fixes = [
         ("UnknownIssuer", "trust the authority that issued the certificate: --tls-trust FILE"),

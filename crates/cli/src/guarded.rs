@@ -1,10 +1,10 @@
-//! Runs a user's command so that neither the command nor anything that it started outlives this
+//! Runs a user's command, and ensures that the command and its descendants do not outlive this
 //! process.
 //!
-//! This process starts a second process, the guard, which starts the command. The guard adopts
-//! every descendant whose parent has ended, so that `setsid`, `timeout` and daemons cannot leave
-//! the guard's process tree. When this process ends, even by SIGKILL, the guard ends the whole
-//! tree. When the guard is killed, the kernel kills the command.
+//! This process starts a second process, the guard, which starts the command. The guard adopts all
+//! orphaned descendants, so not even `setsid`, `timeout` or a daemon can escape its process tree.
+//! When this process ends, even by SIGKILL, the guard terminates the whole tree. If the guard is
+//! killed, the kernel kills the command.
 
 mod tree;
 
@@ -25,16 +25,16 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 pub(crate) use tree::{children, reap_orphans};
 
-/// The running program, even if its file on disk was replaced.
+/// A path to the running executable. It works even if the file on disk was replaced.
 const SELF: &str = "/proc/self/exe";
-/// How long the command of `kv watch` or `dev` has between SIGTERM and SIGKILL.
+/// The delay between SIGTERM and SIGKILL for a command started by `kv watch` or `dev`.
 const GRACE: Duration = Duration::from_secs(5);
-/// The first and the longest pause between two SIGKILLs.
+/// The initial and the maximum delay before SIGKILL is resent.
 const KILL_PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_secs(1));
 /// How long a process may survive SIGKILL before it is reported to the user.
 const KILL_LIMIT: Duration = Duration::from_secs(2);
 
-/// What happens to the processes that the command leaves behind when it ends.
+/// What happens to descendants that are still running when the command exits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rest {
     /// The leftover processes get SIGKILL. If the guard's parent ends before the command, the
@@ -91,7 +91,7 @@ fn leaves_user(program: &str, mode: u32, owner: u32, user: u32) -> bool {
     known && mode & 0o4000 != 0 && owner != user && user != 0
 }
 
-/// Catches the signals that are passed on to the command.
+/// Installs handlers for the signals that must be forwarded to the command.
 pub(crate) fn catch_signals() -> Result<mpsc::Receiver<Signal>> {
     let (sender, receiver) = mpsc::channel(16);
     for number in [
@@ -122,7 +122,7 @@ pub(crate) fn kill_below(guard: Pid) {
     let _ = kill(guard, Signal::SIGCONT);
 }
 
-/// Runs as the guard, the process that [`guarded`] prepares. Returns the exit code of the command.
+/// The entry point of the guard process (see [`guarded`]). Returns the exit code of `command`.
 pub(crate) fn guard(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io)?;
     runtime.block_on(watch_over(parent, rest, command))
@@ -135,8 +135,8 @@ async fn watch_over(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
     // The parent-death signal wakes the loop below when the parent ends. Any signal that this
     // process catches would do.
     set_pdeathsig(Signal::SIGTERM).map_err(io)?;
-    // If the parent ignores a signal, as it does under `nohup`, a command in the parent's process
-    // group must ignore the signal too. The command inherits ignored signals only if it starts
+    // The parent may ignore some signals, for example under `nohup`. A command in the parent's
+    // process group must ignore the same signals. To inherit that setting, the command must start
     // before the guard installs its signal handlers.
     let caught = own_group.then(catch_signals).transpose()?;
     let mut below = std::process::Command::new(SELF);
@@ -168,8 +168,8 @@ async fn watch_over(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
     }
 }
 
-/// Passes on a signal that the guard received. A terminal sends some signals to its whole process
-/// group, so the command has already received those signals.
+/// Forwards the signal `what` from the guard to `command`. Skips terminal signals unless
+/// `own_group` is true, because the terminal has already sent them to the whole process group.
 fn pass_on(what: Signal, command: Pid, own_group: bool) {
     let of_terminal = [Signal::SIGINT, Signal::SIGQUIT, Signal::SIGHUP, Signal::SIGWINCH].contains(&what);
     match what {
@@ -186,9 +186,9 @@ fn pass_on(what: Signal, command: Pid, own_group: bool) {
     }
 }
 
-/// Ends all descendants of this process, and returns when none is left. They get SIGTERM, and
-/// SIGKILL after `grace`; if `grace` is zero, they get only SIGKILL. Does not signal the children
-/// in `spared` or their descendants.
+/// Terminates all descendants of this process, and waits until they are gone. Sends SIGTERM first,
+/// and SIGKILL after `grace`. If `grace` is zero, sends only SIGKILL. Skips the children in
+/// `spared` and their descendants.
 pub(crate) async fn end_rest(grace: Duration, spared: &[Pid]) {
     let start = Instant::now();
     let mut reported = BTreeSet::new();
@@ -221,8 +221,8 @@ fn report(pid: Pid, why: &'static str) {
     });
 }
 
-/// Runs in the process that the guard starts, and replaces that process with `command`. The kernel
-/// kills the command when `parent` dies.
+/// Replaces the current process, a child of the guard, with `command`. The kernel kills the command
+/// when `parent` dies.
 pub(crate) fn below(parent: u32, command: &[String]) -> Result<u8> {
     die_with(parent)?;
     let Some((program, arguments)) = command.split_first() else { return Ok(127) };

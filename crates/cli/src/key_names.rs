@@ -11,15 +11,15 @@ use std::time::{Duration, Instant};
 
 /// How long gateways may take to send names. After this time, commands show the keys without names.
 const LIMIT: Duration = Duration::from_secs(2);
-/// How long a command that follows the ledger waits before it looks up an unnamed key again. The
-/// key may have been given a name in the meantime.
+/// How long a watch command waits before it looks up an unnamed key again. The key may have been
+/// given a name in the meantime.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The names under which some keys are registered in the ledger.
+/// A cache that maps keys to their registered names.
 #[derive(Debug, Default)]
 pub(crate) struct KeyNames {
     names: BTreeMap<PublicKey, String>,
-    /// Keys without a name, and when the command last asked for their names.
+    /// The keys that have no name, each with the time of its last lookup.
     unnamed: BTreeMap<PublicKey, Instant>,
 }
 
@@ -72,8 +72,8 @@ impl KeyNames {
         self.get(key).map_or_else(|| public_key_to_text(key), word)
     }
 
-    /// The suffix that adds the author to a line about a change. Empty if a script might read the
-    /// line.
+    /// Returns the suffix "by AUTHOR" for a line of output. Returns an empty string if a script
+    /// might be parsing the output.
     pub(crate) fn end_of_line(&self, output: Output, sender: Option<&PublicKey>) -> String {
         let sender = sender.filter(|_| output.shows_names());
         sender.map_or_else(String::new, |sender| format!("\tby {}", self.author(sender)))

@@ -1,7 +1,6 @@
 //! The `quorate` command line: testnets, nodes, transactions, receipts.
 //!
-//! To run your own application, build a program that contains this command line and the
-//! application:
+//! To run your own application, write a program that passes the application to `main_with`:
 //!
 //! ```no_run
 //! use quorate::{Application, Execution, Namespace, TransactionContext};
@@ -56,8 +55,9 @@ use context::Context;
 pub use dev_ledger::{DevError, DevLedger};
 use failure::Result;
 use guarded::Rest;
-/// The allocator of the program `quorate`. A replica under load would spend a tenth of its time in
-/// the system's allocator. Your own program uses `MiMalloc` if its `main.rs` contains
+/// The allocator that the `quorate` binary uses. With the system allocator, a replica under load
+/// would spend a tenth of its time on allocation. To use `MiMalloc` in your own program, add this
+/// line to `main.rs`:
 /// `#[global_allocator] static ALLOCATOR: quorate::MiMalloc = quorate::MiMalloc;`.
 pub use mimalloc::MiMalloc;
 use output::Output;
@@ -67,8 +67,8 @@ pub use quorate_types::{FailReason, LedgerTime, PublicKey, Seq, TransactionId};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-/// Runs the command line. Ledgers can use `applications` as well as the built-in `kv`:
-/// `dev --app NAME` and `testnet new --app NAME` create a ledger that runs the application `NAME`.
+/// Runs the command line, with `applications` available in addition to the built-in `kv`. Users
+/// select an application with `dev --app NAME` or `testnet new --app NAME`.
 pub fn main_with(applications: Vec<Arc<dyn Application>>) -> ExitCode {
     quorate_ledger::add_applications(applications);
     panics::install_report();
@@ -76,8 +76,8 @@ pub fn main_with(applications: Vec<Arc<dyn Application>>) -> ExitCode {
     let global = cli.global;
     let output = Output { format: global.output, quiet: global.quiet, color: global.color };
     let context = Context { global, output };
-    // Commands such as `lock` start this program a second time, as the guard of the user's command.
-    // The first process has already printed the warnings.
+    // Commands such as `lock` run this program again as a helper process. Skip the warnings in a
+    // helper, because the original process has already printed them.
     if !matches!(cli.command, Command::Below { .. } | Command::Guard { .. }) {
         for warning in args::misspelt_variables() {
             output.note(format!("warning: {warning}"));

@@ -6,8 +6,8 @@ use quorate_types::genesis::check_new_name;
 use quorate_types::text_file::is_control;
 use serde_json::json;
 
-/// Formats a name or address as one word. Quotes a name that contains white space or punctuation.
-/// The quotes show a reader where the name ends and the text of this program continues.
+/// Formats a name or address as one word. Adds quotes if `text` contains white space or unusual
+/// punctuation. The quotes separate the name from the surrounding message.
 pub(crate) fn word(text: &str) -> String {
     let is_plain = |letter: char| letter.is_alphanumeric() || "-_.:/+@[]%".contains(letter);
     if text.is_empty() || text.chars().all(is_plain) {

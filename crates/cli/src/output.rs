@@ -1,5 +1,5 @@
-//! Writes output: data to stdout, notes for people to stderr. With `-o json`, the data contains
-//! everything that the other formats show.
+//! Writes data to stdout and human-readable notes to stderr. The JSON format includes everything
+//! that the other formats show.
 
 mod list;
 
@@ -31,7 +31,6 @@ pub(crate) enum Color {
     Never,
 }
 
-/// The options for output.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Output {
     pub(crate) format: Format,
@@ -44,8 +43,8 @@ impl Output {
         matches!(self.format, Format::Json | Format::Jsonl)
     }
 
-    /// Whether a line about a change also names the author of the change. The name appears only in
-    /// JSON and on a terminal, because scripts split all other output into columns.
+    /// Whether to print the author of each change. Authors appear only in JSON and on a terminal.
+    /// Any other output may go to a script that expects fixed columns.
     pub(crate) fn shows_names(self) -> bool {
         self.is_json() || std::io::stdout().is_terminal()
     }
@@ -68,9 +67,9 @@ impl Output {
         self.bytes_of(document, format!("{text}\n").as_bytes());
     }
 
-    /// Writes to stdout for a command whose whole output is one value. If the format is JSON,
-    /// writes `document`. In other formats, writes `value` byte for byte. On a terminal, appends a
-    /// newline, and encodes `value` with [`shown`] if the terminal cannot display the raw bytes.
+    /// Writes a single value to stdout. If the format is JSON, writes `document`. In other formats,
+    /// writes `value` byte for byte. On a terminal, a newline follows the value, and unprintable
+    /// values are encoded with [`shown`].
     pub(crate) fn value(self, document: &Value, value: &[u8]) {
         if self.is_json() || std::io::stdout().is_terminal() {
             self.data(document, || for_terminal(value));
@@ -79,8 +78,9 @@ impl Output {
         }
     }
 
-    /// Writes `bytes` to stdout unchanged, whatever the format. `document` is the answer that the
-    /// bytes belong to. If the write fails, the error names the transaction in `document`.
+    /// Writes `bytes` to stdout unchanged, whatever the format. `document` is the JSON form of the
+    /// same answer. If the write fails, the error message includes the transaction id from
+    /// `document`.
     pub(crate) fn bytes_of(self, document: &Value, bytes: &[u8]) {
         if let Err(error) = to_stdout(bytes) {
             end_without_output(&error, document, self.is_json());
@@ -156,8 +156,8 @@ fn to_stdout(bytes: &[u8]) -> std::io::Result<()> {
     stdout.flush()
 }
 
-/// Ends the program because it cannot write to stdout. A full disk counts as an error, but a pipe
-/// closed by its reader (such as `head`) does not.
+/// Exits after a failed write to stdout. A full disk is reported as an error. A broken pipe is not
+/// an error, because readers such as `head` close the pipe early.
 fn end_without_output(error: &std::io::Error, document: &Value, as_json: bool) -> ! {
     if error.kind() == std::io::ErrorKind::BrokenPipe {
         std::process::exit(0);
@@ -189,8 +189,8 @@ pub(crate) fn end_with(message: &clap::Error) -> ! {
     }
 }
 
-/// Writes a line to stderr. If that fails, the line is lost and the program goes on: a full disk
-/// must not end a command that holds a lock.
+/// Writes a line to stderr, ignoring errors. A full disk must not abort a command that holds a
+/// lock.
 pub(crate) fn to_stderr(text: impl std::fmt::Display) {
     let _ = std::io::stderr().write_all(format!("{text}\n").as_bytes());
 }
@@ -204,9 +204,9 @@ pub(crate) fn bytes(bytes: &[u8]) -> Value {
     }
 }
 
-/// Formats `bytes` on one line, for people and tables. Text stays as it is, and other bytes become
-/// `0x` and their hex digits. Text becomes a JSON string if it has control characters, such as line
-/// ends, or if it already looks like hex or like a JSON string.
+/// Formats `bytes` as one readable line. Plain text is unchanged. Invalid UTF-8 becomes hex with
+/// the prefix `0x`. Text with control characters, such as newlines, becomes a JSON string. So does
+/// text that could be mistaken for one of these two encodings.
 pub(crate) fn shown(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if text.chars().any(is_control) || looks_encoded(text) => escaped(&json!(text).to_string()),
@@ -215,8 +215,8 @@ pub(crate) fn shown(bytes: &[u8]) -> String {
     }
 }
 
-/// Formats `bytes` for use within a sentence. Text becomes a quoted JSON string, and [`shown`]
-/// formats other bytes.
+/// Formats `bytes` for use within a sentence. Valid UTF-8 becomes a quoted JSON string. Anything
+/// else is formatted with [`shown`].
 pub(crate) fn quoted(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) => escaped(&json!(text).to_string()),
@@ -231,8 +231,8 @@ fn looks_encoded(text: &str) -> bool {
         || text.strip_prefix('"').is_some_and(|rest| rest.contains('\\') || rest.starts_with("0x"))
 }
 
-/// Quotes `bytes` as one shell word, for messages that suggest a command. A shell reads the word as
-/// exactly these bytes, and runs no part of them.
+/// Quotes `bytes` as one shell word, for messages that suggest a command. A shell expands the word
+/// to exactly `bytes` and executes nothing inside it.
 pub(crate) fn shell_word(bytes: &[u8]) -> String {
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-+:,@%".contains(byte);
     match std::str::from_utf8(bytes) {
@@ -255,14 +255,14 @@ fn for_terminal(value: &[u8]) -> String {
     }
 }
 
-/// Escapes the characters in `json` that a terminal may act on. The JSON keeps its meaning, because
-/// such characters can only be inside strings.
+/// Escapes terminal control characters in `json`. The JSON keeps its meaning, because such
+/// characters can only be inside strings.
 pub(crate) fn escaped(json: &str) -> String {
     text_file::escaped_json(json)
 }
 
-/// Escapes the characters that a terminal acts on, except line ends and tabs. `text` may quote
-/// untrusted input, which must not control the terminal.
+/// Escapes terminal control characters, except newlines and tabs. `text` may contain untrusted
+/// input, which must not control the terminal.
 pub(crate) fn harmless(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {

@@ -28,8 +28,8 @@ pub(crate) fn install_report() {
     }));
 }
 
-/// Writes the report to a file, and returns the text for stderr. For a node, this text includes the
-/// backtrace, since the next panic replaces the file.
+/// Writes the report to a file, and returns the text for stderr. For a node, the returned text also
+/// includes the backtrace, because the next panic overwrites the file.
 fn report(panic: &dyn Display, backtrace: &dyn Display, data: Option<&PathBuf>) -> String {
     let path = data.map_or_else(
         || std::env::temp_dir().join(format!("quorate-panic-{}.txt", std::process::id())),
@@ -42,7 +42,7 @@ fn report(panic: &dyn Display, backtrace: &dyn Display, data: Option<&PathBuf>) 
     let written = std::fs::write(&path, &report);
     let text = ErrorCode::Internal.text();
     let what = format!("error[{}]: {}: {panic}", text.code, text.what);
-    // The error comes last, where people and `quorate why` look for it.
+    // Put the error last, because users and `quorate why` look at the end of the log.
     match written {
         Ok(()) => {
             let shown = if data.is_some() { report } else { String::new() };

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-/// When a process started, in clock ticks since boot. A later process can get the same pid, but not
-/// the same pid and start time.
+/// When a process started, in clock ticks since boot. Pids are reused, but a pid and a start time
+/// together identify one process.
 pub(crate) fn start_time(pid: u32) -> Option<u64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The second field is the program's name in parentheses. The name itself may contain spaces and

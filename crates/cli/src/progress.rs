@@ -1,5 +1,5 @@
-//! Shows the progress of a long-running command. Draws a bar on a terminal, and prints a line every
-//! few seconds elsewhere.
+//! Shows the progress of a long-running command. Draws a progress bar if stderr is a terminal. If
+//! it is not, prints a line every few seconds.
 
 use crate::output::Output;
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
@@ -7,7 +7,7 @@ use std::cell::Cell;
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
-/// Time between two lines, if stderr is not a terminal.
+/// The interval between progress lines when stderr is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) enum Progress {
@@ -16,7 +16,7 @@ pub(crate) enum Progress {
 }
 
 impl Progress {
-    /// Shows how many of `total` bytes were read.
+    /// Creates a progress display for reading `total` bytes.
     pub(crate) fn bytes(output: Output, total: u64) -> Self {
         if output.quiet || output.is_json() || !std::io::stderr().is_terminal() {
             return Self::Lines { output, total, last: Cell::new(Instant::now()) };

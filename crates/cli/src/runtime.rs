@@ -37,7 +37,8 @@ mod tests {
         let (answer, name_server) = mpsc::channel::<()>();
         let (began, begun) = tokio::sync::oneshot::channel();
         let done = run(new(1).expect("a runtime"), async {
-            // `tokio` also looks up host names with `spawn_blocking`.
+            // Simulate a hanging host name lookup, which `tokio` would also run with
+            // `spawn_blocking`.
             tokio::task::spawn_blocking(move || {
                 began.send(()).expect("the command waits");
                 name_server.recv()

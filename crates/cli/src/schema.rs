@@ -29,7 +29,8 @@ const EXPIRY: Fields = &[
     ("signers", "integers"),
     ("ledger", "hash"),
 ];
-/// The content of a state proof: either `key` and `value`, or `name` and `lease` of a lock.
+/// The fields of a state proof. A proof for a key has `key` and `value`. A proof for a lock has
+/// `name` and `lease`.
 const STATE: Fields = &[
     ("key?", "bytes"),
     ("value?", "any"),
@@ -97,9 +98,9 @@ const RIGHTS: Fields = &[
 /// does not record one.
 const SENDER: Fields = &[("sender?", "string"), ("sender_name?", "any")];
 const LOCAL: Fields = &[("height", "integer"), ("consistency", "string")];
-/// The fields of a list. `more` says whether there are further entries. To get them, the user
-/// passes the value of `next` to an option: `--after` for keys and topics, `--from` for entries and
-/// blocks.
+/// The fields of a list. `more` says whether the list continues. To continue a list of keys or
+/// topics, the user passes `next` to `--after`. For topic entries and blocks, the option is
+/// `--from`.
 const LIST: Fields =
     &[("height", "integer"), ("consistency", "string"), ("more", "boolean"), ("next", "any")];
 

@@ -5,14 +5,14 @@ use quorate_types::ErrorCode;
 use quorate_types::text_file::{self, TextFileError};
 use std::path::Path;
 
-/// Reads the text file at `path`, or standard input if `path` is `-`. Accepts UTF-8 and UTF-16, in
-/// the forms that editors save. Refuses files larger than `text_file::MAX_BYTES`, which is more
-/// than any hand-written file needs.
+/// Reads the text file at `path`, or standard input if `path` is `-`. Accepts the UTF-8 and UTF-16
+/// variants that text editors write. Refuses files larger than `text_file::MAX_BYTES`, which is
+/// more than any hand-written file needs.
 pub(crate) fn read(path: &Path) -> Result<String> {
     read_at_most(path, text_file::MAX_BYTES).map_err(|error| refused(path, &error))
 }
 
-/// Reads a text file of at most `most` bytes, as [`read`] does.
+/// Like [`read`], but the size limit is `most` bytes.
 pub(crate) fn read_at_most(path: &Path, most: u64) -> Result<String, TextFileError> {
     if path == Path::new("-") {
         return text_file::read_from(std::io::stdin(), most);

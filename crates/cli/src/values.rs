@@ -32,9 +32,8 @@ pub(crate) fn given(argument: Option<OsString>, file: Option<&Path>) -> Result<V
     }
 }
 
-/// Whether a value is probably a misspelled option. A leading hyphen is not enough, since values
-/// such as `-5` and `-----BEGIN` have one too. After the argument `--`, nothing is taken for an
-/// option.
+/// Whether `value` is probably a misspelled option. A leading hyphen alone does not decide, because
+/// `-5` and `-----BEGIN` are legitimate values. Arguments after `--` never count as options.
 fn is_stray_option(value: &OsStr, mut arguments: impl Iterator<Item = OsString>) -> bool {
     let text = value.as_bytes();
     let name = text.strip_prefix(b"--").or_else(|| text.strip_prefix(b"-")).unwrap_or_default();
@@ -111,7 +110,7 @@ mod tests {
         assert_eq!(read_at_most(&path, 258).expect("it just fits"), bytes);
         let refused = read_at_most(&path, 257).expect_err("one byte too many");
         assert_eq!(refused.code, ErrorCode::TooLarge);
-        // This file must not be read to its end: 1 TB does not fit into memory.
+        // `read` must fail without loading the whole file, because 1 TB does not fit into memory.
         std::fs::File::create(&path).and_then(|file| file.set_len(1 << 40)).expect("a sparse file");
         assert_eq!(read(&path).expect_err("too large").code, ErrorCode::TooLarge);
         assert_eq!(read(dir.path()).expect_err("a directory").code, ErrorCode::Io);

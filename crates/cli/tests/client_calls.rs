@@ -77,8 +77,8 @@ async fn a_watcher_learns_that_a_key_expired() {
     assert_eq!(next(&mut later).await, ("w/2".to_owned(), true));
     assert_eq!(kv.value("w/2").await.unwrap(), None);
 
-    // Two watchers that begin in the past: one at the block that set both keys, the other at the
-    // next block.
+    // Start two watchers at past heights. The first starts at the block that set both keys, and the
+    // second starts one block later.
     let mut history = kv.watch("w/", height);
     for expected in [("w/1", false), ("w/2", false), ("w/1", true), ("w/2", true)] {
         assert_eq!(next(&mut history).await, (expected.0.to_owned(), expected.1));
@@ -87,9 +87,9 @@ async fn a_watcher_learns_that_a_key_expired() {
     assert_eq!(next(&mut history).await, ("w/1".to_owned(), true));
 }
 
-/// A process has reserved 1,024 transaction numbers of a session without using them, so the ledger
-/// would refuse the next number. The client must notice that the session is blocked before it sends
-/// the write.
+/// A process reserves 1,024 transaction numbers in a session but never uses them. The gap blocks
+/// the session, because the ledger would refuse the next number. The client must notice that the
+/// session is blocked before it sends the write.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_in_a_blocked_session_takes_effect_at_once() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();

@@ -1,6 +1,6 @@
-//! Tests reads through a gateway that lies: it passes requests on to an honest replica, and changes
-//! the answers. No client may accept a changed answer. If a client also knows honest gateways, its
-//! reads must succeed.
+//! Tests reads through a lying gateway, called the liar. The liar forwards requests to an honest
+//! replica and tampers with the answers. No client may accept a changed answer. If a client also
+//! knows honest gateways, its reads must succeed.
 
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
@@ -27,9 +27,9 @@ use tower_service::Service;
 /// message length.
 const PREFIX_BYTES: usize = 5;
 
-/// How a liar changes answers. The arguments are the path of the method, an encoded answer, and the
-/// request, which is empty except for `GetMark`. Returns the changed answer, or `None` to pass the
-/// honest one on.
+/// A function that tampers with an answer. It receives the gRPC method path, the encoded answer and
+/// the request. The request is empty for every method except `GetMark`. The function returns the
+/// forged answer, or `None` to forward the honest one.
 type Lie = dyn Fn(&str, &[u8], &[u8]) -> Option<Vec<u8>> + Send + Sync;
 
 struct Liar {
@@ -37,7 +37,7 @@ struct Liar {
     lie: Box<Lie>,
     /// Number of answers that were changed or withheld.
     lies: AtomicUsize,
-    /// The liar never answers a method whose path ends with this text.
+    /// The liar ignores calls whose method path ends with `mute`.
     mute: &'static str,
 }
 
@@ -118,7 +118,7 @@ fn changed<M: Message + Default>(encoded: &[u8], change: impl Fn(&mut M)) -> Opt
     Some(message.encode_to_vec())
 }
 
-/// Falsifies outcomes, states, marks and blocks.
+/// Forges the answers that contain transaction outcomes, states, marks (from `GetMark`) or blocks.
 fn forge(path: &str, encoded: &[u8], _: &[u8]) -> Option<Vec<u8>> {
     match path.rsplit('/').next()? {
         "SubmitStream" => changed(encoded, |outcome: &mut v1::Outcome| {
@@ -146,8 +146,8 @@ async fn client(ledger: &DevLedger, endpoints: Vec<String>) -> Client {
     builder.connect().await.unwrap()
 }
 
-/// Connects two clients. The first knows all replicas, but has the liar in place of replica 0. The
-/// second knows only the liar.
+/// Connects two clients. The first uses the liar and every replica except replica 0. The second
+/// uses only the liar.
 async fn among_others_and_alone(ledger: &DevLedger, liar: String) -> (Client, Client) {
     let mut endpoints = ledger.endpoints().to_vec();
     endpoints[0] = liar.clone();
@@ -155,8 +155,8 @@ async fn among_others_and_alone(ledger: &DevLedger, liar: String) -> (Client, Cl
 }
 
 const KEY: [StateKey<'static>; 1] = [StateKey::Kv(b"a")];
-/// How long calls wait for the outcomes of unknown transactions. The other calls of the test end
-/// much earlier.
+/// The timeout for calls that wait for a nonexistent transaction. All other calls in the test
+/// finish much sooner.
 const LONG: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -190,7 +190,8 @@ async fn forged_answers_are_refused_with_every_consistency() {
     assert_eq!(among.read_local(local()).await.unwrap().answer.entries[0].value, b"1");
     assert_eq!(among.block(height).await.unwrap().transactions.len(), 1);
     assert!(lies() > before, "the client asked the liar as well");
-    // After a wrong answer, the client asks the liar last, so these reads do not reach it.
+    // After a wrong answer, the client tries the liar last, so the following reads never reach the
+    // liar.
     let before = lies();
     for _ in 0..8 {
         assert_eq!(value(among.read_proven(&KEY, freshness).await.unwrap()), b"1");
@@ -251,7 +252,7 @@ async fn a_current_read_refuses_an_old_proof() {
     let height = put.done().unwrap().verified.height.get();
     let stale = alone.read_proven(&KEY, Freshness { height, max_age: None }).await.unwrap_err();
     assert!(matches!(stale, ClientError::BadAnswer { .. }), "{stale}");
-    // This read sets a maximum age that the block in the old proof exceeds.
+    // Choose `max_age` so that the block in the replayed proof is too old.
     let young = Freshness { height: 0, max_age: Some(between.elapsed() + Duration::from_millis(5)) };
     let stale = alone.read_proven(&KEY, young).await.unwrap_err();
     assert!(matches!(stale, ClientError::BadAnswer { .. }), "{stale}");
@@ -261,8 +262,8 @@ async fn a_current_read_refuses_an_old_proof() {
     assert!(liar.lies.load(Ordering::Relaxed) >= 2);
 }
 
-/// A client computes the age of a block from its own clock, or from the clocks of a quorum of
-/// gateways, but never from the clock of a single gateway.
+/// To compute a block's age, a client uses its own clock or the clocks of a quorum of gateways. It
+/// never relies on a single gateway's clock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn x2_a_gateway_with_a_false_clock_cannot_make_an_old_block_look_new() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
@@ -277,17 +278,17 @@ async fn x2_a_gateway_with_a_false_clock_cannot_make_an_old_block_look_new() {
     let of_now = Freshness { height: 0, max_age: Some(Duration::ZERO) };
     let old = alone.read_proven(&KEY, of_now).await.unwrap_err();
     assert!(matches!(old, ClientError::TooOld(_)), "{old}");
-    // To set the expiry time of a transaction, a client does use the clock of its only gateway,
-    // since the client's own clock may be the wrong one.
+    // For transaction expiry times, however, a client does trust its only gateway's clock, because
+    // its own clock may be wrong.
     let valid_until =
         |client: &Client| client.sign(&Operations::default()).unwrap().transaction.valid_until.0;
     assert!(valid_until(&alone) + 110_000 < valid_until(&among));
-    // The client's first transaction expires. The proof of expiry shows the client the ledger's
-    // time, so the second transaction commits.
+    // The client's first transaction expires. The client learns the ledger's time from the expiry
+    // proof, so the second transaction commits.
     assert!(alone.kv().put("a", "2").await.unwrap().committed().is_ok());
 }
 
-/// The liar has a member's key, and signs claims to have executed blocks that do not exist. The
+/// The liar holds a member's key. It signs false statements that it has executed future blocks. The
 /// other three members are a quorum, so current reads do not need the liar.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn x1_a_member_that_claims_future_blocks_does_not_delay_current_reads_for_long() {
@@ -325,8 +326,9 @@ async fn a_silent_gateway_does_not_delay_reads() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
     let honest = ledger.client().await.unwrap();
     assert!(honest.kv().put("a", "1").await.unwrap().done().is_some());
-    // A client prefers the primary's gateway, unless another gateway answers the client's first
-    // request much earlier. This can happen on a busy machine, so the test may need several tries.
+    // A client normally prefers the primary's gateway. On a busy machine, another gateway may
+    // answer the first request much sooner and be chosen instead. The test may therefore need
+    // several attempts.
     for _ in 0..20 {
         let status = honest.status().await.into_iter().find_map(|(_, status)| status.ok()).unwrap();
         let primary = usize::try_from(status.primary).unwrap();
@@ -351,8 +353,9 @@ async fn a_silent_gateway_does_not_delay_reads() {
     panic!("in none of 20 tries did a client send all its reads to the silent gateway first");
 }
 
-/// A gateway limits the number of concurrent calls on one connection. The gateway in this test
-/// allows 200, like nodes of earlier versions.
+/// A gateway limits the number of concurrent calls on one connection. Calls that wait for outcomes
+/// must leave room for other calls. The gateway in this test allows 200 calls, as older node
+/// versions do.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_that_wait_for_outcomes_do_not_hinder_others() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();

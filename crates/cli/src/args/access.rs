@@ -28,7 +28,7 @@ pub(crate) enum Access {
         #[arg(long, conflicts_with = "name")]
         file: Option<PathBuf>,
     },
-    /// Remove a client for ever, with every key that it ever had
+    /// Permanently remove a client, including its current and former keys
     Remove {
         /// Name or key of the client
         client: String,
@@ -48,8 +48,8 @@ pub(crate) enum Access {
     },
     /// Replace your own client key
     ///
-    /// The current key (--key) signs the change, and can send transactions for another hour. A
-    /// client can replace its key once an hour.
+    /// You sign the change with the old key (--key). The old key remains valid for transactions for
+    /// one more hour. A client can replace its key once an hour.
     #[command(
         after_help = "Example:\n  quorate key new --out next.pem\n  quorate client rotate --to next.pem \
                             --key shop.pem"
@@ -58,18 +58,18 @@ pub(crate) enum Access {
         /// File with the next private key
         #[arg(long, value_name = "FILE")]
         to: PathBuf,
-        /// Revoke the current key at once
+        /// Revoke the old key immediately
         #[arg(long)]
         at_once: bool,
     },
     /// List the keys of all clients, as one gateway reports them
     List {
-        /// List the keys of removed clients, and the old keys of clients that have replaced their
-        /// key
+        /// List former keys: the keys of removed clients, and keys that were replaced
         #[arg(long)]
         former: bool,
     },
-    /// Show what a key may do, or when its client was removed. A quorum of members proves the answer
+    /// Show the access rights of a key, or when its client was removed. The answer has a proof
+    /// signed by a quorum of members
     Show {
         /// Name or key of the client, or a file with the key
         client: String,
@@ -81,7 +81,7 @@ pub(crate) enum Access {
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Operators {
-    /// List the operators, the settings that they can change, and the changes that wait for approvals
+    /// List the operators, the settings that they control, and the pending proposals
     List,
     /// Add an operator, who can then propose and approve changes
     Add {
@@ -90,8 +90,8 @@ pub(crate) enum Operators {
         /// Public key of the operator, as `quorate key show` prints it, or a file with the key
         #[arg(value_name = "KEY")]
         public: String,
-        /// Add the key as a spare for an existing operator, given by name or key. An operator's
-        /// keys together count as one approval
+        /// Add the key as a spare for an existing operator, given by name or key. An operator who
+        /// approves with several keys counts only once
         #[arg(long, value_name = "OPERATOR")]
         spare_of: Option<String>,
     },
@@ -109,12 +109,12 @@ pub(crate) enum Operators {
     Set(Settings),
     /// Approve a change that another operator proposed
     Approve {
-        /// Id of the proposal, as operator list and member list print it
+        /// Id of the proposal, from `operator list` or `member list`
         id: String,
     },
     /// Take back a change that you proposed
     Withdraw {
-        /// Id of the proposal, as operator list and member list print it
+        /// Id of the proposal, from `operator list` or `member list`
         id: String,
     },
 }
@@ -128,8 +128,8 @@ pub(crate) struct Settings {
     /// How long members wait for a primary before they replace it
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) view_timeout: Option<Duration>,
-    /// Upper limit of the view timeout, which starts at --view-timeout and doubles after each
-    /// failed attempt to replace the primary
+    /// Upper limit for the view timeout. The timeout starts at --view-timeout and doubles after
+    /// each failed view change
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) view_timeout_max: Option<Duration>,
 }

@@ -8,9 +8,9 @@ use std::path::PathBuf;
 pub(crate) enum App {
     /// Read a key of the application's state
     ///
-    /// The answer includes everything that was committed before the read began. A quorum of
-    /// replicas proves the answer. If stdout is a file or a pipe, the command writes exactly the
-    /// bytes of the value.
+    /// The answer includes everything that was committed before the read began. It comes with a
+    /// proof signed by a quorum of replicas. If stdout is a file or a pipe, the command writes
+    /// exactly the bytes of the value.
     #[command(
         after_help = "Examples:\n  quorate app get \"seat 7A\"\n  quorate app get --hex 62616c616e63652f01"
     )]

@@ -41,7 +41,7 @@ impl Cli {
         global.has_passphrase_option =
             matches.value_source("passphrase_file") == Some(ValueSource::CommandLine);
         global.key_use = cli.command.key_use();
-        // A list may have spaces after its commas, and a comma at its end.
+        // Tolerate spaces after commas, and a trailing comma.
         if global.endpoint.iter().any(|endpoint| !endpoint.trim().is_empty()) {
             global.endpoint.retain(|endpoint| !endpoint.trim().is_empty());
         }
@@ -81,7 +81,8 @@ fn name_variable(error: clap::Error) -> clap::Error {
     }
 }
 
-/// Adds to `found` the name of every environment variable that an option reads.
+/// Collects the names of the environment variables that the options of `command` read, and appends
+/// them to `found`.
 fn of_options(command: &Command, found: &mut Vec<String>) {
     let names = command.get_arguments().filter_map(Arg::get_env);
     found.extend(names.filter_map(|name| name.to_str().map(str::to_owned)));
@@ -90,8 +91,8 @@ fn of_options(command: &Command, found: &mut Vec<String>) {
     }
 }
 
-/// Returns a warning for each environment variable that looks misspelt: it has no effect, but this
-/// program reads a variable with a similar name.
+/// Returns a warning for each environment variable that looks misspelt. Such a variable has no
+/// effect, but its name resembles one that this program reads.
 pub(crate) fn misspelt_variables() -> Vec<String> {
     // Do not decode the values: another program's variable may not be valid UTF-8.
     let set = std::env::vars_os().filter(|(_, value)| !value.is_empty());

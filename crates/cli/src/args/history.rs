@@ -16,11 +16,11 @@ pub(crate) struct History {
     /// Largest number of writes to show
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) limit: u32,
-    /// Show only writes before this revision (such as 17.3) or height; for a topic, before this
-    /// entry index
+    /// Show only writes before this revision (such as 17.3) or block height. With --topic, give an
+    /// entry index instead
     #[arg(long, value_name = "WRITE")]
     pub(crate) before: Option<Place>,
-    /// Read no block below this height
+    /// Do not search blocks below this height
     #[arg(long, value_name = "HEIGHT", conflicts_with = "topic")]
     pub(crate) down_to: Option<u64>,
     /// Save the receipt of each write in this directory; `receipt verify` checks it

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Hold {
-    /// Name of the lock, which one process at a time can hold
+    /// Name of the lock. Only one process can hold a lock at a time
     pub(crate) name: String,
-    /// How long the lock stays taken after this machine fails. While the machine works, quorate
-    /// renews the lease
+    /// Duration of the lease, which quorate renews automatically. If this machine fails, the lock
+    /// stays taken until the lease expires
     #[arg(long, value_parser = duration, default_value = "15s", value_name = "TIME")]
     pub(crate) ttl: Duration,
     /// How long the command has between SIGTERM and SIGKILL if the lease is lost; by default a
@@ -28,9 +28,9 @@ pub(crate) struct Hold {
 pub(crate) struct Elect {
     #[command(flatten)]
     pub(crate) hold: Hold,
-    /// Stand for election again when the lease is lost or the command ends by itself. If the
-    /// command fails within 10 s, quorate first waits for a delay that grows with each failure, up
-    /// to a minute
+    /// Rejoin the election when the lease is lost or the command exits. If the command fails within
+    /// 10 s of starting, quorate waits before rejoining. The delay grows with each failure, up to a
+    /// minute
     #[arg(long)]
     pub(crate) restart: bool,
 }

@@ -1,4 +1,4 @@
-//! Which commands need the key of the user.
+//! Determines which commands need the user's key.
 
 use super::{Access, Block, Command, Kv, Lease, Member, Node, Operators, Rules, Topic, Tx};
 
@@ -10,7 +10,7 @@ pub(crate) enum KeyUse {
     Signs,
     /// The command reads the ledger. Only a private ledger requires a key for that.
     Reads,
-    /// The command asks only for information that replicas give to everybody, even without a key.
+    /// The command requests only public information, so it needs no key.
     Nothing,
 }
 

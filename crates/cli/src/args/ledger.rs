@@ -8,7 +8,7 @@ use std::time::Duration;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Write {
-    /// Time until the transaction expires, in ledger time
+    /// How long the transaction stays valid, measured by the ledger's clock
     #[arg(long, value_parser = duration, default_value = "60s", value_name = "TIME")]
     pub(crate) valid_for: Duration,
     /// Write the proof of the answer, such as a receipt, to this file; `receipt verify` checks it
@@ -50,8 +50,8 @@ pub(crate) enum Tx {
     Status {
         /// Transaction id (64 hex digits)
         txid: String,
-        /// Wait for the outcome, at most as long as --timeout. If this machine signed the
-        /// transaction and still has a copy, this command also sends the copy again
+        /// Wait up to --timeout for the outcome. Also resend the transaction if this machine signed
+        /// it and still has a copy
         #[arg(long)]
         wait: bool,
         /// Write the receipt to this file
@@ -66,8 +66,8 @@ pub(crate) enum Tx {
     /// Prevent a transaction from taking effect
     ///
     /// The command submits an empty transaction with the same session and number as the original.
-    /// The ledger executes only one of the two transactions: the one that it orders first. If the
-    /// original transaction comes first, the command fails and names the block of the original.
+    /// The ledger executes only the transaction that it orders first. If the original wins, the
+    /// command fails and reports the block that contains the original.
     Cancel {
         /// Id of a transaction that this machine submitted, or the SESSION and NUMBER of a
         /// transaction
@@ -100,7 +100,7 @@ pub(crate) struct Bench {
     /// Send this payload in each transaction, on a ledger with an application other than `kv`
     #[arg(long, value_name = "TEXT", conflicts_with_all = ["appends", "reads"], allow_hyphen_values = true)]
     pub(crate) payload: Option<OsString>,
-    /// Measure reads instead of writes, and read with this consistency. With `current`, the client
+    /// Measure reads at this consistency level, instead of writes. With `current`, the client
     /// combines concurrent reads into shared requests to the replicas
     #[arg(long, value_parser = ["current", "proven", "local"], conflicts_with = "appends", value_name = "CONSISTENCY")]
     pub(crate) reads: Option<String>,
@@ -110,8 +110,8 @@ pub(crate) struct Bench {
     /// How long to send transactions or reads before measuring starts
     #[arg(long, value_parser = duration, default_value = "1s")]
     pub(crate) warmup: Duration,
-    /// Also measure the limits of this machine: signatures that one core verifies per second, and
-    /// syncs of the disk per second
+    /// Also measure this machine's hardware limits: signature verifications per second on one core,
+    /// and disk syncs per second
     #[arg(long)]
     pub(crate) floor: bool,
     /// Write the distribution of latencies to this file. Each line has the form
@@ -146,8 +146,8 @@ pub(crate) enum Kv {
         /// Fail if the key is already set
         #[arg(long)]
         if_absent: bool,
-        /// Remove the key after this much ledger time. On an idle ledger, removal can take up to
-        /// 25% longer
+        /// Remove the key after TIME, measured by the ledger's clock. On an idle ledger, removal
+        /// can take up to 25% longer
         #[arg(long, value_name = "TIME", value_parser = duration)]
         ttl: Option<Duration>,
         /// Fail unless the lock NAME is still held with this fencing token
@@ -176,14 +176,14 @@ pub(crate) enum Kv {
         /// `proven`: the answer is the value at a block that a quorum signed. There may be newer
         /// blocks.
         ///
-        /// `local`: the answer is what one replica has, without proof.
+        /// `local`: the answer comes from a single replica and has no proof.
         #[arg(long, value_parser = ["ordered", "current", "proven", "local"], default_value = "ordered")]
         consistency: String,
-        /// With `proven`: how old the state may be. If no replica has a state that is new enough,
-        /// the read becomes `current`
+        /// Maximum age of the state for a `proven` read. If every replica's state is older, the
+        /// command falls back to a `current` read
         #[arg(long, value_name = "TIME", value_parser = duration)]
         max_age: Option<Duration>,
-        /// With `proven`: read the state at this block or a later one
+        /// Minimum block height for a `proven` read
         #[arg(long, value_name = "HEIGHT", default_value_t = 0)]
         at_least: u64,
         #[command(flatten)]
@@ -242,7 +242,7 @@ pub(crate) enum Kv {
         /// Write only the new values, byte for byte, with nothing between them
         #[arg(long)]
         raw: bool,
-        /// Give the command each value on its standard input, not in QUORATE_WATCH_VALUE
+        /// Pass each value to COMMAND on standard input instead of in QUORATE_WATCH_VALUE
         #[arg(long, requires = "command")]
         stdin: bool,
         /// Command to run for each change
@@ -349,17 +349,17 @@ pub(crate) enum Block {
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Lease {
-    /// End the lock of any client. Only operators can do this
+    /// Revoke a lock, whichever client holds it. Requires an operator's key
     ///
-    /// The holder can keep working until it notices that it has lost the lock. In the meantime,
-    /// only resources that check the fencing token refuse the holder's writes.
+    /// The holder can keep working until it notices that it has lost the lock. Until then, a
+    /// resource is safe from the holder's writes only if it checks the fencing token.
     End {
         /// Name of the lock
         name: String,
     },
     /// Show who holds a lock now, and until when
     ///
-    /// The answer is current and proven.
+    /// The answer is up to date and comes with a proof.
     Show {
         /// Name of the lock
         name: String,

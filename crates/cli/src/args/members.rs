@@ -10,7 +10,7 @@ use std::time::Duration;
 pub(crate) enum Key {
     /// Create a key
     New {
-        /// File for the key; with --role replica, a directory
+        /// File to write the key to. With --role replica, give a directory instead
         #[arg(long)]
         out: PathBuf,
         /// `client` and `operator` create one key. `replica` creates the two keys of a member, and
@@ -43,7 +43,7 @@ pub(crate) enum Genesis {
         /// The genesis; by default that of the ledger in use
         file: Option<PathBuf>,
     },
-    /// Print the ledger id: the hash of the genesis without addresses
+    /// Print the ledger id, which is a hash of everything in the genesis except the addresses
     Hash {
         /// The genesis; by default that of the ledger in use
         file: Option<PathBuf>,
@@ -60,13 +60,13 @@ pub(crate) struct NewGenesis {
     /// Name of the ledger
     #[arg(long)]
     pub(crate) name: String,
-    /// A member: its member.toml, and the address at which the others reach it
+    /// A member's member.toml file, followed by the address that other members connect to
     #[arg(long = "member", required = true, value_name = "MEMBER.toml@HOST:PORT")]
     pub(crate) members: Vec<String>,
     /// Public key of a client that may write
     #[arg(long = "client", value_name = "qpk1...")]
     pub(crate) clients: Vec<String>,
-    /// Public key of an operator, who approves changes of the members
+    /// Public key of an operator. Operators approve membership changes
     #[arg(long = "operator", value_name = "qpk1...")]
     pub(crate) operators: Vec<String>,
     #[command(flatten)]
@@ -84,7 +84,7 @@ pub(crate) struct NodeFile {
     /// Directory of the node, with quorate.toml, vote.pem and transport.pem
     #[arg(long, default_value = ".")]
     pub(crate) dir: PathBuf,
-    /// Configuration file; by default quorate.toml in that directory
+    /// Configuration file; by default quorate.toml in the node's directory
     #[arg(short, long, env = "QUORATE_CONFIG")]
     pub(crate) config: Option<PathBuf>,
 }
@@ -113,7 +113,8 @@ pub(crate) enum Node {
         #[arg(long, hide = true)]
         with_parent: Option<u32>,
     },
-    /// Convert the data directory of a stopped node back to store format 1, for an older program
+    /// Convert a stopped node's data directory to store format 1, so that an older release can use
+    /// it
     Downgrade {
         #[command(flatten)]
         file: NodeFile,
@@ -137,7 +138,7 @@ pub(crate) enum Node {
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Member {
-    /// List the members, how many may be faulty, and proposed changes
+    /// List the members, the number of tolerated faults, and the proposed changes
     List,
     /// Give a member new keys
     ///
@@ -168,16 +169,16 @@ pub(crate) enum Member {
         /// node uses TLS
         #[arg(long, value_name = "URL")]
         api: Option<String>,
-        /// Member whose place the node takes
+        /// Existing member that the new node replaces
         #[arg(long, value_name = "NAME")]
         replace: Option<String>,
-        /// Number of members that may be faulty after the change; by default as many as now
+        /// Number of faulty members to tolerate after the change; unchanged by default
         #[arg(long)]
         faults: Option<u16>,
     },
     /// Print the signed statement in which a new member confirms that it follows the ledger
     ///
-    /// The last operator who approves the new member needs this statement: member approve --ready.
+    /// The operator who gives the final approval passes the statement to `member approve --ready`.
     Ready {
         #[command(flatten)]
         file: NodeFile,
@@ -186,11 +187,11 @@ pub(crate) enum Member {
     Remove {
         /// Name of the member
         name: String,
-        /// Number of members that may be faulty after the change; by default as many as now
+        /// Number of faulty members to tolerate after the change; unchanged by default
         #[arg(long)]
         faults: Option<u16>,
     },
-    /// Change the addresses at which members and clients look for a member
+    /// Change a member's peer address or client API address
     #[command(group(clap::ArgGroup::new("addresses").required(true).multiple(true).args(["peer", "api"])))]
     Address {
         /// Name of the member
@@ -204,16 +205,16 @@ pub(crate) enum Member {
     },
     /// Approve a change that another operator proposed
     Approve {
-        /// Id of the proposal, as member list prints it
+        /// Id of the proposal, from `member list`
         id: String,
-        /// Output of `member ready` on the machine of the new member; by default, this command gets
-        /// the statement from the new member's client API
+        /// Statement that `member ready` printed on the new member's machine. By default, the
+        /// command fetches the statement from the new member's client API
         #[arg(long, value_name = "TEXT")]
         ready: Option<String>,
     },
     /// Take back a change that you proposed
     Withdraw {
-        /// Id of the proposal, as member list prints it
+        /// Id of the proposal, from `member list`
         id: String,
     },
 }

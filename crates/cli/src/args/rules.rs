@@ -7,8 +7,7 @@ use std::time::Duration;
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Rules {
-    /// Show the version of the rules that the ledger follows, and the newest version that each
-    /// member's program knows
+    /// Show the ledger's active rules version, and the newest version that each member supports
     Show,
     /// As an operator, approve raising the rules by one version, and print the approval
     #[command(
@@ -17,19 +16,19 @@ pub(crate) enum Rules {
                       second.pem > second.txt"
     )]
     Approve {
-        /// Approval that another operator printed, or a file that holds it. The new approval is
-        /// then for the same version change
+        /// Another operator's approval, or a file that contains it. You then approve the same
+        /// version change as that operator
         approval: Option<String>,
         #[command(flatten)]
         raising: Raising,
-        /// Directory of a member's node: sign the approval with the vote key of this node. Needed
-        /// only on a ledger without operators, where every member must approve
+        /// Sign the approval with the vote key of the node in DIR. Needed only if the ledger has no
+        /// operators, because every member must then approve
         #[arg(long, value_name = "DIR")]
         dir: Option<PathBuf>,
     },
     /// Raise the rules by one version
     ///
-    /// Every member must run a program that knows the new version.
+    /// Every member must run a release that supports the new version.
     #[command(after_help = "Example, with one operator:\n  quorate rules raise --key \
                             operator.pem\n\nWith two:\n  quorate rules approve --key first.pem > \
                             first.txt\n  quorate rules raise first.txt --key second.pem\n\nThe command \
@@ -37,8 +36,8 @@ pub(crate) enum Rules {
                             to an older program only if the raise fails, and only once the time of \
                             --valid-for is over.")]
     Raise {
-        /// Output of `rules approve`, or files that hold it. The command adds an approval signed
-        /// with --key
+        /// Approvals printed by `rules approve`, or files that contain them. The command signs one
+        /// more approval with --key
         approvals: Vec<String>,
         #[command(flatten)]
         raising: Raising,
@@ -47,10 +46,10 @@ pub(crate) enum Rules {
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Raising {
-    /// Application whose rules are raised; by default the ledger's own rules
+    /// Raise the rules of this application instead of the ledger's own rules
     #[arg(long, value_name = "NAME")]
     pub(crate) application: Option<String>,
-    /// How long the raise may take, at most a day
+    /// Time limit for completing the version change; at most a day
     #[arg(long, value_parser = duration, default_value = "1h", value_name = "TIME")]
     pub(crate) valid_for: Duration,
 }

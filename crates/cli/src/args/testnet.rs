@@ -65,13 +65,13 @@ pub(crate) enum Testnet {
         /// Number of the replica that sends
         #[arg(value_parser = replica)]
         node: usize,
-        /// Only packets to this replica; by default to all
+        /// Affect only the packets sent to this replica; by default all packets
         #[arg(long, value_name = "NODE", value_parser = replica)]
         to: Option<usize>,
         /// Delay of each packet
         #[arg(long, value_parser = duration, default_value = "0ms", value_name = "TIME")]
         delay: Duration,
-        /// Further random delay of each packet, at most this long
+        /// Maximum random delay to add to each packet, on top of --delay
         #[arg(long, value_parser = duration, default_value = "0ms", value_name = "TIME")]
         jitter: Duration,
         /// Percentage of packets to drop
@@ -119,7 +119,7 @@ pub(crate) enum Testnet {
         /// How long to disturb replicas
         #[arg(long = "for", value_parser = duration, default_value = "60s", value_name = "TIME")]
         time: Duration,
-        /// Seed that decides the disturbances; by default a random one
+        /// Seed for choosing the disturbances; random by default
         #[arg(long)]
         seed: Option<u64>,
         /// Largest number of replicas to disturb at a time; by default as many as the ledger
@@ -153,7 +153,7 @@ pub(crate) struct NewTestnet {
     pub(crate) address: IpAddr,
     #[command(flatten)]
     pub(crate) ledger: NewLedger,
-    /// Number of operators. More than half of them must approve a change of the members
+    /// Number of operators. More than half of them must approve each membership change
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=100))]
     pub(crate) operators: u16,
     /// Blocks between checkpoints
@@ -175,8 +175,8 @@ pub(crate) struct UpTestnet {
     /// Start only these replicas, such as 0,1,2
     #[arg(long, value_delimiter = ',', value_parser = replica)]
     pub(crate) only: Vec<usize>,
-    /// Simulate the links between replicas, so that testnet net, partition and chaos can
-    /// disturb them
+    /// Simulate the links between replicas, so that `testnet net`, `testnet partition` and
+    /// `testnet chaos` can disturb them
     #[arg(long)]
     pub(crate) links: bool,
 }

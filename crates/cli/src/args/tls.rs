@@ -44,7 +44,7 @@ fn host(text: &str) -> Result<String, String> {
         let allowed = |character: char| character.is_ascii_alphanumeric() || "-_".contains(character);
         (1..=63).contains(&label.len()) && label.chars().all(allowed)
     };
-    // Reject a name whose last label is a number: it is a mistyped IP address.
+    // A name whose last label is a number is a mistyped IP address, so reject it.
     let is_name = text.len() <= 253
         && text.split('.').all(is_label)
         && text.rsplit('.').next().is_some_and(|last| last.parse::<u64>().is_err());

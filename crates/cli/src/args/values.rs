@@ -32,7 +32,7 @@ pub(crate) fn replica(text: &str) -> Result<usize, String> {
     number.parse().map_err(|_| format!("{text:?} is not a replica; use 0, 1, ... or node0, node1, ..."))
 }
 
-/// Accepts the name of an application that this program contains.
+/// Accepts `name` if an application of that name is built into this program.
 pub(super) fn application(name: &str) -> Result<String, String> {
     let known = quorate_ledger::applications();
     let names: Vec<&str> = known.iter().map(|application| application.name()).collect();
@@ -44,8 +44,8 @@ pub(super) fn application(name: &str) -> Result<String, String> {
 }
 
 // The options of a new ledger: how many faults it tolerates, which application it runs, and who may
-// use it. This is not a doc comment, since clap would use a doc comment as the help text of each
-// command with these options.
+// use it. This is deliberately not a doc comment: clap would show a doc comment as the help text of
+// every command that has these options.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct NewLedger {
     #[command(flatten)]
@@ -62,8 +62,8 @@ pub(crate) struct NewLedger {
     pub(crate) app: String,
 }
 
-// Who may write to the ledger, and who may read it. Not a doc comment, since clap would make it a
-// help text.
+// Who may write to the ledger, and who may read it. This is deliberately not a doc comment, because
+// clap would show a doc comment as help text.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct Registry {
     /// Let every key write, not only registered ones

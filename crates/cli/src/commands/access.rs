@@ -137,8 +137,8 @@ async fn rotate(context: &Context, to: &Path, at_once: bool) -> Result {
     Ok(())
 }
 
-/// Waits until the reachable gateways have the block at `height`, so that the next command sees the
-/// change that this block made.
+/// Waits until every reachable gateway has the block at `height`. The user's next command then sees
+/// the change in that block.
 async fn settle(context: &Context, client: &Client, height: u64) {
     let late = client.access().settle(height).await;
     if !late.is_empty() {
@@ -165,7 +165,7 @@ pub(crate) async fn approve(context: &Context, client: &Client, proposal: Transa
     Council::of(context, client.clone()).await?.report(&[proposal], &done, &words, json!({})).await
 }
 
-/// Describes in words what a key may do, according to a state that a quorum of members has signed.
+/// Formats `rights` as text. The rights come from a state that a quorum of members has signed.
 pub(crate) fn rights_text(rights: &KeyRights) -> String {
     let name = rights.name().map_or_else(String::new, |name| format!("{}  ", word(name)));
     format!(

@@ -22,11 +22,11 @@ use state::{ProvenState, Unproven};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How long to wait for this node to catch up. The node has caught up when it has stored the blocks
-/// and certificates that were confirmed when the command began.
+/// How long to wait for the node to catch up. The node needs every block that was certified when
+/// the command started, along with the certificates.
 const CONFIRMED_LIMIT: Duration = Duration::from_secs(10);
-/// How long to wait until this node has stored all blocks up to the checkpoint whose state the
-/// backup will contain. The state may come from another node, which can be ahead of this one.
+/// How long to wait for the node to store all blocks up to the backup's checkpoint. The checkpoint
+/// state may come from another node that is further ahead.
 const BLOCKS_LIMIT: Duration = Duration::from_secs(30);
 /// The interval at which the command polls the node's files for new blocks.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -83,12 +83,12 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
     let mut backup = Backup::open(out, trust.ledger())?;
     let had = backup.tip();
     let source = Source::open(context, &files, &trust)?;
-    // The newest block that this node has stored, or that the ledger has confirmed.
+    // Aim for the node's newest block or the ledger's newest certified block, whichever is higher.
     let newest = source.newest()?.max(state::confirmed(context, &config, trust.ledger()).await);
     source.copy(&mut backup, (Seq::ZERO, newest), CONFIRMED_LIMIT).await?;
     let checkpoint = loop {
-        // The members may have changed while the blocks were copied. Then the signatures on the
-        // newest blocks can be checked only with the keys of the new members.
+        // The membership may have changed during the copy. Load any new members' keys, which are
+        // needed to verify the newest blocks.
         trust = files.follow(trust)?;
         let found = ProvenState::find(context, &config, &files, (&trust, out)).await?;
         if let Some(height) = found.height().filter(|height| *height > backup.tip()) {
@@ -146,14 +146,13 @@ impl<'a> Source<'a> {
         Ok(Self { context, files, ledger: trust.ledger(), disk })
     }
 
-    /// The height of the newest block.
     fn newest(&self) -> Result<Seq> {
         newest_height(&self.disk, self.ledger).map_err(|error| Failure::io(&self.files.blocks, &error))
     }
 
-    /// Copies blocks up to the newest certified one, or up to `proven` if that is higher. The
-    /// caller has a proof of the blocks up to `proven`. If the backup then ends below `wanted` and
-    /// the node is running, waits up to `limit` for more blocks.
+    /// Copies the node's blocks into `backup`. Stops at the newest certified block or at height
+    /// `proven`, whichever is higher. The caller must have a proof for the blocks up to `proven`.
+    /// If the node is running, waits up to `limit` for the backup to reach height `wanted`.
     async fn copy(&self, backup: &mut Backup, (proven, wanted): (Seq, Seq), limit: Duration) -> Result {
         let begun = Instant::now();
         let progress = Progress::bytes(self.context.output, self.files.bytes());
@@ -199,9 +198,9 @@ pub(crate) fn verify(context: &Context, backup: PathBuf, replay: bool) -> Result
     verify::run(context, &Verify { what: None, path: Some(backup), replay, jobs: None })
 }
 
-/// Checks that a backup contains the state of a checkpoint with a valid certificate, or the state
-/// after block 0. `verify` alone is not enough: it accepts a directory without a state, but no node
-/// can be restored from such a directory.
+/// Checks that `backup` contains either a certified checkpoint state or the genesis state. A node
+/// cannot be restored without a state. `verify` alone is not enough, because it accepts a directory
+/// that has no state.
 fn check_state(backup: &Path, trust: TrustRoot) -> Result<(LedgerFiles, TrustRoot)> {
     let invalid = |what: &str, why: String| {
         Failure::new(ErrorCode::LedgerInvalid)
@@ -226,8 +225,7 @@ fn check_state(backup: &Path, trust: TrustRoot) -> Result<(LedgerFiles, TrustRoo
             signed
                 .map_err(|error| invalid("the certificate of the state is not valid", error.to_string()))?;
         }
-        // Before the first checkpoint, the backup has the state after block 0, which needs no
-        // proof.
+        // Before the first checkpoint, the backup holds the genesis state, which needs no proof.
         None if state.position().0 == Seq::ZERO => {}
         None => return Err(BackupError::NoCheckpoint.into()),
     }

@@ -19,8 +19,8 @@ use std::os::unix::ffi::OsStringExt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// With `--rate`, the largest number of transactions that are in flight at a time. With more
-/// transactions, this process would be the bottleneck, not the ledger.
+/// The maximum number of transactions in flight with `--rate`. Above this limit, the benchmark
+/// process itself would become the bottleneck.
 const OPEN_LOOP_IN_FLIGHT: usize = 1_000;
 /// How many clients share one session. A session has room for 1,024 transactions in flight.
 const CLIENTS_PER_SESSION: usize = 64;
@@ -103,7 +103,7 @@ fn fits(client: &Client, options: &Bench) -> Result {
     may_sign(client.trust().genesis().registry, options.keys)
 }
 
-/// Fails if several signing keys are requested and `registry` does not let every key write.
+/// Fails if `keys` is greater than 1 and `registry` lets only registered keys write.
 fn may_sign(registry: RegistryMode, keys: usize) -> Result {
     if keys == 1 || registry == RegistryMode::Open {
         return Ok(());

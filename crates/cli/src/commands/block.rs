@@ -61,7 +61,7 @@ fn parse(text: &str) -> Result<u64> {
 async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64) -> Result {
     let newest = match client.block(0).await {
         Ok(block) => block.header.height.get(),
-        // No gateway has a block: list none.
+        // No gateway has any blocks, so the list is empty.
         Err(quorate_client::ClientError::NotFound(_)) => 0,
         Err(error) => return Err(error.into()),
     };
@@ -89,9 +89,9 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
     Ok(())
 }
 
-/// Returns the first height of the next page, or `None` if there are no more blocks. If the user
-/// chose the first height (`begins_there`), the list continues with later blocks. A list of the
-/// newest blocks continues with earlier blocks.
+/// Returns the first height of the next page, or `None` if there are no more blocks. `begins_there`
+/// is true if the user gave `--from`; paging then moves towards newer blocks. Without `--from`,
+/// paging moves towards older blocks.
 fn further(from: u64, begins_there: bool, limit: u64, newest: u64) -> Option<u64> {
     if begins_there {
         Some(from.saturating_add(limit)).filter(|next| *next <= newest)

@@ -1,5 +1,5 @@
-//! The checks that several commands run before they do anything. The client itself checks the sizes
-//! of operations before it signs them.
+//! Precondition checks shared by several commands. Operation sizes are not checked in this module,
+//! because the client library checks them before signing.
 
 use crate::failure::{Failure, Result};
 use quorate_client::Client;
@@ -20,7 +20,7 @@ pub(crate) fn has_keys(client: &Client) -> Result {
     .fix("read its state: quorate app get KEY"))
 }
 
-/// Fails if `name` is empty. `what` says what is being named, such as `key`.
+/// Fails if `name` is empty. `what` is the noun to use in the error message, such as "key".
 pub(crate) fn named(what: &str, name: &[u8]) -> Result {
     if !name.is_empty() {
         return Ok(());

@@ -12,19 +12,19 @@ const LEDGER_SKEWS: u64 = 4;
 /// What is wrong with the clocks of a ledger.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Clocks {
-    /// By how many milliseconds the ledger's time is ahead of the replicas' clocks. `None` if the
+    /// How far the ledger's time is ahead of the replicas' clocks, in milliseconds. `None` if the
     /// difference is within the normal range.
     pub(crate) ledger_ahead_ms: Option<u64>,
-    /// The replicas whose clocks differ from those of most others.
+    /// The replicas whose clocks disagree with the majority.
     pub(crate) wrong: Vec<WrongClock>,
 }
 
-/// A replica whose clock differs from those of most others.
+/// A replica whose clock disagrees with the majority.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct WrongClock {
     pub(crate) node: String,
     pub(crate) member: u32,
-    /// By how many milliseconds the clock is ahead; negative if it is behind.
+    /// How far the clock is ahead, in milliseconds. Negative if the clock is behind.
     pub(crate) ahead_ms: i64,
 }
 
@@ -40,9 +40,9 @@ impl WrongClock {
 }
 
 impl Clocks {
-    /// Compares what replicas report. Takes medians, so that a replica with a wrong clock does not
-    /// determine the result. `took` is how long the command waited for the reports: correct clocks
-    /// may differ by that much, since replicas do not answer at the same moment.
+    /// Compares the clock readings in `statuses`. Uses medians, so that one wrong clock cannot skew
+    /// the result. `took` is the time spent collecting `statuses`. Replicas answer at different
+    /// moments, so even correct readings may differ by `took`.
     pub(crate) fn compare<'s>(
         statuses: impl Iterator<Item = &'s v1::Status>,
         parameters: &Parameters,
@@ -59,8 +59,8 @@ impl Clocks {
         }
     }
 
-    /// If the ledger's time is ahead, returns a sentence that says so and explains the
-    /// consequences.
+    /// Returns a warning if the ledger's time is ahead of the replicas' clocks. The warning
+    /// explains the consequences.
     pub(crate) fn ledger_text(&self) -> Option<String> {
         self.ledger_ahead_ms.map(|ahead| {
             format!(
@@ -72,8 +72,8 @@ impl Clocks {
     }
 }
 
-/// The replicas whose clocks differ from the median by more than `tolerance_ms`. Empty if at least
-/// half of the clocks differ that much: the command then cannot tell which clocks are right.
+/// The replicas whose clocks differ from the median by more than `tolerance_ms`. If half or more of
+/// the clocks differ that much, nobody can tell which are right, so the result is empty.
 fn wrong_clocks(statuses: &[&v1::Status], tolerance_ms: u64) -> Vec<WrongClock> {
     let Some(right) = median(statuses.iter().map(|status| status.wall_ms).collect()) else {
         return Vec::new();
@@ -90,8 +90,8 @@ fn wrong_clocks(statuses: &[&v1::Status], tolerance_ms: u64) -> Vec<WrongClock> 
     if 2 * wrong.len() < statuses.len() { wrong } else { Vec::new() }
 }
 
-/// The median; for an even number of values, the higher of the two in the middle. `None` if there
-/// is no value.
+/// Returns the median, or `None` if `values` is empty. If there are two middle values, returns the
+/// higher one.
 fn median(mut values: Vec<u64>) -> Option<u64> {
     values.sort_unstable();
     values.get(values.len() / 2).copied()

@@ -25,7 +25,7 @@ fn failed(error: ReplayError) -> Failure {
     Failure::new(code).what(error.to_string())
 }
 
-/// Lists the messages in a recording, or only those of member `from`.
+/// Lists the messages recorded in `file`. If `from` is set, lists only that member's messages.
 fn list_inputs(context: &Context, file: &Path, from: Option<u16>) -> Result {
     let mut shown = show(file).map_err(failed)?;
     shown.inputs.retain(|input| from.is_none_or(|from| input.from.is_some_and(|peer| peer.get() == from)));

@@ -139,7 +139,8 @@ fn remove(dir: &Path) {
     }
 }
 
-/// Removes the directory of each network whose supervisor was killed before it could clean up.
+/// Removes stale network directories from `cache`. A supervisor leaves its directory behind when it
+/// is killed.
 fn remove_stale(cache: &Path) {
     for entry in std::fs::read_dir(cache).into_iter().flatten().flatten() {
         let path = entry.path();

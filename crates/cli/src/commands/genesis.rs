@@ -79,10 +79,12 @@ fn new(context: &Context, options: NewGenesis) -> Result {
     Ok(())
 }
 
-/// Refuses names and addresses that are certainly wrong, before nodes and clients use the genesis.
+/// Rejects clearly wrong names and addresses in `genesis`, so that they never reach nodes or
+/// clients.
 fn refuse_slips(genesis: &Genesis) -> Result {
     genesis.names().try_for_each(|name| check_new(name))?;
-    // No peer dials a sole member, and its clients can name an endpoint. So a warning is enough.
+    // If there is only one member, a bad address only causes a warning. No peer connects to that
+    // member, and clients can use `--endpoint`.
     match addresses(genesis).into_iter().next().filter(|_| genesis.members.len() > 1) {
         Some(fault) => Err(Failure::input(fault, "nodes and clients find the members by these addresses")
             .fix("correct the address after the @ of --member")),
@@ -90,7 +92,8 @@ fn refuse_slips(genesis: &Genesis) -> Result {
     }
 }
 
-/// Parses `keys`, and names each key after `kind` and its index, such as `client0`.
+/// Parses `keys` and names them. Each name is `kind` followed by the key's index, such as
+/// `client0`.
 fn named_keys(kind: &str, keys: &[String]) -> Result<Vec<NamedKey>> {
     let mut seen = BTreeSet::new();
     if let Some(twice) = keys.iter().find(|key| !seen.insert(*key)) {
@@ -129,7 +132,8 @@ fn public_key(text: &str) -> Result<PublicKey> {
     })
 }
 
-/// Reads a member given as `MEMBER.toml@HOST:PORT`, and checks both proofs of possession (G5).
+/// Reads a member given as `MEMBER.toml@HOST:PORT`. Checks the proofs of possession for its vote
+/// key and its transport key (G5).
 fn read_member(text: &str, scheme: &str) -> Result<GenesisMember> {
     let (path, address) = text.rsplit_once('@').ok_or_else(|| {
         Failure::input(format!("{text:?} is not a member"), "a member is given as MEMBER.toml@HOST:PORT")
@@ -295,8 +299,8 @@ mod tests {
         genesis
     }
 
-    /// Members compare the printed genesis with each other, so a name must not be able to inject
-    /// lines into the output.
+    /// Members compare their printouts of the genesis. A crafted name must not inject extra lines
+    /// into the printout.
     #[test]
     fn the_text_shows_what_members_agree_on() {
         let trust = TrustRoot::from_genesis(example()).unwrap();

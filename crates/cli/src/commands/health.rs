@@ -35,10 +35,9 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     let (mut commit, mut agreement) = (None, None);
     if deep {
         let statuses = || answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
-        // While replicas disagree on a result, an empty transaction would get no outcome. The
-        // transaction would also use up a block. Replicas can execute only a few blocks before the
-        // members must sign the next checkpoint, and repairing the disagreement needs one of those
-        // blocks.
+        // Send no transaction while replicas disagree on a result. The transaction would get no
+        // outcome and would waste a block. Replicas can execute only a limited number of blocks
+        // beyond the last signed checkpoint. Repairing the disagreement needs one of those blocks.
         if let Some(results) = TwoResults::found(client.trust().members(), statuses()) {
             return Err(Failure::new(ErrorCode::NoQuorum)
                 .what(format!("not healthy: {}", results.text()))
@@ -90,9 +89,9 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     Ok(if healthy { 0 } else { NO_QUORUM_EXIT })
 }
 
-/// If too few replicas vote to form a quorum, returns a sentence that says how many do. A replica
-/// may accept transactions even without a quorum: it knows which members it reaches, but not which
-/// of them vote.
+/// Returns an explanation if too few replicas are voting to form a quorum. A replica may accept
+/// transactions even without a quorum, because it cannot tell whether its connected peers are
+/// voting.
 fn no_quorum(
     answers: &[(String, Result<v1::Status, String>)],
     local: &BTreeSet<String>,
@@ -103,8 +102,8 @@ fn no_quorum(
     (exit == NO_QUORUM_EXIT).then_some(verdict)
 }
 
-/// Whether a replica accepts transactions, by the same rule as its `/readyz`. Older node versions
-/// never set `not_ready`, so for them the reported state alone decides.
+/// Whether the replica that sent `answer` accepts transactions. The `/readyz` endpoint applies the
+/// same rule. Older node versions never set `not_ready`, so only their `state` field matters.
 fn is_ready(answer: &Result<v1::Status, String>) -> bool {
     answer.as_ref().is_ok_and(|status| status.state == "normal" && status.not_ready.is_empty())
 }
@@ -139,8 +138,8 @@ fn lines(answers: &[(String, Result<v1::Status, String>)], no_quorum: Option<&st
 }
 
 /// Commits an empty transaction. It changes nothing, but is ordered, executed and signed like any
-/// other. If the replicas' reports show that no transaction can commit, `no_quorum` holds the
-/// reason.
+/// other. `no_quorum` is the explanation to report if the replicas' statuses show that there is no
+/// quorum.
 async fn commit_empty(client: &Client, no_quorum: Option<&str>) -> Result<Commit> {
     let begin = Instant::now();
     let outcome = client.execute(&Operations::default()).await?;
@@ -156,7 +155,7 @@ async fn commit_empty(client: &Client, no_quorum: Option<&str>) -> Result<Commit
 
 fn not_committed(outcome: Outcome, no_quorum: Option<&str>) -> Failure {
     let code = outcome.code().unwrap_or(ErrorCode::Unknown);
-    // `committed` says in words why there is no receipt.
+    // The error from `committed` explains why there is no receipt.
     let Err(failure) = committed(outcome) else { return Failure::new(code) };
     match (code, no_quorum) {
         (ErrorCode::Unregistered, _) => {
@@ -169,8 +168,9 @@ fn not_committed(outcome: Outcome, no_quorum: Option<&str>) -> Failure {
     }
 }
 
-/// Compares the replicas' blocks at the highest height that all of them have certified. A replica
-/// that has pruned that block does not count. Returns `None` if no block is certified.
+/// Finds the highest height that is certified on every replica, and compares the replicas' blocks
+/// at that height. Skips replicas that have pruned the block. Returns `None` if no block is
+/// certified.
 async fn compare_blocks(
     client: &Client,
     answers: &[(String, Result<v1::Status, String>)],

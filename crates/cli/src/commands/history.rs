@@ -15,12 +15,11 @@ use std::time::Duration;
 
 /// How long a gateway may take to find the certificate of an old block.
 const RECEIPT_WAIT: Duration = Duration::from_secs(2);
-/// How long the command searches for the next write before it tells the user that it is scanning
+/// If the search for the next write takes this long, the command tells the user that it is scanning
 /// older blocks.
 const NOTE_AFTER: Duration = Duration::from_secs(5);
 const COLUMNS: [&str; 6] = ["WRITE", "TIME", "HOW", "NAME", "KEY", "VALUE"];
 
-/// What the command reads.
 enum Source {
     Key(KeyHistory),
     Topic(TopicHistory),
@@ -111,7 +110,7 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     Ok(())
 }
 
-/// Waits for the next write. After a while, tells the user why the search is slow.
+/// Awaits `next`. If the wait exceeds `NOTE_AFTER`, tells the user why the search is slow.
 async fn with_note<T>(context: &Context, next: impl Future<Output = T>) -> T {
     tokio::pin!(next);
     tokio::select! {
@@ -122,7 +121,7 @@ async fn with_note<T>(context: &Context, next: impl Future<Output = T>) -> T {
     next.await
 }
 
-/// The name of the key or topic, and the source from which its history is read.
+/// Returns the name of the key or topic in `asked`, and a reader for its history.
 fn source(client: &Client, asked: &History) -> Result<(Vec<u8>, Source)> {
     if let Some(topic) = &asked.topic {
         let topic = topic.clone().into_vec();
@@ -152,7 +151,7 @@ fn source(client: &Client, asked: &History) -> Result<(Vec<u8>, Source)> {
     Ok((key, Source::Key(history)))
 }
 
-/// The value to pass to `--before` in order to show only the writes that are older than `write`.
+/// Returns the `--before` value that selects the writes older than `write`.
 fn place(write: &PastWrite) -> String {
     match (write.entry, write.index) {
         (Some(entry), _) => entry.to_string(),

@@ -28,14 +28,14 @@ use tokio::time::Instant;
 /// the same code when its time limit expires.
 const LEASE_LOST_EXIT: u8 = 124;
 /// Exit code: `quorate lock` failed before it started the command. The program `timeout` uses the
-/// same code when it fails itself.
+/// same code for its own failures.
 const NOT_STARTED_EXIT: u8 = 125;
 /// How long to wait for the ledger to confirm the release of a lease.
 const GIVE_BACK_LIMIT: Duration = Duration::from_secs(1);
-/// Pause before this process asks for the lock again, after a request that failed or got no
-/// outcome.
+/// The delay before retrying a lock request that failed or got no outcome.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Pause before this process renews a lease that was granted too late to start the command.
+/// The delay before renewing a lease that had almost expired on arrival. Such a lease leaves no
+/// time to start the command.
 const LATE_GRANT_PAUSE: Duration = Duration::from_millis(100);
 /// The interval at which SIGKILL is resent while the command keeps running.
 const KILL_INTERVAL: Duration = Duration::from_secs(1);
@@ -45,10 +45,11 @@ const NOTE_LIMIT: Duration = Duration::from_millis(100);
 /// What this process has done to stop its command.
 enum Stop {
     NotAsked,
-    /// The lease was not renewed in time, so the command got SIGTERM. It gets SIGKILL when the
-    /// lease ends.
+    /// The lease was not renewed in time, so the command got SIGTERM. SIGKILL follows when the
+    /// lease expires.
     Asked,
-    /// The command got SIGKILL. If it still runs at the given instant, it gets SIGKILL again.
+    /// The command got SIGKILL. The field is the time to resend SIGKILL if the command is still
+    /// running.
     Killed(Instant),
 }
 
@@ -102,8 +103,7 @@ async fn terms(context: &Context, hold: &Hold, restart: bool) -> Result<u8> {
         if end.signalled || !restart {
             return Ok(end.code.unwrap_or(LEASE_LOST_EXIT));
         }
-        // A lost lease is no fault of the command, so this process stands for election again at
-        // once.
+        // The command is not to blame for a lost lease, so rejoin the election without a delay.
         let Some(code) = end.code else { continue };
         let ran = began.elapsed();
         let pause = restarts.pause_after(ran, code == 0);
@@ -143,8 +143,8 @@ fn failure(error: LeaseError) -> Failure {
     }
 }
 
-/// Writes a note from a separate thread. A stopped terminal or a full pipe can block the write, and
-/// this process must still end the command in time.
+/// Writes a note from a separate thread, because a stopped terminal or a full pipe can block the
+/// write. A blocked write must not keep this process from stopping the command in time.
 fn note(context: &Context, text: String) {
     let output = context.output;
     let (done, written) = std::sync::mpsc::channel();
@@ -194,8 +194,9 @@ async fn acquire(
                 return Ok(held);
             }
             Ok(Taken::Held(_)) => {
-                // The lease is already nearly over: the answer came late, this machine was frozen,
-                // or its clock differs from the ledger's. The next request renews the lease.
+                // The lease has almost expired. Either the answer came late, this machine was
+                // suspended, or the local clock differs from the ledger's. The next request renews
+                // the lease.
                 let late =
                     "was granted, but by the clock of this machine the lease is nearly over; asking again";
                 note(context, format!("waiting  {} {late}", hold.name));
@@ -316,7 +317,8 @@ async fn run_command(
                     signal => signalled |= ends(signal),
                 }
             }
-            // The lease was renewed, or it ends sooner because the machine was suspended.
+            // The lease's deadline has changed: a renewal extended it, or a suspend of this machine
+            // shortened it.
             () = lease.changed() => {}
         }
     };
@@ -325,7 +327,7 @@ async fn run_command(
     Ok(End { code: matches!(stop, Stop::NotAsked).then(|| code(status)), signalled })
 }
 
-/// `quorate lease show`.
+/// Runs `quorate lease show`, which prints who holds the lock `name`.
 pub(crate) async fn show(context: &Context, name: &str, receipt: Option<&Path>) -> Result {
     let client = context.client(None).await?;
     has_keys(&client)?;
@@ -334,8 +336,8 @@ pub(crate) async fn show(context: &Context, name: &str, receipt: Option<&Path>) 
     if let Some(path) = receipt {
         write_proof(&client, &key, &read, path)?;
     }
-    // An idle ledger makes no block when a lease ends, so the latest state can still contain that
-    // lease. So use this machine's clock to decide whether the lease has ended.
+    // An idle ledger produces no block when a lease expires, so the state may still contain an
+    // expired lease. Check the expiry time against this machine's clock.
     let Some(lease) = read.lease(0).filter(|lease| lease.expires.0 > wall_ms()) else {
         return Err(Failure::new(ErrorCode::NotFound)
             .what(format!("no process holds the lock {name:?}"))

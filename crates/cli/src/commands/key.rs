@@ -14,7 +14,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::time::Duration;
 
-/// member.toml: the public keys of a future member, for the person who creates the genesis.
+/// The contents of member.toml. A future member uses this file to give its public keys to the
+/// author of the genesis.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct MemberFile {
@@ -29,7 +30,8 @@ pub(crate) struct MemberFile {
 }
 
 impl MemberFile {
-    /// The bytes that both keys sign: the name and both public keys.
+    /// Encodes the name and the two public keys. The vote key and the transport key each sign the
+    /// result.
     pub(crate) fn signed_bytes(&self) -> Vec<u8> {
         let mut bytes = b"quorate/member-proof/v1\0".to_vec();
         for text in [&self.name, &self.vote, &self.transport] {

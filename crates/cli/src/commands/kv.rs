@@ -36,8 +36,8 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
                 .await
         }
         Kv::Delete { name, write: how } => {
-            // Deleting accepts an empty key. No command creates such a key, but an old ledger may
-            // have one.
+            // `kv delete` accepts an empty key. No command creates such a key, but an old ledger
+            // may contain one.
             let delete = Operation::Delete { key: name.into_vec() };
             change(context, &how, "quorate.kv.delete.v1", vec![delete]).await
         }
@@ -197,8 +197,8 @@ async fn get_local(context: &Context, name: &[u8]) -> Result {
     Ok(())
 }
 
-/// Prints the value in `found`. The JSON output also includes `consistency` and `proof`, and the
-/// `height` and `block_time` of the block whose state was read.
+/// Prints the value in `found`. The JSON output also includes `consistency`, `proof`, `height` and
+/// `block_time`. The last two describe the block at which the value was read.
 fn print_value(
     context: &Context,
     name: &[u8],

@@ -81,8 +81,8 @@ async fn submit(context: &Context, client: &Client, call: &Governance) -> Result
     })
 }
 
-/// Awaits `submitted`, a transaction for the ledger's built-in application. If the ledger refuses
-/// the transaction, the failure says why.
+/// Awaits `submitted`, the submission of a governance transaction. If the ledger refuses the
+/// transaction, the failure says why.
 pub(crate) async fn submit_call(
     context: &Context,
     submitted: impl Future<Output = std::result::Result<Outcome, ClientError>>,
@@ -160,8 +160,8 @@ async fn rotate(context: &Context, config: &FileConfig) -> Result {
     Ok(())
 }
 
-/// The peer address and the client API address of a member. They come from the ledger's state, or
-/// else from the genesis.
+/// Returns the peer address and the client API address of `seat`. If the ledger's state lacks an
+/// address, uses the one in the genesis.
 fn addresses(client: &Client, seat: &Seat) -> (String, String) {
     let trust = client.trust();
     let in_genesis = trust.genesis().members.iter().find(|member| member.name == seat.member.name);
@@ -181,8 +181,8 @@ struct Joining {
     faults: Option<u16>,
 }
 
-/// Describes a joining member. Signs the description with the keys `vote` and `transport`, to prove
-/// that the member's node has both keys (G5).
+/// Builds the description of a joining member, signed with `vote` and `transport`. The signatures
+/// prove that the member's node owns both keys (G5).
 fn joiner(
     client: &Client,
     (name, store): (String, StoreId),
@@ -285,7 +285,7 @@ fn store(dir: &Path) -> Result<StoreAt> {
     quorate_node::store_at(dir).map_err(|error| Failure::new(error.code()).what(error.to_string()))
 }
 
-/// Approves a change of the members, or another change that operators have proposed.
+/// Approves the proposal `id`, which may be a membership change or any other operator proposal.
 pub(crate) async fn approve(context: &Context, id: &str, ready: Option<&str>) -> Result {
     let client = client(context).await?;
     let known = KnownMembers::ask(&client).await?;
@@ -305,7 +305,7 @@ pub(crate) async fn approve(context: &Context, id: &str, ready: Option<&str>) ->
     report(context, &client, "quorate.member.approve.v1", (proposal, &done), &words, &after).await
 }
 
-/// Withdraws a change of any kind that this operator has proposed.
+/// Withdraws the operator's own proposal `id`, whatever kind of change it contains.
 pub(crate) async fn withdraw(context: &Context, id: &str) -> Result {
     let client = client(context).await?;
     let proposal = txid(id)?;

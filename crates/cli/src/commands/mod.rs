@@ -1,4 +1,4 @@
-//! The commands, one file for each. Files such as `checks`, `outcome` and `quorum` contain what
+//! Each command has its own module. Modules such as `checks`, `outcome` and `quorum` hold code that
 //! several commands share.
 
 pub(crate) mod access;

@@ -12,8 +12,8 @@ use serde_json::json;
 use std::io::IsTerminal;
 use std::net::SocketAddr;
 
-/// The configuration of a node. The option `--passphrase-file` overrides the passphrase file that
-/// the configuration names.
+/// Loads a node's configuration. The option `--passphrase-file` overrides the configured passphrase
+/// file.
 fn config_of(context: &Context, file: &NodeFile) -> Result<FileConfig> {
     let mut config = load_config(file)?;
     if context.global.has_passphrase_option {
@@ -97,8 +97,8 @@ pub(crate) fn run(
     crate::panics::report_to(&config.node.dir);
     crate::runtime::run(crate::runtime::new(config.threads.runtime)?, async move {
         if std::process::id() == 1 {
-            // This node is the first process of a container, and so becomes the parent of all
-            // orphans. The node must reap the orphans, or they stay zombies.
+            // As PID 1 of a container, the node inherits all orphaned processes. It must reap them,
+            // or they remain zombies.
             tokio::spawn(reap_orphans(None));
         }
         let stop = quorate_node::stop_signal(std::io::stderr().is_terminal());

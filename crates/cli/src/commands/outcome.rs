@@ -46,8 +46,8 @@ pub(crate) async fn write(context: &Context, write: &Write, operations: Operatio
     }
 }
 
-/// If `failure` says that the sender is not registered, adds the sender's key and its current or
-/// former name to `failure`.
+/// Adds the sender's key and name to a failure about an unregistered sender. The name may be a
+/// former one. Returns other failures unchanged.
 pub(crate) async fn with_sender(client: &Client, failure: Failure) -> Failure {
     let Some(sender) = client.public_key().filter(|_| failure.code == ErrorCode::Unregistered) else {
         return failure;
@@ -89,8 +89,7 @@ pub(crate) fn save_proof(path: Option<&Path>, outcome: &Outcome) -> Result {
     })
 }
 
-/// Waits for `work`. On a terminal, tells the user after 0.3 s and after 3 s that `work` is still
-/// running.
+/// Awaits `work`. On a terminal, prints a progress note after 0.3 s and another after 3 s.
 pub(crate) async fn with_progress<T>(
     context: &Context,
     work: impl Future<Output = Result<T, quorate_client::ClientError>>,
@@ -241,8 +240,7 @@ pub(crate) fn lease_document(lease: &Lease) -> Value {
     })
 }
 
-/// Formats the revision of a value that was written by transaction `index` of the block at
-/// `height`.
+/// Formats a revision as `height.index`. A revision identifies the transaction that wrote a value.
 pub(crate) fn revision(height: u64, index: u32) -> String {
     format!("{height}.{index}")
 }
@@ -283,7 +281,6 @@ pub(crate) fn void_text(reason: VoidReason) -> &'static str {
     }
 }
 
-/// Reads a transaction id.
 pub(crate) fn txid(text: &str) -> Result<TransactionId> {
     text.parse().map_err(|_| {
         Failure::input(format!("{text:?} is not a transaction id"), "an id has 64 hex digits")

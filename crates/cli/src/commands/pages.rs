@@ -16,11 +16,11 @@ const BEHIND_LIMIT: Duration = Duration::from_secs(5);
 /// The delay before a request is retried because the gateway was behind.
 const BEHIND_PAUSE: Duration = Duration::from_millis(50);
 
-/// The largest number of entries that one request asks for. Gateways send fewer if an answer has no
-/// room for more.
+/// The largest number of entries that one request asks for. A gateway returns fewer if the response
+/// would be too large.
 const PAGE: usize = 1_000;
 
-/// Selects the entries in an answer.
+/// A function that returns the list of entries within a response.
 type Entries<E> = fn(&mut ReadLocalResponse) -> &mut Vec<E>;
 
 /// A list that a command reads page by page.
@@ -33,7 +33,7 @@ pub(crate) struct Pages<E, Q, A> {
     pub(crate) last: Option<E>,
     /// Whether the list has entries beyond the limit.
     pub(crate) more: bool,
-    /// The first answer, until [`Pages::next`] takes it.
+    /// The first response. `None` once [`Pages::next`] has consumed it.
     first: Option<ReadLocalResponse>,
     /// How many more entries the limit allows.
     left: usize,
@@ -49,8 +49,8 @@ where
     Q: Fn(Option<&E>, u32) -> Query,
     A: AsyncFnMut(Query) -> Result<LocalRead>,
 {
-    /// Asks for the first page of a list with up to `limit` entries. `query` builds a request from
-    /// the last entry that was read and the number of entries still wanted. `ask` sends the
+    /// Requests the first page of a list. `limit` caps the total number of entries. `query` builds
+    /// each request; its arguments are the last entry read and the page size. `ask` sends the
     /// request.
     pub(crate) async fn begin(limit: Option<u32>, query: Q, mut ask: A, entries: Entries<E>) -> Result<Self> {
         let left = limit.map_or(usize::MAX, |limit| limit as usize);
@@ -81,10 +81,10 @@ where
             }
         };
         let mut page = std::mem::take((self.entries)(&mut answer));
-        // A node of an older version does not say whether there are more entries. The list then
-        // ends with the first answer that has no new entry. That answer is usually empty. But if
-        // the list's only entry has an empty key, the answer repeats that entry, since an empty
-        // `after` asks for the list from its beginning.
+        // Older node versions do not report whether more entries exist. With such a node, stop at
+        // the first response that has no new entry. That response is usually empty. The exception
+        // is a list whose only entry has an empty key. An empty `after` restarts the list, so the
+        // node sends that entry again.
         if page.last() == self.last.as_ref() {
             page.clear();
         }
@@ -97,13 +97,14 @@ where
     }
 }
 
-/// How many entries to ask for: one beyond the limit, to find out whether there are more.
+/// Returns how many entries to request, at most `PAGE`. Requesting one more than `left` reveals
+/// whether the list continues.
 fn page_size(left: usize) -> u32 {
     u32::try_from(left.saturating_add(1).min(PAGE)).unwrap_or(u32::MAX)
 }
 
-/// Repeats `request` until the answer comes from the state at `height` or a later one. An older
-/// state may lack entries that exist at `height`.
+/// Retries `request` until a gateway answers at `height` or above. An older state may lack entries
+/// that exist at `height`.
 async fn not_before(
     height: u64,
     request: &Query,
@@ -136,8 +137,8 @@ pub(crate) fn end(context: &Context, list: Option<List<'_>>, option: &str, next:
     }
 }
 
-/// Tells the user how to get the remaining entries of a truncated list, both in `document` and in a
-/// note. To continue the list, the user passes `next` as the value of `option`.
+/// Tells the user how to get the rest of a truncated list. The hint goes into `document` and into a
+/// note on stderr. To continue the list, the user passes `next` as the value of `option`.
 pub(crate) fn tell_rest(
     context: &Context,
     document: &mut Value,
@@ -177,7 +178,7 @@ mod tests {
         let (mut asked, mut is_behind) = (0, false);
         let ask = async |query| {
             let Query::TopicRead(TopicRead { from, limit, .. }) = query else { panic!("another query") };
-            // Another gateway answers once, from an older state without entries.
+            // Simulate one empty answer from a lagging gateway.
             is_behind = asked == 1 && !is_behind;
             if is_behind {
                 return Ok(LocalRead { endpoint: String::new(), answer: ReadLocalResponse::default() });

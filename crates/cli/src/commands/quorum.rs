@@ -1,5 +1,5 @@
-//! Compares the status reports of several replicas: can they commit, and do they agree on the
-//! results of blocks?
+//! Compares the replicas' status reports. Determines whether the replicas can commit, and whether
+//! they agree on the results of blocks.
 
 use crate::context::Context;
 use crate::testnet::Testnet;
@@ -29,18 +29,18 @@ pub(crate) struct Voters<'s> {
     /// The epoch and view with the most voting replicas. Only replicas that answered are counted.
     /// `None` if none of them is voting.
     pub(crate) view: Option<(u64, u64)>,
-    /// The names of the members that did not answer, but to which other replicas are connected.
-    /// These members count as voting, since a replica can vote even if its client API is
-    /// unreachable from this machine.
+    /// The names of members that did not answer but are connected to other replicas. These members
+    /// are assumed to be voting. A replica can vote even if this machine cannot reach its client
+    /// API.
     pub(crate) heard: BTreeSet<&'s str>,
     present: usize,
 }
 
 impl<'s> Voters<'s> {
-    /// Finds the largest group of replicas that vote in the same view. One replica of the group
-    /// must be connected to all the others. Votes do not add up if they come from different views,
-    /// or from replicas that are cut off from each other. `runs` says whether a member that did not
-    /// answer may be running.
+    /// Finds the largest group of replicas that vote in the same view. One replica in the group
+    /// must be connected to all the others. Replicas cannot form a quorum across views or across a
+    /// network partition. For a member that did not answer, `runs` returns whether the member might
+    /// still be running.
     pub(crate) fn count(answered: &[Answered<'s>], runs: impl Fn(&str) -> bool) -> Self {
         let mut views: BTreeMap<(u64, u64), BTreeSet<&str>> = BTreeMap::new();
         for one in answered.iter().filter(|one| one.status.state == "normal") {
@@ -48,8 +48,8 @@ impl<'s> Voters<'s> {
         }
         let fullest = views.into_iter().max_by_key(|(_, replicas)| replicas.len());
         let (view, voting) = fullest.map_or((None, BTreeSet::new()), |(view, names)| (Some(view), names));
-        // A replica that missed the end of an epoch still names the members of that epoch. So only
-        // the connections of replicas in the newest epoch count.
+        // A replica that missed an epoch change still reports the old members. Therefore, count
+        // only the connections that replicas in the newest epoch report.
         let epoch = answered.iter().map(|one| one.status.epoch).max();
         let newest = || answered.iter().filter(|one| Some(one.status.epoch) == epoch);
         let silent = |name: &&str| runs(name) && answered.iter().all(|one| one.name != *name);
@@ -67,8 +67,9 @@ impl<'s> Voters<'s> {
         Self { view, heard, present }
     }
 
-    /// Like [`Voters::count`], but uses the connections that the replicas themselves report.
-    /// `local` names the replicas that this machine can reach whenever they are running.
+    /// Like [`Voters::count`], but uses the connections that the replicas themselves report. A
+    /// replica listed in `local` counts as down if it did not answer, because this machine can
+    /// always reach it while it runs.
     pub(crate) fn connected(
         statuses: impl Iterator<Item = &'s v1::Status>,
         local: &BTreeSet<String>,
@@ -87,7 +88,7 @@ impl<'s> Voters<'s> {
         self.present
     }
 
-    /// Whether the ledger can commit, as an exit code and as a sentence.
+    /// Returns an exit code and a message that say whether the ledger can commit.
     pub(crate) fn verdict(&self, quorums: &Quorums) -> (u8, String) {
         let (present, needed, n) = (self.present(), quorums.strong(), usize::from(quorums.members()));
         let voters = format!("{present} of {n} replicas vote, commits need {needed}");
@@ -101,8 +102,9 @@ impl<'s> Voters<'s> {
     }
 }
 
-/// The names of the replicas in the local testnet, if the command asks that testnet. This machine
-/// reaches their client APIs, so a replica that does not answer is down.
+/// Returns the names of the local testnet's replicas, or an empty set if the command targets
+/// another ledger. Local replicas are always reachable while they run, so one that does not answer
+/// is down.
 pub(crate) fn local_replicas(context: &Context) -> BTreeSet<String> {
     let dir = Context::local_network().filter(|_| context.global.endpoint.is_empty());
     let testnet = dir.and_then(|dir| Testnet::load(&dir).ok());
@@ -131,8 +133,8 @@ impl<'n> TwoResults<'n> {
         if reports.len() < members.quorums().weak().min(statuses.len()) {
             return None;
         }
-        // The disagreement began at the lowest reported block, since later blocks build on that
-        // one. Among the reports on that block, pick the one that names the most members.
+        // Later blocks inherit a disagreement, so look at the lowest reported block. Among the
+        // reports for that block, pick the one that lists the most members.
         let named =
             |results: &v1::TwoResults| results.sides.iter().map(|side| side.members.len()).sum::<usize>();
         let first = reports.into_iter().min_by_key(|results| (results.height, Reverse(named(results))))?;

@@ -32,13 +32,13 @@ pub(crate) fn run(context: &Context, command: &Command) -> Result {
 
 /// The contents of a proof file, with one variant for each kind of proof.
 enum Proof {
-    /// The outcome of a transaction.
+    /// Proves the outcome of a transaction.
     Receipt(Receipt),
-    /// That a transaction expired without being executed.
+    /// Proves that a transaction expired without being executed.
     Expiry(Expiry),
-    /// The value of a key, or the holder of a lock, at a block.
+    /// Proves the value of a key, or the holder of a lock, at a given height.
     State(StateProof),
-    /// What a client's or operator's key may do at a block.
+    /// Proves the access rights of a client or operator key at a given height.
     Key(KeyProof),
 }
 
@@ -51,7 +51,8 @@ const MAX_PROOF_BYTES: u64 = 128 * 1024 * 1024;
 struct Kind {
     #[serde(default)]
     schema: String,
-    /// In the HTTP API's description of a transaction, this field contains the receipt as text.
+    /// Present if the file is a transaction document from the HTTP API. The field holds the receipt
+    /// as text.
     receipt: Option<IgnoredAny>,
 }
 
@@ -165,7 +166,7 @@ impl Signed {
     ) -> Self {
         let mut trust = trust.clone();
         for handover in handovers {
-            // The handovers were already verified with the proof, so an error here does not matter.
+            // Verifying the proof has already checked the handovers, so the result can be ignored.
             let _ = trust.follow(handover);
         }
         let members = trust.members_of(certificate.epoch).unwrap_or_else(|| trust.members());
@@ -241,8 +242,8 @@ fn verify_key(context: &Context, path: &Path, trust: &TrustRoot, proof: &KeyProo
     Ok(())
 }
 
-/// Shows what `proof` says about a key. Assumes a closed ledger if no genesis is given and the
-/// operators have never changed the registry mode.
+/// Prints the access rights in `proof`. The rights depend on the registry mode. If the operators
+/// never changed the mode and no genesis is available, assumes `Closed`.
 fn show_key(context: &Context, path: &Path, proof: &KeyProof) -> Result {
     let registry = context.trust().map_or(RegistryMode::Closed, |trust| trust.genesis().registry);
     let rights = KeyRights::read(proof.key, &proof.state, registry);
@@ -256,10 +257,10 @@ fn show_key(context: &Context, path: &Path, proof: &KeyProof) -> Result {
 
 /// What a state proof says: the value of a key, or the holder of a lock.
 enum Subject {
-    /// A key and its value; `None` if the key is not set. For applications other than `kv`, the key
-    /// and the value are the raw bytes in the state.
+    /// A key and its value. The value is `None` if the key is not set. For applications other than
+    /// `kv`, the key and the value are the raw bytes in the state.
     Value(Vec<u8>, Option<Vec<u8>>),
-    /// The name of a lock, and its lease; `None` if no process holds it.
+    /// The name of a lock, and its lease. The lease is `None` if the lock is free.
     Lease(Vec<u8>, Option<Lease>),
 }
 
@@ -277,8 +278,8 @@ fn subject(proof: &StateProof) -> Subject {
     }
 }
 
-/// Describes `proof` in one line. Names and values are in quotes, so that a name such as `a = 1`
-/// cannot pass for a key with a value.
+/// Describes `proof` in one line. Quotes names and values, so that nobody mistakes a name such as
+/// `a = 1` for a key and its value.
 fn state_text(proof: &StateProof) -> String {
     let quoted = |bytes: &[u8]| format!("{:?}", shown(bytes));
     let held = match subject(proof) {

@@ -29,18 +29,19 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
     }
 }
 
-/// What the gateways report about one set of rules: those of an application, or the ledger's own.
+/// The versions that the gateways report for one set of rules. Each application has a set of rules,
+/// and so does the ledger itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct RulesReport {
     /// The version that the ledger follows.
     active: u32,
-    /// The newest version that each member's program knows, by the member's name.
+    /// Maps each member's name to the newest version that the member supports.
     known: BTreeMap<String, u32>,
 }
 
-/// Groups the versions in the replicas' answers by application. The ledger's own rules are under
-/// the name [`raise::LEDGER`]. If a replica does not list an application, this function assumes
-/// that the replica knows only the first version of that application's rules.
+/// Groups the rules versions in `statuses` by application. The ledger's own rules use the name
+/// [`raise::LEDGER`]. A replica that does not list an application is assumed to support only the
+/// first version of the application's rules.
 fn reports(statuses: &[v1::Status]) -> BTreeMap<String, RulesReport> {
     let mut found = BTreeMap::from([(raise::LEDGER.to_owned(), RulesReport::default())]);
     for rules in statuses.iter().flat_map(|status| &status.rules) {
@@ -57,8 +58,8 @@ fn reports(statuses: &[v1::Status]) -> BTreeMap<String, RulesReport> {
     found
 }
 
-/// The newest version that every member knows. If a member has not answered, returns the active
-/// version, so that nothing is raised.
+/// Returns the newest version that every member supports. If a member has not answered, returns the
+/// active version, so that the caller does not raise the rules.
 fn known_by_all(report: &RulesReport, members: usize) -> u32 {
     let all = report.known.len() >= members;
     report.known.values().copied().min().filter(|_| all).unwrap_or(report.active)
@@ -118,7 +119,7 @@ fn in_words(application: &str, report: &RulesReport, members: usize) -> String {
     lines.join("\n")
 }
 
-/// Finds the next version of the rules, and sets the deadline for executing the raise.
+/// Determines the next rules version, and the deadline for switching to it.
 async fn target(client: &Client, raising: &Raising) -> Result<RaiseTarget> {
     let statuses = statuses(client).await;
     let application = raising.application.clone().unwrap_or_default();
@@ -243,8 +244,8 @@ async fn raise(context: &Context, approvals: &[String], raising: &Raising) -> Re
     Ok(())
 }
 
-/// Connects a client that can ask every member. If some members do not answer `client`, the new
-/// client also gets the client API addresses from the ledger and the genesis.
+/// Connects a client to all members. If `client` does not reach every member, the new client also
+/// uses the addresses in the ledger's state and in the genesis.
 async fn client_of_all_members(context: &Context, client: &Client) -> Result<Client> {
     if statuses(client).await.len() >= usize::from(client.trust().members().count()) {
         return context.client(None).await;
@@ -267,8 +268,8 @@ async fn client_of_all_members(context: &Context, client: &Client) -> Result<Cli
     context.client(None).await
 }
 
-/// Asks every member to declare itself ready, and submits the raise with these declarations.
-/// Returns the height of the block that executed the raise.
+/// Asks every member to declare that it is ready for `target`. Then submits the transaction that
+/// raises the rules, with the declarations attached. Returns the height of the transaction's block.
 pub(crate) async fn raise_with(client: &Client, target: &RaiseTarget, approvals: &[Approval]) -> Result<u64> {
     let members = client.trust().members().clone();
     let mut declared: BTreeMap<PublicKey, Declaration> = BTreeMap::new();
@@ -311,8 +312,8 @@ pub(crate) async fn raise_with(client: &Client, target: &RaiseTarget, approvals:
     }
 }
 
-/// Selects as many approvals as the ledger requires, each from a different operator. The ledger
-/// refuses a raise with more or fewer.
+/// Selects the required number of `approvals`, each from a different operator. The ledger raises
+/// the rules only if the number of approvals is exactly right.
 async fn needed(client: &Client, approvals: &[Approval]) -> Result<Vec<Approval>> {
     let access = client.access();
     let (settings, operators) = (access.settings().await?, access.operators().await?);
@@ -332,9 +333,8 @@ fn declaration_from(wire: &v1::RulesDeclaration) -> Option<Declaration> {
     })
 }
 
-/// Raises a testnet's ledger to the newest rules that all of its members know, one version at a
-/// time. A raise can fail because another process raised the rules first, so a failed raise is
-/// tried again.
+/// Raises a testnet's rules, one version at a time, to the newest version that all members support.
+/// Retries a failed step, because another process may have raised the rules concurrently.
 pub(crate) async fn raise_to_newest(client: &Client, operators: &[Ed25519Signer]) -> Result {
     const RAISE_LIMIT: Duration = Duration::from_secs(60);
     const TRIES: usize = 5;

@@ -14,9 +14,9 @@ const NO_SPARE_KEY: &str = "warning: every operator must approve each change, so
                             of members, clients and operators; add a spare key: quorate operator add NAME KEY \
                             --spare-of OPERATOR; or require fewer approvals: quorate operator approvals NUMBER";
 
-/// Prints the state of every replica that was asked. Returns the exit code: 0 if the ledger
-/// tolerates another failed replica, 10 if it does not, and 7 if there is no quorum or a block has
-/// two results.
+/// Prints the state of every queried replica, and returns the exit code. The code is 0 if the
+/// ledger can tolerate one more failed replica, and 10 if it cannot. The code is 7 if there is no
+/// quorum or if replicas disagree on a block's result.
 pub(crate) async fn run(context: &Context) -> Result<u8> {
     let client = context.client_or_no_quorum().await?;
     let asked = Instant::now();
@@ -152,12 +152,12 @@ fn rules(status: &v1::Status) -> String {
         false => format!("{} of {}", rules.active, rules.known),
     };
     let texts: Vec<String> = status.rules.iter().map(text).collect();
-    // An answer without rules comes from a program that knows only the first version.
+    // A node that reports no rules supports only version 1.
     if texts.is_empty() { "1".to_owned() } else { texts.join(", ") }
 }
 
 /// Builds the table row for one replica. `view` is the epoch and view in which most replicas vote.
-/// The primary of any other view is shown as a backup, even if it still believes that it leads.
+/// A replica that claims to be the primary of another view is shown as a backup.
 fn row(endpoint: &str, answer: &Result<v1::Status, String>, view: Option<(u64, u64)>) -> Vec<String> {
     let dash = || "-".to_owned();
     let leads = |status: &v1::Status| {

@@ -1,5 +1,5 @@
-//! `quorate testnet`: runs and disturbs replicas on this machine. Unlike `quorate dev`, it keeps
-//! their files.
+//! `quorate testnet`: runs replicas on this machine and injects faults. Unlike `quorate dev`, a
+//! testnet keeps its files when it stops.
 
 mod chaos;
 mod net;

@@ -39,8 +39,8 @@ pub(crate) fn run(context: &Context, command: &Tls) -> Result {
     let now_ms = wall_ms() / 1_000 * 1_000;
     let mut files = Vec::new();
     let authority = if name == "new" {
-        // Check first that none of the files exists, so that the command creates either all or
-        // none.
+        // Check for existing files first, so that a conflict does not leave the set of files
+        // incomplete.
         if let Some(taken) = [&ca_key, &ca, &key, &certificate].into_iter().find(|path| path.exists()) {
             return Err(Failure::from(KeyError::Exists(taken.display().to_string())).fix(
                 "to renew a certificate, or to create one with an existing authority, run: quorate tls \
@@ -86,8 +86,8 @@ pub(crate) fn run(context: &Context, command: &Tls) -> Result {
 }
 
 impl Authority {
-    /// Creates an authority, and returns it with its private key in PEM. `host` distinguishes this
-    /// authority from those of other organisations.
+    /// Creates a certificate authority, and returns it with its private key in PEM. The authority's
+    /// name includes `host`, to distinguish it from other organisations' authorities.
     fn new(host: &str, now_ms: u64) -> Result<(Self, String)> {
         let key = KeyPair::generate().map_err(|error| failed(&error))?;
         let key_pem = key.serialize_pem();
@@ -115,9 +115,8 @@ impl Authority {
         Ok(Self { pem, issuer })
     }
 
-    /// Issues a node's certificate for `key`. Returns the chain in PEM and the expiry time of the
-    /// node's certificate, in milliseconds since 1970. The chain has the node's certificate first,
-    /// then the authority's.
+    /// Issues a node certificate for `key`. Returns the certificate chain in PEM, and the expiry
+    /// time in Unix milliseconds. In the chain, the node certificate precedes the CA certificate.
     fn issue(&self, options: &NodeCertificate, key: &KeyPair, now_ms: u64) -> Result<(String, u64)> {
         let mut hosts = options.hosts.clone();
         hosts.extend(LOCAL_HOSTS.map(str::to_owned));
@@ -126,7 +125,7 @@ impl Authority {
         let mut params = params(&options.hosts[0], &hosts, now_ms, options.days.into())?;
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        // Nodes show their certificates to each other, so each node is also a TLS client.
+        // A node also presents its certificate as a TLS client when it connects to other nodes.
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         let issued = params.signed_by(key, &self.issuer).map_err(|error| failed(&error))?;

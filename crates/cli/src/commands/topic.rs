@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
-/// The maximum number of topics that older node versions list.
+/// Older node versions return at most this many topics.
 const FIRST_TOPICS: u32 = 1_000;
 
 pub(crate) async fn run(context: &Context, command: Topic) -> Result {

@@ -12,7 +12,7 @@ struct File {
     operations: Vec<OperationFile>,
 }
 
-/// Bytes in the file: text, or `{"hex":"…"}` for bytes that are not text.
+/// A byte string, written as a JSON string or, for binary data, as `{"hex":"…"}`.
 struct Bytes(Vec<u8>);
 
 /// An integer, written as a JSON number or string. Strings are allowed because many JSON libraries
@@ -111,7 +111,7 @@ enum OperationFile {
     Holds {
         name: Bytes,
     },
-    /// Removes the key after this many milliseconds of ledger time.
+    /// Removes `key` after `lasts_ms` milliseconds of ledger time.
     Expire {
         key: Bytes,
         #[serde(rename = "lasts-ms")]
@@ -137,7 +137,7 @@ impl From<OperationFile> for Operation {
     }
 }
 
-/// Reads the operations in the text of a transaction file.
+/// Parses `text`, the contents of a transaction file.
 pub(crate) fn parse(text: &str) -> Result<Operations> {
     let refused = |why: String| {
         Failure::input("the transaction file cannot be read", why)

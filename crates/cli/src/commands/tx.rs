@@ -99,7 +99,7 @@ fn returned(done: &ProvenOutcome) -> Vec<u8> {
     values.collect::<Vec<_>>().concat()
 }
 
-/// A line for each `get` operation, with the value that it read.
+/// Formats the result of each `get` operation as one line.
 fn values_read(done: &ProvenOutcome) -> Vec<String> {
     let operations = done.receipt.transaction.transaction.operations().unwrap_or_default().0;
     let lines = operations.iter().zip(done.outputs()).filter_map(|(operation, output)| match output {
@@ -170,7 +170,7 @@ async fn status(context: &Context, id: &str, wait: bool, receipt: Option<&Path>)
         });
     }
     match outcome {
-        // The look-up has succeeded, although the transaction failed.
+        // The transaction failed, but looking it up worked, so the command succeeds.
         Outcome::Failed(_) => Ok(()),
         outcome => committed(outcome).map(|_| ()),
     }

@@ -52,8 +52,8 @@ pub(crate) fn run(context: &Context, command: &Command) -> Result {
     Ok(())
 }
 
-/// Checks a ledger with `jobs` threads, or one for each core. With `replay`, executes every block
-/// again.
+/// Verifies the ledger in `files`. Uses `jobs` threads, by default one per core. If `replay` is
+/// true, also re-executes every block.
 pub(super) fn audit<'t>(
     context: &Context,
     trust: &'t TrustRoot,
@@ -80,12 +80,12 @@ fn workers(jobs: Option<u8>) -> usize {
 enum Invalid {
     Chain(ChainError),
     File(AuditError),
-    /// A temporary file has failed.
+    /// Reading or writing a temporary file failed.
     Temporary(std::io::Error),
-    /// This program does not know the rules by which the ledger executed a block.
+    /// A block was executed under a rules version that this program does not support.
     Rules(UnknownRules),
-    /// The block files are valid up to the given height, but the stored state does not match them,
-    /// or executing the blocks again gives different results. The text says what is wrong.
+    /// The blocks are valid up to the given height, but they disagree with the stored state or with
+    /// the replayed results. The string describes the mismatch.
     Beside(Seq, String),
 }
 
@@ -123,7 +123,8 @@ impl From<ChainError> for Invalid {
     }
 }
 
-/// A block-file entry with valid content and signatures. Its place in the chain is checked later.
+/// An entry from a block file whose content and signatures have been verified. A later step checks
+/// that the entry fits into the chain.
 enum Checked {
     Block(Box<CheckedContents>),
     Certificate(Seq, CheckedCertificate),
@@ -159,7 +160,7 @@ fn turns<T>(workers: &[T]) -> impl Iterator<Item = &T> {
     workers.iter().flat_map(|worker| [worker, worker]).cycle()
 }
 
-/// The failure for a genesis that this program cannot use.
+/// Builds the failure for a genesis that this program cannot use.
 pub(super) fn unusable(error: LedgerError) -> Failure {
     Failure::input("the genesis cannot be used", error.to_string())
         .fix("find out why: quorate genesis check FILE")
@@ -172,7 +173,7 @@ pub(super) struct Verification<'t> {
     old_hashes: OldHashes,
     /// With `--replay`, executes every block again.
     replay: Option<Replay>,
-    /// The header of the block to which the stored state belongs. `None` until that block has been
+    /// The header of the block that produced the stored state. `None` until that block has been
     /// read.
     state_header: Option<Header>,
     state_height: Option<Seq>,
@@ -230,8 +231,8 @@ impl<'t> Verification<'t> {
                     turn.next().is_some_and(|worker| worker.send((entry, read)).is_ok())
                 })
             });
-            // Collect the results in the order in which the reader handed out the entries, so that
-            // the blocks arrive in chain order.
+            // Visit the workers in the same order as the reader thread, so that the blocks arrive
+            // in chain order.
             for results in turns(&checked) {
                 let Ok((result, read)) = results.recv() else { break };
                 self.take(result?)?;
@@ -266,7 +267,7 @@ impl<'t> Verification<'t> {
         Ok(())
     }
 
-    /// Checks that the stored state matches the state root of the block that it names.
+    /// Checks `state` against the state root in the header of the block that produced `state`.
     fn check_state(&self, state: &FoundState) -> Result<(), Invalid> {
         let Some(state) = &state.summary else { return Ok(()) };
         let height = self.chain.height();
@@ -330,7 +331,7 @@ impl<'t> Verification<'t> {
         });
     }
 
-    /// The names of all members that signed a certificate in any epoch, each once.
+    /// Returns the names of the members that signed a certificate in any epoch, without duplicates.
     fn signers(&self) -> Vec<&str> {
         let named = self.chain.signers().iter().filter_map(|(epoch, signer)| {
             let member = self.trust.members_of(*epoch)?.get(*signer)?;
@@ -385,12 +386,12 @@ impl<'t> Verification<'t> {
     }
 }
 
-/// A value from the block files, paired with the total number of bytes read up to and including
-/// that value.
+/// A value from the block files, and the total number of bytes read so far, including the value
+/// itself.
 type AtByte<T> = (T, u64);
 
-/// The loop of a worker: checks entries in batches, until there are no more entries or the
-/// verification has ended.
+/// Runs a worker, which checks `entries` in batches. Returns when the entries run out or the
+/// verification stops.
 fn work(
     trust: &TrustRoot,
     entries: &Receiver<AtByte<Entry>>,

@@ -27,9 +27,9 @@ pub(crate) fn senders(block: &VerifiedBlock) -> impl Iterator<Item = PublicKey> 
     block.transactions.iter().map(|(_, signed, _)| signed.transaction.sender)
 }
 
-/// Calls `of` for each block, and `show` for everything that `of` finds, in order. `show` also gets
-/// the names of the block's senders. With `--once`, ends after the first call of `show`. Without
-/// `--once`, follows the ledger until an error occurs.
+/// Follows the ledger block by block. The callback `of` extracts items from each block. `show` then
+/// receives each item in order, along with the names of the block's senders. With `--once`, returns
+/// after the first item. Without `--once`, runs until an error occurs.
 pub(crate) async fn blocks<T>(
     context: &Context,
     client: &Client,

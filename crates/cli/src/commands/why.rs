@@ -1,5 +1,5 @@
-//! `quorate why`: compares what all replicas wait for, and says why nothing commits or what else is
-//! wrong.
+//! `quorate why`: asks every replica what it is waiting for. From the answers, the command
+//! diagnoses a stalled ledger and other problems.
 
 mod clocks;
 mod links;
@@ -25,11 +25,11 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(800);
 /// code, since the ledger works.
 const APPLICATION: &str = "application";
 
-/// The name of the step, and of the phase, in which a replica waits for the batch of a slot. The
-/// JSON document says "body"; text for people says "batch".
+/// The name of the step in which a replica waits for a slot's batch. Findings use the same name for
+/// their `phase`. The JSON output says "body", whereas the text output says "batch".
 const BATCH: &str = "body";
 
-/// One thing that is wrong, with its cause and what to do.
+/// A diagnosed problem, with its cause and a suggested fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Finding {
     replica: Option<usize>,
@@ -89,8 +89,8 @@ fn verdict(commits: Commits, present: usize, quorum: usize) -> String {
 }
 
 impl Snapshot<'_> {
-    /// Collects all findings. Looks for missing votes, views and checkpoints only if nothing
-    /// commits.
+    /// Collects all findings. Checks for missing votes, stalled view changes and unsigned
+    /// checkpoints only if nothing commits.
     fn findings(&self, commits: Commits) -> Vec<Finding> {
         let mut findings: Vec<Finding> =
             (0..self.names.len()).filter_map(|member| self.of_member(member)).collect();

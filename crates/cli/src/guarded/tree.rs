@@ -35,7 +35,7 @@ fn processes() -> Vec<Process> {
     stats.filter_map(|stat| parse(&stat)).collect()
 }
 
-/// The descendants of `root`, parents before their children.
+/// Returns the descendants of `root`. Each parent precedes its children.
 fn below(processes: &[Process], root: i32) -> Vec<i32> {
     let mut found = vec![root];
     let mut next = 0;
@@ -85,9 +85,8 @@ pub(super) fn has_children(spared: &[Pid]) -> bool {
     }
 }
 
-/// Reaps children that this process has not started itself, so that they do not stay zombies. The
-/// kernel reparents orphans to a subreaper or to the first process of a container. Does not reap
-/// the child `own`, and never returns.
+/// Reaps adopted orphans, so that they do not remain zombies. A process adopts orphans if it is a
+/// subreaper or PID 1 of a container. This function skips the child `own` and never returns.
 pub(crate) async fn reap_orphans(own: Option<Pid>) -> Infallible {
     let Ok(mut ended) = signal(SignalKind::child()) else { return std::future::pending().await };
     loop {

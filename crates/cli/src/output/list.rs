@@ -1,6 +1,6 @@
 //! Writes a list page by page, so that a command needs memory for only one page. If the command
-//! fails before the last page, the JSON document stays unfinished, so no script can mistake the
-//! output for the whole list.
+//! fails before the last page, the JSON document stays unfinished. A script therefore cannot
+//! mistake partial output for the whole list.
 
 use super::{Format, Output, escaped};
 use serde_json::{Value, json};
@@ -14,15 +14,15 @@ pub(crate) struct List<'a> {
 }
 
 impl<'a> List<'a> {
-    /// Starts a list. Its JSON document has the fields of `head`, and holds the entries in the
-    /// field `name`.
+    /// Starts a list. The JSON document consists of the fields of `head`, plus an array of entries
+    /// under the key `name`.
     pub(crate) fn new(output: Output, head: Value, name: &'a str, columns: &'a [&'a str]) -> Self {
         let json = JsonList { is_pretty: output.format == Format::Json, head, name, has_entries: false };
         Self { output, columns: Some(columns), json }
     }
 
-    /// Writes `entries`. Converts each entry with `document` if the format is JSON, and with `row`
-    /// in other formats.
+    /// Writes `entries`. JSON output converts each entry with `document`. The other formats use
+    /// `row`.
     pub(crate) fn page<E>(
         &mut self,
         entries: &[E],
@@ -89,7 +89,8 @@ impl JsonList<'_> {
     }
 
     fn value(&self, value: &Value, depth: usize) -> String {
-        // JSON escapes the line ends in strings, so all remaining line ends belong to the layout.
+        // JSON escapes newlines inside strings, so it is safe to indent after every literal
+        // newline.
         if self.is_pretty { format!("{value:#}").replace('\n', &self.line(depth)) } else { value.to_string() }
     }
 

@@ -31,8 +31,7 @@ pub(crate) enum Request {
     Restart {
         node: usize,
     },
-    /// Applies a rule to the links in `directions`. Each direction is a pair of sender and
-    /// receiver.
+    /// Applies `rule` to each (sender, receiver) pair in `directions`.
     Link {
         directions: Vec<(usize, usize)>,
         rule: Rule,
@@ -46,7 +45,7 @@ pub(crate) enum Request {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Reply {
     pub(crate) error: Option<String>,
-    /// Whether the request was valid, but a replica could not be started.
+    /// True if a valid request failed because a replica could not be started.
     #[serde(default)]
     pub(crate) not_started: bool,
     pub(crate) nodes: Vec<NodeState>,
@@ -114,8 +113,8 @@ fn holder(dir: &Path) -> Option<String> {
     text.split_whitespace().next().map(ToOwned::to_owned)
 }
 
-/// Calls `work` with a short path to the testnet's socket. A socket's path may have at most about
-/// 100 bytes, and `dir` can be longer. So this function opens `dir` and builds a path through
+/// Calls `work` with a short path to the testnet's socket. Unix socket paths are limited to about
+/// 100 bytes, but `dir` can be longer. So this function opens `dir` and builds a path through
 /// /proc/self/fd.
 pub(crate) fn with_socket_path<R>(dir: &Path, work: impl FnOnce(&Path) -> R) -> std::io::Result<R> {
     let handle = File::open(dir)?;

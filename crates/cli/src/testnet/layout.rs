@@ -126,8 +126,8 @@ fn bind_pair(address: SocketAddr) -> Result<(TcpListener, UdpSocket, SocketAddr)
     Err(refused("udp", &std::io::ErrorKind::AddrInUse.into()))
 }
 
-/// Marks a directory that `quorate dev` created. `dev` removes a directory only if it contains this
-/// file.
+/// The name of the marker file in each directory that `quorate dev` creates. `quorate dev` never
+/// removes a directory that lacks the marker.
 pub(crate) const DEV_MARKER: &str = "quorate-dev-network";
 
 fn is_fresh(dir: &Path) -> bool {
@@ -135,14 +135,13 @@ fn is_fresh(dir: &Path) -> bool {
     entries.flatten().all(|entry| entry.file_name() == DEV_MARKER)
 }
 
-/// The keys of one replica.
 struct ReplicaKeys {
     vote: Ed25519Signer,
     transport: Ed25519Signer,
 }
 
-/// Creates a testnet in `dir`, which must be empty or not exist. Writes no file until the options
-/// are known to be valid.
+/// Creates a testnet in `dir`, which must be empty or not exist. Validates `plan` before writing
+/// any file.
 pub(crate) fn create(dir: &Path, plan: &Plan) -> Result<Testnet> {
     if !is_fresh(dir) {
         return Err(Failure::new(ErrorCode::AlreadyInitialised)

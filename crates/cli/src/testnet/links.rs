@@ -1,6 +1,6 @@
-//! Simulated links between the replicas of a testnet. Each pair of replicas talks through a UDP
-//! socket of the supervisor, which can delay, lose, duplicate and slow down packets in each
-//! direction.
+//! Simulated links between the replicas of a testnet. Each pair of replicas communicates through a
+//! UDP socket that the supervisor owns. The supervisor can delay, drop, duplicate and throttle
+//! packets in each direction.
 //!
 //! The supervisor never changes the content of a packet, since QUIC encrypts packets. One socket
 //! per pair is enough, because only the replica with the lower index opens a connection.
@@ -22,7 +22,7 @@ const DIALLER_LIMIT: usize = 8;
 /// How long a packet may queue behind earlier packets on a slow link. The link drops a packet that
 /// would wait longer, like a router whose buffer is full.
 const QUEUE_LIMIT: Duration = Duration::from_millis(500);
-/// How often the task of an idle socket checks whether the socket is still needed.
+/// How often a forwarding task checks whether its idle socket is still needed.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What happens to the packets from one replica to another.
@@ -63,8 +63,7 @@ pub(crate) struct LinkState {
 struct Direction {
     rule: Rule,
     counts: Counts,
-    /// The time at which the link will have sent all packets that it has accepted. `None` if the
-    /// rule has not limited the rate.
+    /// When the link will finish sending its queued packets. `None` if no rate limit has applied.
     busy_until: Option<Instant>,
 }
 
@@ -72,7 +71,7 @@ struct Direction {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Lost,
-    /// The link sends the packet once or twice, with the delay `after`.
+    /// The link delays the packet by `after`, and duplicates it if `twice` is true.
     Passes {
         after: Duration,
         twice: bool,
@@ -113,13 +112,13 @@ struct Table {
 #[derive(Clone)]
 pub(crate) struct Links {
     table: Arc<Mutex<Table>>,
-    /// For each pair of replicas, the address at which the first one reaches the second one.
+    /// Maps each pair `(a, b)` to the address that replica `a` uses to reach replica `b`.
     addresses: Arc<BTreeMap<(usize, usize), SocketAddr>>,
     names: Arc<Vec<String>>,
 }
 
 impl Links {
-    /// Opens a socket for each pair of replicas, and starts to carry packets.
+    /// Opens a socket for each pair of replicas, and starts forwarding packets.
     pub(crate) async fn start(testnet: &Testnet) -> io::Result<Self> {
         let places = &testnet.node;
         let all = || 0..places.len();
@@ -154,7 +153,7 @@ impl Links {
         lock(&self.table)
     }
 
-    /// Applies `rule` to `directions`. Each direction is a pair of sender and receiver.
+    /// Applies `rule` to each (sender, receiver) pair in `directions`.
     pub(crate) fn set(&self, directions: &[(usize, usize)], rule: Rule) -> Result<(), String> {
         let mut table = self.lock();
         if let Some((from, to)) = directions.iter().find(|pair| !table.directions.contains_key(pair)) {
@@ -190,11 +189,11 @@ impl Links {
 }
 
 fn lock(table: &Mutex<Table>) -> MutexGuard<'_, Table> {
-    // A panic cannot leave the table half changed, so the table is still usable after a panic.
+    // Ignore lock poisoning, because a panic cannot leave the table half updated.
     table.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The link between two replicas. The first one connects to the second.
+/// The link between two replicas. Replica `first` opens the connection to replica `second`.
 #[derive(Clone)]
 struct Line {
     table: Arc<Mutex<Table>>,
@@ -236,12 +235,12 @@ impl Line {
         Ok(Arc::new(onward))
     }
 
-    /// Carries packets back to the first replica, until `carry` has forgotten that replica's source
-    /// address.
+    /// Forwards replies to the connecting replica at address `dialler`. Stops once `carry` has
+    /// evicted that address.
     async fn carry_back(self, onward: Arc<UdpSocket>, socket: Arc<UdpSocket>, dialler: SocketAddr) {
         let mut buffer = vec![0; PACKET_BYTES];
-        // `carry` holds a second handle of this socket for as long as it remembers the source
-        // address. Once `carry` drops that handle, this loop ends.
+        // `carry` holds a clone of `onward` until it evicts `dialler`. Dropping that clone ends the
+        // loop.
         while Arc::strong_count(&onward) > 1 {
             let wait = tokio::time::timeout(IDLE_CHECK_INTERVAL, onward.recv(&mut buffer));
             if let Ok(Ok(bytes)) = wait.await {

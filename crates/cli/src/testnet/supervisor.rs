@@ -3,8 +3,8 @@
 //!
 //! Each child has its own process group, so Ctrl-C reaches only the supervisor. The kernel kills a
 //! child when the child's parent thread exits. The supervisor restarts a replica only when a
-//! command asks for a restart. The supervisor sends signals only to children that it has not yet
-//! reaped, since the pid of such a child cannot belong to another process.
+//! command asks for a restart. The supervisor never signals a child after reaping it, because
+//! another process may have reused the pid.
 
 use crate::clock::millis;
 use crate::failure::{Failure, Result};
@@ -23,9 +23,9 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// How long a replica may take to end after SIGTERM before it is killed.
+/// The delay between SIGTERM and SIGKILL when stopping a replica.
 const STOP_LIMIT: Duration = Duration::from_secs(5);
-/// How long a client of the socket may take to send its request.
+/// How long to wait for a request after a client connects to the control socket.
 const REQUEST_LIMIT: Duration = Duration::from_secs(2);
 
 struct Replica {
@@ -135,8 +135,8 @@ impl Supervisor {
         }
     }
 
-    /// Answers requests until the future `until` is done, or a request or a signal asks the
-    /// supervisor to stop. Then stops every replica.
+    /// Answers requests, and stops all replicas before returning. Returns when the `until` future
+    /// completes, or when a `Down` request or a stop signal arrives.
     pub(crate) async fn serve<T>(mut self, until: impl Future<Output = T>) -> Result<T, Ended> {
         tokio::pin!(until);
         let mut interrupt = signal(SignalKind::interrupt()).expect("the system must report signals");
@@ -168,7 +168,7 @@ impl Supervisor {
     }
 
     /// Answers one request. Returns `true` if the request is `Down`, which means that the
-    /// supervisor must stop. Answers `Down` only when all replicas have stopped.
+    /// supervisor must stop. The reply to `Down` is sent only after all replicas have stopped.
     async fn answer(&mut self, stream: UnixStream) -> bool {
         let (read, mut write) = stream.into_split();
         let mut line = String::new();
@@ -204,7 +204,7 @@ impl Supervisor {
         let not_started = done.is_err() && to_start.is_some_and(is_down);
         let reply = Reply { error: done.err(), not_started, nodes: self.states(), links };
         let text = serde_json::to_string(&reply).expect("a reply must have a JSON form") + "\n";
-        // The command may have ended without waiting for the answer, so a failed write is no error.
+        // Ignore write errors: the requester may have exited without waiting for the reply.
         let _ = write.write_all(text.as_bytes()).await;
         down
     }

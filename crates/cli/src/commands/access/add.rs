@@ -12,20 +12,20 @@ use quorate_types::{AccessChange, ErrorCode, NamedKey, PublicKey, Refusal, Trans
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// The maximum size of a transaction in bytes, excluding its changes.
+/// An upper bound on the bytes that a transaction needs in addition to its list of changes.
 const TRANSACTION_OVERHEAD: usize = 256;
 /// How many bytes each new client adds to a transaction, excluding the client's name.
 const CHANGE_OVERHEAD: usize = 35;
-/// With at most this many new clients, the command looks up each key separately. With more, it
+/// The maximum number of keys to look up one by one. If there are more new clients, the command
 /// fetches the full key lists instead.
 const FEW: usize = 8;
 
 /// What the ledger knows about the key of a new client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Known {
-    /// The key belongs to the client with the given name.
+    /// The key already belongs to a client. The field is the client's name.
     Client(String),
-    /// The given proposal adds a client with the key, but still needs approvals.
+    /// A pending proposal would register the key. The field is the proposal's id.
     Proposed(TransactionId),
     /// No client can ever register the key. The text says why.
     Never(String),
@@ -78,9 +78,8 @@ fn unfinished(failure: Failure, done: usize, total: usize) -> Failure {
     }
 }
 
-/// Filters out the clients that are already registered, or that a pending proposal adds. Returns
-/// the remaining clients. If pending proposals add any of `clients`, also returns the id of one of
-/// those proposals.
+/// Returns the `clients` that are neither registered nor part of a pending proposal. If some
+/// clients are already proposed, also returns the id of one such proposal.
 fn sort(
     clients: Vec<NamedKey>,
     known: &BTreeMap<PublicKey, Known>,
@@ -134,7 +133,7 @@ fn nothing_to_do(
     Ok(())
 }
 
-/// Finds out which keys of `clients` the ledger knows already.
+/// Looks up what the ledger already knows about the keys of `clients`.
 async fn known(council: &Council, clients: &[NamedKey]) -> Result<BTreeMap<PublicKey, Known>> {
     let access = council.client.access();
     let mut known = BTreeMap::new();

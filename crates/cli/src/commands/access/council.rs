@@ -27,8 +27,8 @@ fn first_rules() -> u32 {
         .unwrap_or(0)
 }
 
-/// Fails if the rules version `active` is too old for changes to clients and operators. The ledger
-/// would execute such a change, but the change would have no effect.
+/// Fails if the rules version `active` is too old for changes to clients and operators. Under such
+/// rules, the ledger would execute the transaction but change nothing.
 pub(super) fn need_rules(active: u32) -> Result {
     let first = first_rules();
     if active >= first {
@@ -108,8 +108,8 @@ impl Council {
     }
 
     /// Prints whether a change has taken effect, or what the other operators must do. A long list
-    /// of changes is split into several proposals, and `done` is the outcome of the last one.
-    /// `more` has further fields for the JSON document.
+    /// of changes needs several `proposals`; `done` is the outcome of the last proposal. `more`
+    /// holds extra fields for the JSON output.
     pub(super) async fn report(
         &self,
         proposals: &[TransactionId],
@@ -156,7 +156,8 @@ pub(super) fn proposed_already(what: impl Into<String>, proposal: TransactionId)
         .fix(format!("let each of them run: quorate operator approve {proposal} --key FILE"))
 }
 
-/// How many different persons own `keys`. Keys of former operators do not count.
+/// Counts the distinct operators who own `keys`. One operator can own several keys. Former
+/// operators do not count.
 pub(super) fn persons_of(operators: &[OperatorKey], keys: &[PublicKey]) -> usize {
     let present = operators.iter().filter(|operator| keys.contains(&operator.key));
     present.map(|operator| operator.person).collect::<BTreeSet<_>>().len()

@@ -27,8 +27,8 @@ pub(super) fn read(path: &Path) -> Result<Vec<NamedKey>> {
     })
 }
 
-/// Parses the clients in `text`. An error contains the number of the first bad line, and says what
-/// is wrong with that line. Line number 0 stands for the whole text.
+/// Parses the clients in `text`. On error, returns the first bad line's number and a description of
+/// the problem. Line number 0 means that the error concerns the whole text.
 fn parse(text: &str) -> Result<Vec<NamedKey>, (usize, String)> {
     let (mut clients, mut places) = (Vec::new(), BTreeMap::<PublicKey, usize>::new());
     let lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim_matches(is_empty).is_empty());
@@ -45,7 +45,8 @@ fn parse(text: &str) -> Result<Vec<NamedKey>, (usize, String)> {
     if clients.is_empty() { Err((0, "it has no line with a key".to_owned())) } else { Ok(clients) }
 }
 
-/// Whether `character` carries no content. A line of only such characters counts as empty.
+/// Whether `character` is white space, a separator or a quote. A line that contains nothing else
+/// counts as empty.
 fn is_empty(character: char) -> bool {
     character.is_whitespace() || matches!(character, ',' | ';' | '"')
 }
@@ -92,9 +93,8 @@ pub(super) fn check_name(name: &str) -> Result<(), String> {
     }
 }
 
-/// Splits `line` into fields, and trims the white space around each field. A field in quotes can
-/// contain the separator, and each quote within the field is written twice. Leaves out empty fields
-/// at the end.
+/// Splits `line` into trimmed fields, and drops trailing empty fields. A quoted field may contain
+/// `separator`. Inside a quoted field, `""` stands for one quote.
 fn fields(line: &str, separator: char) -> Vec<String> {
     let (mut fields, mut field, mut is_quoted) = (Vec::new(), String::new(), false);
     let mut rest = line.chars().peekable();

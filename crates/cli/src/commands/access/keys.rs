@@ -74,7 +74,7 @@ pub(super) async fn client(context: &Context, client: &Client, text: &str) -> Re
     }
 }
 
-/// The newest of `keys`; `None` unless all of them belong to the same client.
+/// Returns the newest key in `keys` if they all belong to one client, and `None` if they do not.
 fn of_one_client(keys: &[(PublicKey, Option<KeyRecord>)]) -> Option<PublicKey> {
     let first =
         |(key, record): &(PublicKey, Option<KeyRecord>)| record.as_ref().map_or(*key, |record| record.first);

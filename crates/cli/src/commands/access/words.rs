@@ -1,4 +1,4 @@
-//! Says in words what a change does, and what a key may do.
+//! Formats access changes and access rights as readable text.
 
 use crate::key_names::KeyNames;
 use crate::names::word;
@@ -7,11 +7,10 @@ use quorate_client::{ClientKey, KeyRights};
 use quorate_crypto::public_key_to_text;
 use quorate_types::{AccessChange, KeyRecord, LedgerTime, NamedKey, PublicKey, RegistryMode};
 
-/// The text output describes at most this many changes of one proposal. The JSON document lists all
-/// changes.
+/// The maximum number of changes per proposal in text output. The JSON document lists all changes.
 const MAX_TOLD: usize = 3;
 
-/// The keys that `changes` mention without naming their owners.
+/// Returns the keys that appear in `changes` without their owner's name.
 pub(super) fn keys_in(changes: &[AccessChange]) -> impl Iterator<Item = PublicKey> {
     changes.iter().filter_map(|change| match change {
         AccessChange::RemoveClient(key)
@@ -120,7 +119,7 @@ pub(super) fn of_client(client: &ClientKey, now: LedgerTime) -> Standing {
     changed.unwrap_or_else(|| standing("active", "active"))
 }
 
-/// The state of a key according to `rights`, which a quorum has signed.
+/// Derives the state of a key from its proven `rights`.
 pub(super) fn of_key(rights: &KeyRights) -> Standing {
     if let Some(changed) = rights.record.as_ref().and_then(|record| of_record(record, rights.time)) {
         return changed;
@@ -134,7 +133,7 @@ pub(super) fn of_key(rights: &KeyRights) -> Standing {
     }
 }
 
-/// What the owner of a key can do now.
+/// Summarises `rights` in a phrase such as "may write and read".
 pub(super) fn rights(rights: &KeyRights) -> &'static str {
     match (rights.may_send(), rights.may_read()) {
         (true, _) => "may write and read",

@@ -1,5 +1,5 @@
 //! Adds the state of the last checkpoint to a backup. Without this state, no node can be restored
-//! from the backup. Only a few parts of the state are in memory at a time.
+//! from the backup. The state is copied in parts, and only a few parts are in memory at a time.
 
 use crate::commands::verify;
 use crate::commands::verify::files::LedgerFiles;
@@ -53,12 +53,13 @@ pub(super) enum ProvenState {
     WithoutProof,
     /// The state comes from the node's files.
     File(StateReader, Box<StateProof>),
-    /// The state comes from gateways. The list of the state's parts has already been verified.
+    /// The state must be downloaded from gateways, in parts. The list of parts has already been
+    /// verified.
     Gateways(Box<Client>, Box<StateParts>),
 }
 
-/// The highest certified block that the members' client APIs report; zero if none answers. The
-/// local files may not show this height, since their node may be behind or stopped.
+/// Returns the highest certified height that any member reports, or zero if no member answers. The
+/// local node may be lagging or stopped, so its files may end at a lower height.
 pub(super) async fn confirmed(context: &Context, config: &FileConfig, ledger: LedgerId) -> Seq {
     let Ok(near) = context.near(config, true) else { return Seq::ZERO };
     let Ok(client) = near.client(None).await else { return Seq::ZERO };
@@ -70,8 +71,8 @@ pub(super) async fn confirmed(context: &Context, config: &FileConfig, ledger: Le
 }
 
 impl ProvenState {
-    /// Finds the state of the last checkpoint. A running node with store format 1 or 2 locks its
-    /// state file, so gateways provide the state instead. `folder` is for temporary files.
+    /// Finds the state of the last checkpoint. With store format 1 or 2, a running node locks its
+    /// state file. In that case, the state comes from gateways. `folder` is for temporary files.
     pub(super) async fn find(
         context: &Context,
         config: &FileConfig,
@@ -84,7 +85,8 @@ impl ProvenState {
         };
         let is_checkpoint = |proof: &StateProof| proof.certificate.kind == CertificateKind::Checkpoint;
         match state {
-            // A node that catches up may have no state of a checkpoint, but its peers have one.
+            // A node that is catching up may have no checkpoint state in its files, so ask the
+            // gateways.
             OpenedState::Open(state)
                 if state.position().0 > Seq::ZERO
                     && !state.proof().is_some_and(is_checkpoint)
@@ -102,8 +104,8 @@ impl ProvenState {
         }
     }
 
-    /// Asks gateways for the parts of the state. Checks their answers against a certificate of the
-    /// checkpoint, so no gateway needs to be trusted.
+    /// Asks gateways which parts the state consists of. Verifies their answers against the
+    /// checkpoint's certificate, so no gateway needs to be trusted.
     async fn ask(context: &Context, config: &FileConfig, trust: &TrustRoot) -> Result<Self> {
         let mut context = context.clone();
         if context.global.endpoint.is_empty() {
@@ -117,8 +119,8 @@ impl ProvenState {
                 .fix("name such a key: --key FILE"));
         }
         let client = context.client(None).await?;
-        // The members may have changed after this command read the node's handovers. So also accept
-        // a certificate from the members of a later epoch that the client knows.
+        // The membership may have changed since this command read the node's files. Therefore, also
+        // accept a certificate from any later epoch that the client knows.
         let later = client.trust();
         let is_proven = |parts: &StateParts| {
             let certificate = &parts.certificate;
@@ -179,14 +181,14 @@ impl ProvenState {
     }
 }
 
-/// Repairs and opens a copy of the state file that a killed node left behind. The original belongs
-/// to the node, so it stays untouched.
+/// Copies the state file of a killed node, then repairs and opens the copy. The original belongs to
+/// the node and stays untouched.
 fn repaired(files: &LedgerFiles, trust: &TrustRoot, folder: &Path) -> Result<OpenedState> {
     let folder = tempfile::tempdir_in(folder).map_err(|error| Failure::io(folder, &error))?;
     let [original, copy] = [&files.data, folder.path()].map(|folder| folder.join(state_file::NAME));
     std::fs::copy(&original, &copy).map_err(|error| Failure::io(&original, &error))?;
-    // If the node has started meanwhile, it may have changed the file during the copying, so the
-    // copy is useless.
+    // The node may have restarted and changed the file while it was being copied. Discard the copy
+    // if the node is running.
     if matches!(files.open_state(trust)?, OpenedState::InUse) {
         return Ok(OpenedState::InUse);
     }

@@ -1,5 +1,5 @@
-//! Measures two limits of this machine that no protocol can beat: how fast it verifies signatures,
-//! and how fast it syncs the disk.
+//! Measures how fast this machine verifies signatures and syncs its disk. These two rates limit the
+//! performance of any protocol.
 
 use crate::context::Context;
 use crate::failure::{Failure, Result};
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 /// This machine's limits, in operations per second.
 #[derive(Clone, Copy)]
 pub(super) struct Floor {
-    /// Signatures per second that one core verifies individually.
+    /// Signatures per second that one core verifies without batching.
     pub(super) verify_single: f64,
     /// Signatures per second that one core verifies in batches of 400.
     pub(super) verify_batch: f64,
@@ -18,7 +18,7 @@ pub(super) struct Floor {
     pub(super) syncs: f64,
 }
 
-/// Measures the limits. `keys` is the number of different keys that sign, at most 1,024.
+/// Measures the limits. The signatures come from `keys` different keys, capped at 1,024.
 pub(super) fn measure(keys: usize) -> Result<Floor> {
     let keys: Vec<Ed25519Signer> = (0..keys.min(1_024)).map(|_| Ed25519Signer::generate()).collect();
     let claim = |index: usize| {

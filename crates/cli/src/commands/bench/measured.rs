@@ -10,8 +10,8 @@ use std::time::Instant;
 
 /// The measurements of all clients together.
 pub(super) struct Measured {
-    /// Latencies in microseconds. In an open loop a latency counts from the moment at which the
-    /// transaction was due, even if the transaction was sent later.
+    /// Latencies in microseconds. In an open loop, latency is measured from the scheduled send
+    /// time, even if the transaction was sent late.
     pub(super) latencies: Mutex<Histogram<u64>>,
     pub(super) committed: AtomicU64,
     /// Number of transactions that did not commit, by reason.
@@ -39,8 +39,8 @@ impl Measured {
         self.others.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records a transaction that was scheduled for `due` and has just finished. The transaction
-    /// counts only if both times lie between `self.from` and `self.until`.
+    /// Records a transaction that was scheduled for `due` and has just finished. Ignores the
+    /// transaction if it was due before `self.from` or finished after `self.until`.
     pub(super) fn record(&self, due: Instant, done: Result<(), Option<ErrorCode>>) {
         let now = Instant::now();
         if due < self.from || now > self.until {

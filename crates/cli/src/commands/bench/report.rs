@@ -1,4 +1,4 @@
-//! The results of `quorate tx bench`, as a JSON document and in words.
+//! Formats the results of `quorate tx bench` as JSON and as text.
 
 use super::floor::Floor;
 use super::measured::Measured;
@@ -42,8 +42,8 @@ impl Replicas {
     }
 }
 
-/// Prints the results, and writes the distribution of latencies if asked to. Fails if nothing was
-/// committed.
+/// Prints the results. With `--hdr`, also writes the latency distribution to a file. Fails if
+/// nothing was committed.
 pub(super) fn report(
     context: &Context,
     options: &Bench,

@@ -27,8 +27,7 @@ fn one_slow_clock_does_not_make_the_ledger_look_ahead() {
     assert_eq!(compare(&[]), Clocks::default());
 }
 
-/// Returns one status for each value in `ahead_ms`, from a replica whose clock is that many
-/// milliseconds fast.
+/// Builds one status per replica. The clock of replica `i` is `ahead_ms[i]` milliseconds fast.
 fn reports(ahead_ms: &[i64]) -> Vec<v1::Status> {
     let report = |(member, ahead): (u32, &i64)| v1::Status {
         node: format!("node{member}"),

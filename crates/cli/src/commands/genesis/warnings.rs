@@ -1,4 +1,4 @@
-//! Warns of mistakes that leave a genesis valid, but that operators cannot correct once the ledger
+//! Warns about mistakes in a valid genesis. Operators cannot correct these mistakes once the ledger
 //! has started.
 
 use crate::commands::clocks::span;
@@ -7,15 +7,15 @@ use quorate_types::genesis::address::{api_fault, peer_fault};
 use quorate_types::genesis::check_new_name;
 use quorate_types::{Genesis, LedgerTime, RegistryMode};
 
-/// How far the creation time of a genesis may be ahead of this machine's clock without a warning.
-/// Clocks always differ a little.
+/// How far in the future a genesis's creation time may be before it causes a warning. The tolerance
+/// allows for normal clock skew.
 const CREATED_TOLERANCE_MS: u64 = 10_000;
 
-/// Finds mistakes in a genesis. `now_ms` is the time by this machine's clock, and `applications`
-/// lists the applications that this program contains.
+/// Returns a warning for each mistake in `genesis`. `now_ms` is this machine's current time.
+/// `applications` lists the applications built into this program.
 pub(super) fn warnings(genesis: &Genesis, now_ms: u64, applications: &[String]) -> Vec<String> {
     let mut found: Vec<String> = missing_people(genesis).into_iter().chain(addresses(genesis)).collect();
-    // The genesis of an old ledger may give its keys empty names.
+    // Skip empty names, because an old genesis may contain unnamed keys.
     for name in genesis.names().filter(|name| !name.is_empty()) {
         found.extend(check_new_name(name).err().map(|error| error.to_string()));
     }
@@ -31,8 +31,8 @@ pub(super) fn warnings(genesis: &Genesis, now_ms: u64, applications: &[String]) 
     found
 }
 
-/// Warns if the genesis names too few operators to change the members. Also warns if it names no
-/// key that can send transactions.
+/// Warns if `genesis` has too few operators to approve a membership change. Also warns if no key is
+/// allowed to send transactions.
 fn missing_people(genesis: &Genesis) -> Vec<String> {
     let mut found = Vec::new();
     let (operators, approvals) = (genesis.operators.len(), genesis.approvals);

@@ -1,5 +1,5 @@
-//! The processes of a command that runs under a lease. None of them outlives the process that holds
-//! the lease.
+//! Manages the process tree of a command that runs under a lease. No process in the tree outlives
+//! the lease holder.
 
 use crate::args::Hold;
 use crate::failure::{Failure, Result};
@@ -14,18 +14,18 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-/// Environment variable that lists the holder of each lock under which a command runs.
+/// The environment variable that identifies the holders of all locks that a command runs under.
 const HOLDERS: &str = "QUORATE_LOCK_HOLDERS";
 
 /// The command, and the processes that it started.
 pub(super) struct Process {
-    /// The guard: a process between this process and the command.
+    /// The guard process, which is a child of this process and the parent of the command.
     guard: tokio::process::Child,
-    /// Whether the command has a process group of its own. For job control on a terminal, the
-    /// command must be in the group of this process.
+    /// Whether the command has a process group of its own. On a terminal, the command must share
+    /// this process's group so that job control works.
     own_group: bool,
-    /// The children that this process had before it started the guard. They can be inherited, for
-    /// example, from a shell that started this program with `exec`.
+    /// The children that this process had before it started the guard. For example, a shell that
+    /// starts this program with `exec` passes on its own children.
     others: Vec<Pid>,
 }
 
@@ -80,8 +80,8 @@ impl Process {
         }
     }
 
-    /// Passes on a signal that this process received. On a terminal, signals such as Ctrl-C go to
-    /// the whole process group, so the command has already received them.
+    /// Forwards the signal `what` to the command. Skips terminal signals such as Ctrl-C if the
+    /// command shares this process's group, because the terminal signals the whole group.
     pub(super) fn pass_on(&self, what: Signal) {
         let of_terminal = [Signal::SIGINT, Signal::SIGQUIT, Signal::SIGHUP, Signal::SIGWINCH].contains(&what);
         if self.own_group || !of_terminal {
@@ -116,8 +116,8 @@ fn lists(holders: &str, lease: &Lease) -> bool {
     holders.split(',').any(|holder| holder == hex::encode(lease.holder))
 }
 
-/// Whether this process is itself part of a command that runs under `lease`. Such a process would
-/// wait for ever for `lease` to end.
+/// Whether this process was started by a command that runs under `lease`. If so, waiting for
+/// `lease` to end would deadlock.
 pub(super) fn runs_under(lease: &Lease) -> bool {
     lists(&holders(), lease)
 }

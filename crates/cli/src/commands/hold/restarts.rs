@@ -1,21 +1,22 @@
-//! How long `quorate elect --restart` waits before it stands for election again. Each election
+//! Computes how long `quorate elect --restart` waits before it rejoins the election. Each election
 //! writes to the ledger, so a command that fails at once must not restart in a tight loop.
 
 use std::time::Duration;
 
-/// The minimum run time after which a command restarts without a pause.
+/// A command that ran for at least this long restarts without a pause.
 const LONG_RUN: Duration = Duration::from_secs(10);
-/// Pause after the first short run. Each further short run doubles the pause.
+/// The pause after the command's first quick failure. Each further quick failure doubles the pause.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
-/// The pause after the last run.
+/// The current backoff delay.
 #[derive(Debug, Default)]
 pub(super) struct Restarts(Duration);
 
 impl Restarts {
-    /// The pause after a run that lasted for `ran`. A command that succeeds may do its work in short
-    /// runs, so it starts again as soon as [`FIRST_PAUSE`] has passed since its last start.
+    /// Returns how long to pause before restarting the command. `ran` is the duration of the last
+    /// run. Short runs can be normal for a successful command, so success causes no backoff. The
+    /// next run then starts no earlier than [`FIRST_PAUSE`] after the previous start.
     pub(super) fn pause_after(&mut self, ran: Duration, succeeded: bool) -> Duration {
         self.0 = match succeeded || ran >= LONG_RUN {
             true => Duration::ZERO,

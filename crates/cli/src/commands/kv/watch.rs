@@ -1,4 +1,5 @@
-//! `quorate kv watch`: prints changes, and runs a command for each.
+//! `quorate kv watch`: prints each change to the watched keys, and can run a command for each
+//! change.
 
 use crate::args::Watch;
 use crate::commands::checks::has_keys;
@@ -30,7 +31,7 @@ const MAX_VARIABLE_BYTES: usize = 128 * 1024;
 pub(super) struct Form<'a> {
     /// Print only the new values, byte for byte.
     pub(super) raw: bool,
-    /// Give the command the value on its standard input.
+    /// Whether to pass the value to the command on standard input.
     pub(super) stdin: bool,
     /// The command to run; may be empty.
     pub(super) command: &'a [String],
@@ -75,7 +76,8 @@ fn event_of(change: &Change) -> &'static str {
     }
 }
 
-/// The revision that `change` created; `None` for an expiry, since no transaction causes an expiry.
+/// Returns the revision that `change` created. Returns `None` for an expiry, which has no
+/// transaction and therefore no revision.
 fn revision_of(height: u64, change: &Change) -> Option<String> {
     (!change.is_expiry()).then(|| revision(height, change.index))
 }
@@ -123,9 +125,10 @@ fn misfit(key: &[u8], value: &[u8]) -> Option<&'static str> {
     }
 }
 
-/// Runs the command for one change, and waits until it ends. If this process ends first, so does
-/// the command. If `change` cannot be passed to the command, prints a note and skips the change.
-/// Failing instead would make every new `kv watch` from the same block fail at the same change.
+/// Runs the user's command for `change`, and waits for the command to exit. The command is
+/// terminated if this process exits first. If `change` cannot be passed to the command, prints a
+/// note and skips the change. Returning an error would not help, because a restarted `kv watch`
+/// would fail on the same change.
 async fn run_for(context: &Context, form: Form<'_>, height: u64, change: &Change) -> Result {
     let Some(program) = form.command.first() else { return Ok(()) };
     let value = change.value.as_deref().unwrap_or_default();

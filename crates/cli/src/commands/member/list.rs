@@ -56,7 +56,7 @@ impl KnownMembers {
     }
 }
 
-/// Says in words how large a quorum is if there are `n` members and `faults` of them may be faulty.
+/// Describes the quorum size for `n` members that tolerate `faults` faulty members.
 pub(super) fn arithmetic(n: usize, faults: u16) -> String {
     let n = u16::try_from(n).unwrap_or(u16::MAX);
     Quorums::declared(n, faults).map_or_else(|error| error.to_string(), |quorums| quorums.explain())
@@ -129,8 +129,8 @@ pub(super) fn in_words(change: &Change) -> String {
 mod tests {
     use super::*;
 
-    /// Operators approve a change based on its description, so a member's name must not be able to
-    /// pass for part of that description.
+    /// Operators read a change's description before they approve it. A crafted member name must not
+    /// alter the meaning of the description.
     #[test]
     fn the_name_of_a_member_cannot_add_to_the_sentence() {
         let leaves = |name: &str| in_words(&Change { remove: Some(name.to_owned()), add: None, faults: 1 });

@@ -1,5 +1,5 @@
-//! READY: a node's signed statement that it follows the ledger. A change that adds a member, new
-//! keys or a new store takes effect only with a READY from the affected node (G3).
+//! A READY is a node's signed statement that it is following the ledger. The ledger requires a
+//! READY before it admits a new member, or a member's new keys or data directory (G3).
 
 use super::list::KnownMembers;
 use crate::failure::{Failure, Result};
@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 /// The pause before a node is asked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
 
-/// Signs a READY for a node that is not a member yet. Such a node has no height to report, since it
-/// fetches the state only once it is a member. So the READY names the newest certified block that
-/// this command has checked.
+/// Signs a READY for a node that is not a member yet. Such a node fetches the state only after
+/// joining, so it has no height of its own. Instead, the READY contains the height of the newest
+/// certified block that this command has verified.
 pub(super) async fn at_newest_block(client: &Client, vote: &Ed25519Signer, store: StoreId) -> Result<Ready> {
     let block = client.block(0).await?;
     let height = match &block.certificate {
@@ -26,8 +26,8 @@ pub(super) async fn at_newest_block(client: &Client, vote: &Ed25519Signer, store
 /// Signs a READY for the node of an existing member. The node must be running. The READY names the
 /// height that the node reports, since only the node knows how far it has caught up.
 ///
-/// The node may still be fetching blocks after its start, or may answer slowly on a busy machine.
-/// So this function asks again until `wait` has passed.
+/// A node that has just started may still be fetching blocks, and a busy node may answer slowly.
+/// This function therefore retries for up to `wait`.
 pub(super) async fn at_height_of_node(
     client: &Client,
     vote: &Ed25519Signer,
@@ -72,8 +72,8 @@ fn sign(client: &Client, vote: &Ed25519Signer, store: StoreId, height: Seq) -> R
     Ready { signature, ..ready }
 }
 
-/// Fetches the signed READY from the joining node, if that node's client API is among the gateways.
-/// If that gateway does not answer, this function asks again until `wait` has passed.
+/// Fetches a signed READY from `joiner`, provided that its client API is one of the gateways of
+/// `client`. Retries for up to `wait` if the node does not answer.
 pub(super) async fn from_gateways(client: &Client, joiner: &Joiner, wait: Duration) -> Option<Ready> {
     let start = Instant::now();
     let is_gateway =
@@ -96,7 +96,7 @@ async fn signed_by(client: &Client, joiner: &Joiner) -> Option<Ready> {
     })
 }
 
-/// The READY as `member ready` prints it.
+/// Encodes `ready` in the format that `member ready` prints.
 pub(super) fn to_text(ready: &Ready) -> String {
     hex::encode(Governance::Recover { ready: *ready }.to_payload())
 }

@@ -64,14 +64,14 @@ fn a_member_that_does_not_answer_votes_if_others_are_connected_to_it() {
 
 #[test]
 fn only_votes_of_the_same_view_add_up() {
-    // Alice was cut off as the primary of view 3, and has not noticed yet.
+    // Alice, the primary of view 3, is cut off from the others but has not noticed yet.
     let alice = voter("alice", 3, &["bob", "carol", "dave"]);
     let others = ["bob", "carol", "dave"].map(|name| voter(name, 4, &["bob", "carol", "dave"]));
     let nowhere = BTreeSet::new();
     let voters = Voters::connected(others.iter().chain([&alice]), &nowhere);
     assert_eq!((voters.present(), voters.view), (3, Some((0, 4))));
     assert_eq!(voters.verdict(&members(4).quorums()).0, DEGRADED_EXIT);
-    // A replica that missed the end of the epoch still counts a member that has left.
+    // Alice missed the epoch change, so she still reports connections to former members.
     let erin = v1::Status { epoch: 1, ..voter("erin", 0, &["bob"]) };
     let voters = Voters::connected([&alice, &erin].into_iter(), &nowhere);
     assert_eq!((voters.present(), voters.heard), (2, BTreeSet::from(["bob"])));

@@ -76,8 +76,8 @@ pub(super) fn run(context: &Context, dir: &Path, plan: &Plan) -> Result {
     }
 }
 
-/// The largest number of replicas to disturb at a time: `--faults`, or else as many as the ledger
-/// tolerates, but at least one.
+/// Returns how many replicas may be disturbed at a time. Without `--faults`, uses the number of
+/// failures that the ledger tolerates. The result is at least 1.
 fn faults(context: &Context, plan: &Plan, trust: &TrustRoot) -> usize {
     let tolerated = usize::from(trust.members().count()) - trust.members().quorums().strong();
     let faults = plan.faults.unwrap_or(tolerated).max(1);
@@ -93,7 +93,7 @@ fn faults(context: &Context, plan: &Plan, trust: &TrustRoot) -> usize {
 fn random_seed() -> Result<u64> {
     let mut seed = [0; 8];
     getrandom::fill(&mut seed).map_err(|error| Failure::new(ErrorCode::Internal).what(error.to_string()))?;
-    // A random seed has only 32 bits, so that users can type it.
+    // Keep only 32 bits, so that the seed is short enough to type.
     Ok(u64::from_le_bytes(seed) >> 32)
 }
 
@@ -142,7 +142,7 @@ fn report(context: &Context, seed: u64, events: &[Event], history: &History, che
     });
 }
 
-/// A line about all disturbances of one kind; `None` if there were none.
+/// Summarises the `events` of the given `kind` in one line. Returns `None` if there are none.
 fn summary(kind: Kind, events: &[Event]) -> Option<String> {
     let of_kind: Vec<&Event> = events.iter().filter(|event| event.disturbance.kind == kind).collect();
     let slowest = of_kind.iter().map(|event| event.recovered).max()?;

@@ -67,8 +67,8 @@ pub(super) fn heal(context: &Context, dir: &Path) -> Result {
     Ok(())
 }
 
-/// Reads groups such as `0,1|2,3`, and returns the directions of the links between them. `|` means
-/// both directions, `>` only from left to right.
+/// Parses groups of replicas, such as `0,1|2,3`, and returns the directed links between the groups.
+/// `|` selects both directions. `>` selects only the links from the left group to the right one.
 pub(super) fn between(text: &str, count: usize) -> Result<Directions, String> {
     let group = |text: &str| -> Result<Vec<usize>, String> {
         let numbers = text.split(',').map(|number| match replica(number)? {

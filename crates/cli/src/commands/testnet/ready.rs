@@ -22,8 +22,8 @@ pub(crate) async fn ready_with_newest_rules(dir: &Path, limit: Duration) -> Resu
     }
 }
 
-/// Waits until the testnet has committed an empty transaction and its receipt is verified. Returns
-/// the client that submitted the transaction.
+/// Waits until an empty transaction commits on the testnet and has a verified receipt. Returns the
+/// client that submitted the transaction.
 pub(crate) async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
     let testnet = Testnet::load(dir)?;
     let deadline = Instant::now() + limit;
@@ -37,8 +37,8 @@ pub(crate) async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
             .timeout(deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1)));
         match builder.connect().await {
             Ok(client) => match client.execute(&Operations::default()).await? {
-                // Applications other than `kv` may refuse the empty transaction. The refusal is in
-                // a block, so it also proves that the testnet commits.
+                // Applications other than `kv` may refuse the empty transaction. A refusal is
+                // recorded in a block, which still proves that the testnet can commit.
                 Outcome::Committed(_) | Outcome::Failed(_) => return Ok(client),
                 Outcome::Unknown { why: last, .. } => why = last,
                 other => why = other.code().map_or_else(String::new, |code| code.text().what.to_owned()),

@@ -13,7 +13,7 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-/// Pause between two tries to reach the new supervisor.
+/// The delay between attempts to reach the new supervisor.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) fn run(context: &Context, dir: &Path, options: &UpTestnet) -> Result {
@@ -59,7 +59,7 @@ fn detached(context: &Context, dir: &Path, options: &UpTestnet) -> Result {
     let log = dir.join("supervisor.log");
     let mut supervisor = spawn_supervisor(dir, &log, options)?;
     wait_for_supervisor(dir, &log, &mut supervisor, options.wait)?;
-    // With --only, the replicas may be too few for a quorum, so nothing is expected to commit.
+    // With `--only`, too few replicas may be running to form a quorum, so do not wait for a commit.
     let all = options.only.is_empty();
     if all {
         runtime().block_on(ready_with_newest_rules(dir, options.wait))?;

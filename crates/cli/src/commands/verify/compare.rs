@@ -1,5 +1,5 @@
-//! `quorate verify compare`: finds where the files of two ledgers differ, and which side the
-//! members signed.
+//! `quorate verify compare`: finds the first difference between two copies of a ledger, and reports
+//! which copy the members signed.
 
 mod blocks;
 mod difference;
@@ -21,11 +21,11 @@ use std::path::Path;
 /// Compares the ledgers in two directories.
 ///
 /// # Errors
-/// If the ledgers differ or have no block in common, or one of them cannot be read.
+/// Fails if the ledgers differ, if they have no block in common, or if either is unreadable.
 pub(super) fn run(context: &Context, a: &Path, b: &Path) -> Result {
     let sides = [LedgerFiles::find(a)?, LedgerFiles::find(b)?];
-    // One ledger may have reached later epochs than the other, so apply the handovers of both to
-    // the trust root.
+    // One ledger may have reached a later epoch than the other, so load the membership changes from
+    // both ledgers.
     let trust = sides[1].follow(sides[0].follow(context.trust()?)?)?;
     let height = compare_blocks(&sides, &trust)?;
     let state = compare_states(&sides, &trust)?;
@@ -46,8 +46,8 @@ fn compare_blocks(sides: &[LedgerFiles; 2], trust: &TrustRoot) -> Result<Seq> {
         let (left, left_reader) = Side::open(scope, &sides[0], trust)?;
         let (right, right_reader) = Side::open(scope, &sides[1], trust)?;
         let found = blocks::compare(left, right, trust);
-        // A reader thread stops sending at a damaged entry, just as it does at the end of the
-        // ledger. Only the thread's result shows why it stopped.
+        // A reader thread closes its channel both at a damaged entry and at the end of the ledger.
+        // Check the thread's result to tell the two cases apart.
         for (files, reader) in sides.iter().zip([left_reader, right_reader]) {
             let read = reader.join().expect("reading does not panic");
             read.map_err(|error| {

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 /// Paths of the files that hold a ledger.
 pub(crate) struct LedgerFiles {
-    /// The directory as the user named it.
+    /// The directory that the user gave on the command line.
     pub(crate) named: PathBuf,
     pub(crate) blocks: PathBuf,
     /// The directory with the state store or the state file.
@@ -19,8 +19,8 @@ pub(crate) struct LedgerFiles {
 }
 
 impl LedgerFiles {
-    /// Finds the files in a node's directory, in its data directory, or in a directory that holds
-    /// only block files.
+    /// Finds the ledger files in `path`. `path` may be a node's directory, a data directory, or a
+    /// directory that holds only block files.
     pub(crate) fn find(path: &Path) -> Result<Self> {
         for data in [path.join("data"), path.to_owned()] {
             if data.join("blocks").is_dir() {

@@ -1,5 +1,5 @@
-//! Keeps the hashes of old headers in a temporary file, so that memory does not grow with the
-//! ledger. A certificate can stand anywhere after its block, so no hash may be lost.
+//! Keeps old header hashes in a temporary file, so that memory use does not grow with the ledger.
+//! All hashes must be kept, because a certificate can appear arbitrarily far after its block.
 
 use quorate_proof::chain::Chain;
 use quorate_types::{Digest, Seq};
@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 
-/// How many hashes move to the file at a time.
+/// How many hashes to collect in memory before writing them to the file.
 const HASHES_PER_WRITE: u64 = 8_192;
 
 #[derive(Default)]
@@ -17,7 +17,7 @@ pub(super) struct OldHashes {
 }
 
 impl OldHashes {
-    /// Moves hashes from `chain` to the file, once there are enough.
+    /// Moves old hashes from `chain` to the file, once `HASHES_PER_WRITE` of them have accumulated.
     pub(super) fn take_from(&mut self, chain: &mut Chain) -> io::Result<()> {
         if chain.certified() < chain.start().plus(self.count + HASHES_PER_WRITE) {
             return Ok(());
@@ -34,7 +34,8 @@ impl OldHashes {
         file.write_all(&hashes.iter().flat_map(|hash| hash.0).collect::<Vec<_>>())
     }
 
-    /// The hash at `height`, if the file has it. The chain begins at `start`.
+    /// Returns the header hash of the block at `height`, if the file contains that hash. `start` is
+    /// the height at which the chain begins.
     pub(super) fn get(&self, start: Seq, height: Seq) -> io::Result<Option<Digest>> {
         let index = height.get().checked_sub(start.get()).filter(|index| *index < self.count);
         let Some((file, index)) = self.file.as_ref().zip(index) else { return Ok(None) };

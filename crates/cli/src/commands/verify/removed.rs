@@ -1,4 +1,4 @@
-//! Reads from a stored state which clients the operators have removed.
+//! Searches a stored state for clients that the operators have removed.
 
 use crate::names::word;
 use quorate_crypto::public_key_to_text;
@@ -29,8 +29,7 @@ impl Removed {
     }
 }
 
-/// The keys of removed clients in the state of `machine`, in the order in which the clients were
-/// removed.
+/// Returns the keys of removed clients from the state of `machine`, in order of removal.
 pub(super) fn in_machine(machine: &Machine) -> Vec<Removed> {
     let state = machine.state();
     let records = state.of_kind(&StateKey::KEY_RECORDS, &[]).filter_map(|(key, value)| of_record(key, value));
@@ -51,7 +50,7 @@ pub(super) fn in_file(state: &StateReader) -> std::io::Result<Vec<Removed>> {
     Ok(sorted(found))
 }
 
-/// The client with `key`, if `record` says that the client was removed.
+/// Decodes `key` and its `record`. Returns `None` unless the record marks the client as removed.
 fn of_record(key: &[u8], record: &[u8]) -> Option<Removed> {
     let record = KeyRecord::from_bytes(record).ok().filter(|record| record.removed)?;
     Some(Removed { key: PublicKey(key.try_into().ok()?), name: record.name, block: record.changed.get() })

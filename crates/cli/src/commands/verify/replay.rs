@@ -1,5 +1,5 @@
-//! Executes the blocks of a ledger again. The state is in a temporary folder, so its size does not
-//! matter.
+//! Re-executes the blocks of a ledger. The state is stored in a temporary directory, so it need not
+//! fit in memory.
 
 use super::unusable;
 use crate::failure::{Failure, Result};
@@ -15,12 +15,13 @@ use std::sync::Arc;
 pub(super) struct Replay {
     pub(super) machine: Machine,
     store: StateStore,
-    /// The bytes written after the last commit.
+    /// How many bytes have been written to `store` since its last commit.
     written: u64,
     _folder: tempfile::TempDir,
 }
 
-/// A commit only serves to free old pages, so it waits until there can be many.
+/// How many bytes to write between commits of the state store. A replay commits only to free
+/// obsolete pages, so infrequent commits are enough.
 const BYTES_PER_COMMIT: u64 = 64 << 20;
 
 pub(super) fn failure(error: &io::Error) -> Failure {
@@ -38,7 +39,7 @@ impl Replay {
         Ok(Self { machine, store, written: 0, _folder: folder })
     }
 
-    /// Executes the next block, and returns whether the result is `header`.
+    /// Executes `batch` as the next block. Returns whether the resulting header equals `header`.
     pub(super) fn gives(&mut self, header: &Header, batch: Option<Arc<HashedBatch>>) -> io::Result<bool> {
         let executed = self.machine.try_execute(header.height, batch)?;
         self.written += self.store.take_written_bytes();

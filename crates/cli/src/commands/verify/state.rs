@@ -1,4 +1,4 @@
-//! What `quorate verify` needs to know of a stored state.
+//! Summarises a stored state for `quorate verify`.
 
 use super::files::LedgerFiles;
 use super::removed::{self, Removed};
@@ -10,7 +10,7 @@ use quorate_types::{Digest, Header, Seq};
 
 /// The result of reading a state file.
 pub(crate) struct FoundState {
-    /// Says to which block the state belongs, or why there is no state.
+    /// A message that names the state's block, or explains why there is no state.
     pub(super) text: String,
     pub(super) summary: Option<Summary>,
 }
@@ -25,7 +25,8 @@ pub(super) struct Summary {
 }
 
 impl FoundState {
-    /// Reads the state file and closes it, so that the node can start while its blocks are verified.
+    /// Reads the state file and closes it immediately. The node can then start while this command
+    /// is still verifying blocks.
     pub(super) fn read(files: &LedgerFiles, trust: &TrustRoot) -> Result<Self> {
         let opened = files.open_state(trust)?;
         let summary = match &opened {
@@ -46,7 +47,7 @@ impl Summary {
         Ok(Self { height, header_hash, root, removed: removed::in_file(state)? })
     }
 
-    /// Whether `self` is the state after the block with `header`.
+    /// Whether this state matches the hash and the state root of `header`.
     pub(super) fn matches(&self, header: &Header) -> bool {
         (self.header_hash, self.root) == (header_hash(header), header.state_root)
     }

@@ -1,4 +1,4 @@
-//! What is wrong with the clocks.
+//! Diagnoses problems with clocks.
 
 use super::Finding;
 use crate::commands::clocks::Clocks;

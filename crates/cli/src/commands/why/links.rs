@@ -1,4 +1,4 @@
-//! What is wrong with the links between members.
+//! Diagnoses problems with the links between members.
 
 use super::Finding;
 use super::members::finding;
@@ -7,12 +7,12 @@ use quorate_client::v1;
 use std::collections::BTreeMap;
 
 impl Snapshot<'_> {
-    /// Findings about members that run but do not receive each other's messages: isolated members,
-    /// and single broken links.
+    /// Reports running members that do not receive each other's messages. Each finding is about an
+    /// isolated member or a single broken link.
     pub(super) fn of_links(&self) -> Vec<Finding> {
         let running: Vec<usize> = self.answered().map(|(member, _)| member).collect();
-        // Two nodes that use the keys of the same member lose their connections, although the
-        // network works. A silent member in that situation does not indicate a broken link.
+        // If two nodes use the same member's keys, they lose their connections even on a healthy
+        // network. Do not blame a link for that member's silence.
         let has_rivals = |a: usize| self.rivals().any(|(_, peer)| index(peer.member) == a);
         let contested: Vec<usize> = running.iter().copied().filter(|a| has_rivals(*a)).collect();
         let broken = |a: usize, b: usize| {
@@ -46,8 +46,8 @@ impl Snapshot<'_> {
         findings.into_values().collect()
     }
 
-    /// Each replica that sees two nodes with the keys of one member, paired with its report about
-    /// that member.
+    /// Finds reports that two nodes use the same member's keys. Yields the reporting replica's
+    /// status and its entry for the affected member.
     fn rivals(&self) -> impl Iterator<Item = (&v1::Status, &v1::PeerStatus)> {
         let peers = self.statuses().flat_map(|status| status.peers.iter().map(move |peer| (status, peer)));
         peers.filter(|(_, peer)| !peer.rivals.is_empty())
@@ -65,8 +65,8 @@ impl Snapshot<'_> {
         )
     }
 
-    /// The finding that members `a` and `b` are not connected. `a` has the lower index, so `a`
-    /// opens the connection.
+    /// Reports that members `a` and `b` are not connected. `a` has the lower index, so `a` opens
+    /// the connection.
     fn disconnected(&self, a: usize, b: usize) -> Finding {
         let (name, other) = (self.names[a], self.names[b]);
         let why = self.why_unreachable(|from, to| (from, to) == (a, b));
@@ -78,9 +78,8 @@ impl Snapshot<'_> {
         finding(a, "link", cause, action)
     }
 
-    /// Finds the first pair of members that cannot connect and satisfies `concerns`, and says why
-    /// the connection fails. The returned text continues a sentence, and is empty if there is no
-    /// such pair.
+    /// Explains the first failed connection for which `concerns(from, to)` is true. Returns a
+    /// clause to append to a message, or an empty string if no connection matches.
     pub(super) fn why_unreachable(&self, concerns: impl Fn(usize, usize) -> bool) -> String {
         for status in self.statuses() {
             let from = index(status.member);

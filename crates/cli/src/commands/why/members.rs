@@ -39,7 +39,7 @@ impl Snapshot<'_> {
         Some(finding(member, self.state(member), cause, action))
     }
 
-    /// Says how to make a replica in the `learner` state vote again.
+    /// Returns advice for getting a replica out of the non-voting `learner` state.
     fn learner_fix(&self, why: &str) -> String {
         if self.of_lost_votes().is_some() {
             "put the latest data directory of this replica back, if that directory still exists".to_owned()
@@ -50,8 +50,8 @@ impl Snapshot<'_> {
         }
     }
 
-    /// The finding that some members have lost their stored votes. `None` if the remaining members
-    /// form a quorum, which can admit the new data directories (L2).
+    /// Reports that too many members have lost their stored votes. Returns `None` if the remaining
+    /// members form a quorum, because a quorum can admit new data directories (L2).
     pub(super) fn of_lost_votes(&self) -> Option<Finding> {
         let has_lost = |status: &&v1::Status| {
             status.state == "learner" && !status.why.starts_with(quorate_node::VOTES_FROM)
@@ -74,8 +74,8 @@ impl Snapshot<'_> {
         })
     }
 
-    /// For a member that does not answer, finds out whether the whole node is down or only its
-    /// client API.
+    /// Diagnoses a `member` that does not answer. Either the whole node is down, or only its client
+    /// API is unreachable.
     fn of_silent(&self, member: usize) -> Option<Finding> {
         let name = self.names[member];
         if let Some((cause, action)) = self.stopped.get(name) {
@@ -113,7 +113,7 @@ impl Snapshot<'_> {
         (cause, format!("start {missing}, or repair their links to {name}"))
     }
 
-    /// Findings about disks that are nearly full or slow. The ledger still works.
+    /// Reports disks that are slow or nearly full. Neither problem stops the ledger.
     pub(super) fn of_disks(&self) -> Vec<Finding> {
         let alarms = |(member, waits): (usize, &v1::Waits)| {
             let alarms = waits.status.as_ref().map(|status| status.alarms.clone()).unwrap_or_default();

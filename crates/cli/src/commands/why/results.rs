@@ -1,4 +1,4 @@
-//! What is wrong with the results of blocks and transactions.
+//! Diagnoses problems with the results of blocks and transactions.
 
 use super::snapshot::{Snapshot, indexes};
 use super::{APPLICATION, Finding};
@@ -13,8 +13,8 @@ const RESULTS_FIX: &str = "compare the versions on all machines (quorate version
      window is full, and send a transaction: when it commits, the block is settled";
 
 impl Snapshot<'_> {
-    /// The finding that replicas computed different results for a block, with the version that each
-    /// replica runs.
+    /// Reports that replicas computed different results for a block. The finding lists each
+    /// replica's software version.
     pub(super) fn of_results(&self, results: &TwoResults<'_>) -> Finding {
         let mut versions: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (member, waits) in self.answered() {
@@ -35,8 +35,8 @@ impl Snapshot<'_> {
         Finding { replica: None, phase: "results".to_owned(), cause, action: RESULTS_FIX.to_owned() }
     }
 
-    /// Why an executed block has no certificate: members did not attest it, or attested different
-    /// results.
+    /// Explains why the executed block at `height` has no certificate. Either too few members
+    /// attested the block, or they attested different results.
     pub(super) fn of_certificate(&self, height: u64) -> Finding {
         let waits = self.answered().filter_map(|(_, waits)| waits.certificate.as_ref());
         let most = waits.filter(|wait| wait.height == height).max_by_key(|wait| wait.by.len());
@@ -58,7 +58,7 @@ impl Snapshot<'_> {
         Finding { replica: missing.first().copied(), phase: "certificate".to_owned(), cause, action }
     }
 
-    /// The last transaction that failed because the application panicked.
+    /// Reports the most recent transaction that made the application panic.
     pub(super) fn of_application(&self) -> Option<Finding> {
         let panics = self.statuses().filter_map(|status| status.application_panic.as_ref());
         let panic = panics.max_by_key(|panic| panic.height)?;

@@ -1,12 +1,13 @@
-//! What every replica reports at one moment, and what these reports mean together.
+//! Collects the reports of all replicas at one moment, and derives the ledger's overall condition
+//! from them.
 
 use crate::commands::quorum::{Answered, TwoResults, Voters};
 use quorate_client::{Client, v1};
 use quorate_types::Members;
 use std::collections::BTreeMap;
 
-/// How long a member may receive nothing from a peer before their link counts as broken. Replicas
-/// send messages at least once a second.
+/// A link counts as broken after this many milliseconds without a message. Replicas send messages
+/// at least once a second.
 pub(super) const SILENCE_LIMIT_MS: u64 = 3_000;
 
 /// Whether the ledger commits transactions.
@@ -24,17 +25,19 @@ pub(super) enum Commits {
 pub(super) struct Snapshot<'n> {
     pub(super) names: Vec<&'n str>,
     pub(super) quorum: usize,
-    /// How many blocks a replica can execute beyond the stable checkpoint before it must wait for
-    /// the members to sign the next checkpoint.
+    /// How many blocks a replica may execute beyond the stable checkpoint. At this limit, the
+    /// replica waits for the next checkpoint to become stable.
     pub(super) window: u64,
-    /// `Err` with the reason if a member did not answer, `None` if it was not asked.
+    /// Each member's answer. An entry is `None` if the member was not queried, and holds an error
+    /// if the query failed.
     pub(super) answers: Vec<Option<Result<v1::Waits, String>>>,
     /// The block for which replicas computed different results.
     pub(super) two_results: Option<TwoResults<'n>>,
-    /// The lowest block that is executed but not certified, both in this snapshot and in the
-    /// previous one.
+    /// The lowest executed block that had no certificate in the previous snapshot and still has
+    /// none.
     pub(super) uncertified: Option<u64>,
-    /// Maps the name of each stopped replica of a local testnet to the cause and the remedy.
+    /// Why each stopped replica of a local testnet is down, and how to fix it. Keyed by replica
+    /// name.
     pub(super) stopped: BTreeMap<String, (String, String)>,
 }
 
@@ -56,8 +59,8 @@ impl<'n> Snapshot<'n> {
                 Err(why) => failed.push(format!("{endpoint}: {why}")),
             }
         }
-        // If a gateway does not answer, this command cannot tell which member runs it. So report
-        // the errors of all failed gateways for each member that did not answer.
+        // This command cannot tell which member runs a gateway that did not answer. Therefore, each
+        // silent member gets the combined errors of all failed gateways.
         if all_asked {
             let why = failed.join("; ");
             for answer in answers.iter_mut().filter(|answer| answer.is_none()) {
@@ -95,8 +98,8 @@ impl<'n> Snapshot<'n> {
         self.waits(member).and_then(|waits| waits.status.as_ref()).map_or("", |status| &status.state)
     }
 
-    /// How many members vote and hear each other. A member that did not answer counts as voting if
-    /// others receive messages from it.
+    /// Counts the voting members that receive each other's messages. A member that did not answer
+    /// counts as voting if others receive messages from it.
     pub(super) fn voting(&self) -> usize {
         let answered = self.answered().filter_map(|(member, waits)| {
             let heard = (0..self.names.len()).filter(|other| self.hears(member, *other) == Some(true));
@@ -112,7 +115,7 @@ impl<'n> Snapshot<'n> {
     }
 
     pub(super) fn commits_since(&self, before: &Self) -> Commits {
-        // Ignore what a non-voting replica waits for: it waits for ever, even if the others commit.
+        // Ignore non-voting replicas. They keep waiting even while the other replicas commit.
         let takes_part = |snapshot: &Self, member| !["halted", "learner"].contains(&snapshot.state(member));
         let something_waits = |snapshot: &Self| {
             let mut waiting = snapshot.answered().filter(|(member, _)| takes_part(snapshot, *member));
@@ -149,7 +152,7 @@ impl<'n> Snapshot<'n> {
         (0..self.names.len()).filter(move |other| self.hears(*other, member) == Some(true))
     }
 
-    /// All members that are not in `but`.
+    /// Returns all members except those listed in the `but` argument.
     pub(super) fn others(&self, but: &[usize]) -> Vec<usize> {
         (0..self.names.len()).filter(|member| !but.contains(member)).collect()
     }
@@ -164,7 +167,8 @@ impl<'n> Snapshot<'n> {
         }
     }
 
-    /// Says what to do about members whose votes are missing: start them, or look at their logs.
+    /// Returns advice about the members in `missing`, whose votes have not arrived. The advice is
+    /// to start those members or to check their logs.
     pub(super) fn wake(&self, missing: &[usize]) -> String {
         let (down, up): (Vec<usize>, Vec<usize>) =
             missing.iter().partition(|member| self.waits(**member).is_none());

@@ -6,8 +6,8 @@ use crate::testnet::control::{self, NodeState, Request};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Maps the name of each stopped replica to the cause and the remedy. Empty if the command does not
-/// talk to a local testnet.
+/// Returns why each stopped replica is down and how to fix it, keyed by replica name. Empty if the
+/// command does not talk to a local testnet.
 pub(super) fn in_testnet(context: &Context) -> BTreeMap<String, (String, String)> {
     let dir = Context::local_network().filter(|_| context.global.endpoint.is_empty());
     let asked = dir.and_then(|dir| Some((control::ask(&dir, &Request::Status).ok()?, dir)));

@@ -56,7 +56,7 @@ impl Snapshot<'_> {
         of.slot = Some(v1::SlotWait { seq: 11, step: step.to_owned(), by: by.to_vec() });
     }
 
-    /// Replica and phase of each finding.
+    /// Returns the replica and the phase of each finding.
     fn found(&self, commits: Commits) -> Vec<(Option<&str>, String)> {
         let findings = self.findings(commits);
         findings
@@ -158,8 +158,8 @@ fn a_silent_primary_is_named_with_the_replicas_that_suspect_it() {
     assert!(finding.action.contains("in 300 ms"), "{}", finding.action);
 }
 
-/// A replica also suspects a view if it may not vote in that view after a restart, or if a member
-/// has left the view. Such suspicions do not mean that the primary is at fault.
+/// A replica can suspect a view even though the primary is correct. The replica may be barred from
+/// voting in the view after a restart, or another member may have left the view.
 #[test]
 fn a_suspicion_of_the_view_does_not_blame_the_primary() {
     let mut snapshot = healthy();
@@ -307,7 +307,8 @@ fn a_member_that_left_a_view_alone_is_named() {
     let finding = snapshot.only(Commits::Idle);
     assert_eq!((finding.replica, finding.phase.as_str(), snapshot.voting()), (Some(3), "left-behind", 3));
     assert!(finding.cause.contains("view 2") && finding.action.starts_with("wait"), "{finding:?}");
-    // Only votes of the same view add up. One of the three voting members is now in another view.
+    // Move one of the three voting members to another view. Only members in the same view count
+    // towards a quorum.
     snapshot.of(2).status.as_mut().unwrap().view = 2;
     assert_eq!(snapshot.voting(), 2);
 }
@@ -370,9 +371,9 @@ fn a_block_with_two_results_is_the_first_finding_and_names_the_versions() {
     assert_eq!(snapshot.only(Commits::Blocked).cause, format!("{expected}{versions}"));
 }
 
-/// Of four replicas, one is down and one computes different results. The two with equal results are
-/// too few for a certificate. Only one replica has the other result, so the block is not reported
-/// as having two results (K5).
+/// One of four replicas is down, and another computes different results. The remaining two agree,
+/// but are too few for a certificate. A single dissenting replica is not enough for a report of
+/// conflicting results (K5).
 #[test]
 fn a_block_that_stays_uncertified_is_found_though_blocks_are_executed() {
     let stands = |executed: u64, by: &[u32]| {

@@ -1,4 +1,5 @@
-//! Finds out what holds up the lowest slot that is not yet executed: a view, votes or a checkpoint.
+//! Diagnoses why the lowest unexecuted slot is stalled. The slot may be waiting for a view change,
+//! for votes or for a checkpoint.
 
 use super::snapshot::{Snapshot, index, indexes};
 use super::{BATCH, Finding};
@@ -7,12 +8,12 @@ use quorate_client::v1;
 /// The steps that a slot goes through, in order. Replicas use these names in their reports.
 const STEPS: [&str; 5] = ["proposal", BATCH, "prepares", "commits", "execution"];
 
-/// Reasons to suspect a view although its primary may be correct: too few members can vote in the
-/// view.
+/// The reasons for suspecting a view that do not blame the primary. Both mean that too few members
+/// can vote in the view.
 const VIEW_REASONS: [&str; 2] = ["abstention", "left-behind"];
 
 impl Snapshot<'_> {
-    /// The replica that holds up a view change.
+    /// Reports what a pending view change is waiting for.
     pub(super) fn of_view(&self) -> Option<Finding> {
         let waiting =
             self.answered().filter_map(|(member, waits)| Some((member, waits, waits.view_change.as_ref()?)));
@@ -55,7 +56,7 @@ impl Snapshot<'_> {
         let primary = waits.status.as_ref().map_or(0, |status| index(status.primary));
         let (name, seq) = (self.names[member], slot.seq);
         let (phase, cause, action) = match slot.step.as_str() {
-            // The primary sends no PREPARE: its proposal counts as one.
+            // The primary sends no PREPARE, because its proposal counts as its PREPARE.
             "prepares" => return Some(self.of_votes(member, slot, "prepare", self.quorum - 1, &[primary])),
             "commits" => return Some(self.of_votes(member, slot, "commit", self.quorum, &[])),
             "proposal" => return Some(self.no_proposal(member, waits, seq, primary)),
@@ -75,8 +76,8 @@ impl Snapshot<'_> {
         Some(Finding { replica: Some(member), phase: phase.to_owned(), cause, action })
     }
 
-    /// Names the members whose votes `slot` lacks. `but` lists the members that are not expected to
-    /// vote in `phase`.
+    /// Reports the members whose votes for `slot` are missing. The `but` argument lists the members
+    /// that are not expected to vote in `phase`.
     fn of_votes(
         &self,
         member: usize,
@@ -129,8 +130,8 @@ impl Snapshot<'_> {
         Finding { replica: Some(primary), phase: "pre-prepare".to_owned(), cause, action }
     }
 
-    /// If the window is full, reports the members that have not signed the next checkpoint. Until a
-    /// quorum signs that checkpoint, no further block can be executed.
+    /// If a replica has reached the end of its window, reports the members that have not signed the
+    /// next checkpoint. Until a quorum signs that checkpoint, no further block can be executed.
     pub(super) fn of_checkpoint(&self) -> Option<Finding> {
         let (member, wait) =
             self.answered().find_map(|(member, waits)| Some((member, waits.checkpoint.as_ref()?)))?;

@@ -7,8 +7,8 @@ fn client(name: &str) -> AccessChange {
     AccessChange::AddClient(NamedKey { name: name.to_owned(), key: KEY })
 }
 
-/// Operators approve a change based on its description, so a name must not be able to make the
-/// description misleading.
+/// Operators read a change's description before they approve it. A crafted client name must not
+/// make the description misleading.
 #[test]
 fn a_name_cannot_pass_for_another_change() {
     let text = changes(&[client("shop (qpk1x) may write; operator eve joins")], &KeyNames::default());

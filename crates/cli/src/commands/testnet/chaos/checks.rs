@@ -33,8 +33,8 @@ impl Run<'_> {
         let (blocks, versions) = ledger::read(&Testnet::node_dir(self.dir, 0), self.trust)?;
         self.history.nothing_is_lost(&blocks).map_err(wrong)?;
         holds.push(format!("every acknowledged transaction is in the ledger of {} blocks", blocks.len()));
-        // Reads are compared with all values that a key ever had. This comparison needs all blocks,
-        // so skip it if the ledger was pruned.
+        // Checking the reads requires the full history of each key, so skip the check if blocks
+        // were pruned.
         let pruned = blocks.first_key_value().is_some_and(|(first, _)| first.get() > 1);
         if !pruned {
             reads::check_against_ledger(self.reads, &versions, &self.history.acknowledged).map_err(wrong)?;
@@ -72,11 +72,11 @@ impl Run<'_> {
     }
 
     /// Verifies the files of each replica, and compares them with the files of the first replica.
-    /// Runs `quorate verify` for this, as a user would.
+    /// Runs the `quorate verify` command, as a user would.
     fn check_ledgers(&self, pruned: bool) -> Result<String> {
         let node = |index: usize| Testnet::node_dir(self.dir, index).display().to_string();
         for index in 0..self.testnet.node.len() {
-            // All ledgers must equal the first replica's, so it is enough to replay that ledger.
+            // Replay only the first replica's ledger. The other ledgers are compared with it.
             let replay: &[&str] = if index == 0 && !pruned { &["--replay"] } else { &[] };
             self.verify(&[&[node(index).as_str()], replay].concat())?;
             if index > 0 {
@@ -87,7 +87,6 @@ impl Run<'_> {
         Ok(format!("the ledgers of all {} replicas verify and are equal{replayed}", self.testnet.node.len()))
     }
 
-    /// Runs `quorate verify` with `arguments`.
     fn verify(&self, arguments: &[&str]) -> Result {
         // A build may have replaced the executable on disk, but /proc/self/exe always refers to the
         // running program.

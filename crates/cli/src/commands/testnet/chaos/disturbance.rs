@@ -1,5 +1,5 @@
-//! Disturbances: what a chaos run does to a replica, and the evidence that a disturbance had an
-//! effect.
+//! A disturbance is a fault that a chaos run injects into one replica. This module defines the
+//! disturbances and checks whether they had an effect.
 
 use crate::testnet::control::{Reply, Request};
 use crate::testnet::links::{Counts, Rule};
@@ -15,7 +15,7 @@ pub(super) enum Kind {
     Alone,
     /// The replica receives no packets, but can still send.
     Deaf,
-    /// The replica receives packets, but those that it sends are lost.
+    /// The replica receives packets, but its outgoing packets are dropped.
     Mute,
     /// Packets from and to the replica are delayed.
     Late,
@@ -55,8 +55,8 @@ impl Kind {
     }
 }
 
-/// What is done to one replica. A disturbance of links applies `rule` to `directions`. Each
-/// direction is a pair of sender and receiver.
+/// A fault to inject into one replica. A network fault applies `rule` to each (sender, receiver)
+/// pair in `directions`.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Disturbance {
     pub(super) node: usize,
@@ -118,9 +118,9 @@ impl Disturbance {
         }
     }
 
-    /// Compares two statuses from the supervisor: `before` was taken before the disturbance, and
-    /// `during` at its end. Returns the evidence in words, and whether the disturbance had an
-    /// effect.
+    /// Returns a description of the disturbance's effect, and whether there was any. `before` is
+    /// the supervisor's status from before the disturbance. `during` is the status from just before
+    /// the disturbance ended.
     pub(super) fn effect(&self, before: &Reply, during: &Reply) -> (String, bool) {
         let state = during.nodes.get(self.node).map(|node| node.state.clone()).unwrap_or_default();
         match self.kind {

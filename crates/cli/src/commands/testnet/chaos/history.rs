@@ -24,14 +24,13 @@ const OUTCOME_LIMIT: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
     pub(super) acknowledged: Vec<Acknowledged>,
-    /// Every operation on a key that took effect, or may have taken effect because its outcome is
-    /// unknown.
+    /// The key operations that took effect, plus those whose outcome is unknown.
     pub(super) seen: Vec<Seen>,
     /// Number of transactions without an outcome within [`OUTCOME_LIMIT`].
     unknown: usize,
 }
 
-/// Clients that work until they are stopped.
+/// The clients, which send transactions until `stop` is called.
 pub(super) struct Workers {
     stop: Arc<AtomicBool>,
     acknowledged: Arc<AtomicUsize>,
@@ -86,7 +85,7 @@ struct Worker {
 
 impl Worker {
     async fn run(mut self, pause: Duration) {
-        // No two writes have the same value, so a read shows which write it saw.
+        // Every write uses a unique value, so the result of a read identifies the write.
         let mut number = u64::from(self.number) << 32;
         while !self.stop.load(Ordering::Relaxed) {
             let due = Instant::now() + pause;
@@ -122,8 +121,9 @@ impl Worker {
     }
 }
 
-/// Returns the key that `operation` accessed, and the value that it wrote or read. Returns `None`
-/// if `operation` is not a `Put`, `Delete` or `Get`, or is a `Get` without an outcome.
+/// Returns the key that `operation` accessed, and the value written or read. Returns `None` for
+/// operations other than `Put`, `Delete` and `Get`. Also returns `None` for a `Get` without
+/// `output`.
 fn access(operation: Operation, output: Option<OperationOutput>) -> Option<(Vec<u8>, Access)> {
     Some(match (operation, output) {
         (Operation::Put { key, value }, _) => (key, Access::Write(Some(value))),
@@ -159,8 +159,8 @@ impl History {
         }
     }
 
-    /// Checks that the order in the ledger agrees with real time: if one transaction was answered
-    /// before another was sent, the ledger has them in this order.
+    /// Checks that the ledger's order respects real time. If transaction A was acknowledged before
+    /// B was sent, A must precede B in the ledger.
     pub(super) fn real_time_is_kept(&self) -> Result<(), String> {
         let mut by_asked: Vec<&Acknowledged> = self.acknowledged.iter().collect();
         by_asked.sort_by_key(|one| one.asked);
@@ -187,7 +187,7 @@ impl History {
         Ok(())
     }
 
-    /// Checks that the ledger contains the block of every receipt. Skips pruned blocks.
+    /// Checks that `blocks` contains every block that a receipt refers to. Skips pruned blocks.
     pub(super) fn nothing_is_lost(&self, blocks: &BTreeMap<Seq, Digest>) -> Result<(), String> {
         let first = blocks.first_key_value().map(|(first, _)| *first);
         // Blocks below the first stored one were pruned.

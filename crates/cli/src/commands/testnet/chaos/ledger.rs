@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-/// The place of a transaction in the ledger: block, and index in the block.
+/// A transaction's block height and its index within the block.
 pub(super) type Position = (Seq, u32);
 
 /// A transaction whose client got a valid receipt. Times are relative to the moment when the
@@ -33,8 +33,8 @@ pub(super) struct Acknowledged {
 pub(super) struct Versions(pub(super) BTreeMap<Vec<u8>, BTreeMap<Position, Option<Vec<u8>>>>);
 
 impl Versions {
-    /// Records the writes of the block `stored`. Handles only the writes that the clients of a
-    /// chaos run send: `Put` and `Delete`.
+    /// Records the writes of the block `stored`. Handles only `Put` and `Delete`, because the
+    /// clients of a chaos run write keys in no other way.
     fn add(&mut self, stored: &StoredBlock) {
         let Some(batch) = &stored.block.batch else { return };
         let height = stored.block.header.height;
@@ -61,7 +61,8 @@ impl Versions {
     }
 }
 
-/// Reads a replica's stored blocks, and returns their header hashes and their writes.
+/// Reads the blocks in the directory `node`. Returns each block's header hash, and the history of
+/// every key.
 pub(super) fn read(node: &Path, trust: &TrustRoot) -> Result<(BTreeMap<Seq, Digest>, Versions)> {
     let blocks = node.join("data/blocks");
     let disk = RealDisk::open(&blocks).map_err(|error| Failure::io(&blocks, &error))?;

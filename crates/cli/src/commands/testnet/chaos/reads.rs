@@ -15,15 +15,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// How long a read may take. A replica that is cut off cannot answer every read.
+/// The timeout for a read. Some reads get no answer while a replica is cut off.
 const READ_LIMIT: Duration = Duration::from_secs(5);
 /// How long a reader pauses between reads.
 const READ_PAUSE: Duration = Duration::from_millis(50);
 /// The maximum age of the state that a [`Promise::Fresh`] read accepts.
 const MAX_AGE: Duration = Duration::from_secs(1);
-/// How much older than [`MAX_AGE`] the state of a [`Promise::Fresh`] read may be. The time of a
-/// block comes from the primary's clock, which may differ from the reader's. Also, a block commits
-/// a while after the primary has set its time.
+/// The margin added to [`MAX_AGE`] when checking a [`Promise::Fresh`] read. A block's timestamp
+/// comes from the primary's clock, which may differ from the reader's. Also, a block commits some
+/// time after it gets its timestamp.
 const AGE_TOLERANCE: Duration = Duration::from_secs(1);
 
 /// What the ledger promises about the answer to a read.
@@ -49,12 +49,12 @@ pub(super) struct Read {
     pub(super) asked: Duration,
     pub(super) answered: Duration,
     pub(super) key: Vec<u8>,
-    /// The block whose state the answer describes.
+    /// The height at which the state was read.
     pub(super) height: Seq,
     pub(super) found: Option<(Position, Vec<u8>)>,
 }
 
-/// Readers that work until they are stopped.
+/// The readers, which send reads until `stop` is called.
 pub(super) struct Readers {
     stop: Arc<AtomicBool>,
     tasks: Mutex<Vec<tokio::task::JoinHandle<()>>>,
@@ -119,8 +119,8 @@ impl Reader {
         while !stop.load(Ordering::Relaxed) {
             let key = key(&mut self.random);
             let asked = self.begin.elapsed();
-            // A read without an answer is not recorded, since a replica may refuse a read whose
-            // guarantee it cannot meet.
+            // Do not record unanswered reads. A replica may refuse a read if it cannot provide the
+            // requested consistency.
             if let Some((promise, height, found)) = self.ask(&key).await {
                 let answered = self.begin.elapsed();
                 let read = Read { by: self.only, promise, asked, answered, key, height, found };
@@ -140,8 +140,8 @@ impl Reader {
         }
         let keys = [StateKey::Kv(key)];
         let (promise, read) = if self.only.is_some() {
-            // Half of the proven reads set their minimum height to the highest one that any reader
-            // has seen.
+            // Half of the proven reads require a state at least as new as any that a reader has
+            // seen.
             let seen = {
                 let reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
                 reads.iter().map(|read| read.height).max().filter(|_| self.random.bool()).unwrap_or_default()
@@ -160,8 +160,8 @@ impl Reader {
     }
 }
 
-/// Checks each read against the block that its answer names. The value must equal the ledger's
-/// value at that block, and the block must be as new as promised.
+/// Checks each read against the ledger. The value must match the ledger's value at the read's
+/// height. That height must be recent enough for the read's consistency level.
 pub(super) fn check_against_ledger(
     reads: &[Read],
     versions: &Versions,
@@ -198,8 +198,7 @@ pub(super) fn count_by_promise(reads: &[Read]) -> Result<String, String> {
     Ok(format!("{counts} reads match the ledger at their blocks, and are as new as promised"))
 }
 
-/// Converts the reads with consistency `current` to the form that
-/// [`linearizable`](super::register::linearizable) checks.
+/// Converts the `current` reads into input for [`linearizable`](super::register::linearizable).
 pub(super) fn current(reads: &[Read]) -> impl Iterator<Item = Seen> {
     reads.iter().filter(|read| read.promise == Promise::Current).map(|read| Seen {
         key: read.key.clone(),
@@ -226,9 +225,9 @@ pub(super) fn cut_off_answered(
     }
 }
 
-/// Checks the age of answers. A current read must include every block that clients had seen before
-/// the read began, in answers to transactions or to other current reads. A fresh read may leave out
-/// blocks that are newer than [`MAX_AGE`] plus [`AGE_TOLERANCE`].
+/// Checks that no answer is too old. A `Current` read must reflect every block that clients had
+/// seen before the read began. A block counts as seen once it appears in a receipt or in another
+/// `Current` read. A `Fresh` read may lag by [`MAX_AGE`] plus [`AGE_TOLERANCE`].
 fn check_age(reads: &[Read], acknowledged: &[Acknowledged]) -> Result<(), String> {
     let current = || reads.iter().filter(|read| read.promise == Promise::Current);
     let mut answers: Vec<(Duration, Seq)> =
@@ -246,7 +245,7 @@ fn check_age(reads: &[Read], acknowledged: &[Acknowledged]) -> Result<(), String
             Promise::Fresh { max_age } => max_age + AGE_TOLERANCE,
             Promise::Proven { .. } | Promise::Local => continue,
         };
-        // A read that began within the first `age` of the run need not include any block.
+        // If the run was younger than `age` when the read began, any state is recent enough.
         let Some(since) = read.asked.checked_sub(age) else { continue };
         let before = answers.partition_point(|(answered, _)| *answered < since);
         let known = before.checked_sub(1).map_or(Seq::ZERO, |last| answers[last].1);

@@ -1,7 +1,7 @@
-//! Checks that the clients' reads and writes of each key are linearizable (Herlihy and Wing, 1990),
-//! with the algorithm of Lowe, "Testing for linearizability", 2017. Uses only the clients' clocks
-//! and the values that the clients read and wrote. The check therefore finds a wrong answer even if
-//! the receipts or blocks are wrong too.
+//! Checks that the reads and writes of each key are linearizable (Herlihy and Wing, 1990). The
+//! algorithm is from Lowe, "Testing for linearizability", 2017. The check uses only the times and
+//! values that the clients observed. It therefore finds a wrong answer even if the receipts or
+//! blocks are also wrong.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
@@ -23,7 +23,8 @@ pub(super) struct Seen {
     pub(super) key: Vec<u8>,
     pub(super) access: Access,
     pub(super) asked: Duration,
-    /// `None`: the client does not know whether the operation took effect, or when.
+    /// When the answer arrived. `None` if the client does not know whether or when the operation
+    /// took effect.
     pub(super) answered: Option<Duration>,
 }
 
@@ -32,13 +33,13 @@ pub(super) struct Seen {
 struct State {
     /// Operations that have taken effect in this state, although their clients have no answer yet.
     done: BTreeSet<usize>,
-    /// The value of the key. `None`: nothing has read or written the key yet, so its value is
-    /// unknown.
+    /// The value of the key. `None` means that the value is unknown, because no operation has
+    /// accessed the key yet.
     holds: Option<Value>,
 }
 
-/// Checks each key separately. Fails with the first answer that no order of the operations
-/// explains.
+/// Checks each key separately. Fails at the first answer that is impossible in every ordering of
+/// the operations.
 pub(super) fn linearizable(history: &[Seen]) -> Result<(), String> {
     let mut keys: BTreeMap<&[u8], Vec<&Seen>> = BTreeMap::new();
     for one in history {
@@ -57,15 +58,14 @@ fn key_is_linearizable<'h>(history: &[&'h Seen]) -> Result<(), &'h Seen> {
         .iter()
         .filter_map(|one| if let Access::Read(found) = &one.access { Some(found) } else { None })
         .collect();
-    // Each value is written only once. So if a write has no answer and no client read its value,
-    // nothing shows that the write took effect, and the search can ignore the write.
+    // Ignore an unanswered write if no client read its value. Each value is written only once, so
+    // there is no evidence that such a write took effect.
     let counts = |one: &Seen| match &one.access {
         Access::Write(value) => one.answered.is_some() || read.contains(value),
         Access::Read(_) => one.answered.is_some(),
     };
-    // Each operation has two events: its start (`false`) and its answer (`true`). If one operation
-    // starts at the moment at which another is answered, the start comes first, so that the two
-    // operations overlap.
+    // Each operation has two events: its start (`false`) and its answer (`true`). At equal times,
+    // starts sort before answers, so the operations count as overlapping.
     let mut events: Vec<(Duration, bool, usize)> = Vec::new();
     for (index, one) in history.iter().enumerate().filter(|(_, one)| counts(one)) {
         events.push((one.asked, false, index));

@@ -15,15 +15,15 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// How long all replicas may take to recover after a round, and to reach the same height after the
-/// last round.
+/// The time limit for the replicas to recover after a round. After the last round, they get the
+/// same time to reach a common height.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(90);
 /// How often replicas are asked for their status while they recover.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The disturbance of one replica, and its results.
 pub(super) struct Event {
-    /// When the disturbance began, as time since the clients started.
+    /// When the disturbance began, measured from the start of the clients.
     pub(super) at: Duration,
     pub(super) lasts: Duration,
     pub(super) disturbance: Disturbance,
@@ -92,7 +92,7 @@ impl Chaos<'_> {
     }
 
     /// Disturbs replicas for a while, ends the disturbances, and waits until all replicas have
-    /// recovered. The `first` round must cut off the primary.
+    /// recovered. If `first` is true, `disturbances` must cut off the primary.
     async fn round(
         &self,
         disturbances: Vec<Disturbance>,
@@ -190,7 +190,8 @@ impl Chaos<'_> {
         }
     }
 
-    /// Each replica's state and last block in words, or why it does not answer.
+    /// Describes each replica's state and last block. For a replica that does not answer, gives the
+    /// error instead.
     async fn states(&self) -> Vec<String> {
         let line = |(url, answer): (String, Result<v1::Status, String>)| match answer {
             Ok(status) => {

@@ -2,14 +2,14 @@
 
 use quorate_client::Operation;
 
-/// Draws one of a few keys that all clients share.
+/// Picks a random key from a small set that all clients share.
 pub(super) fn key(random: &mut fastrand::Rng) -> Vec<u8> {
     const KEYS: usize = 8;
     format!("chaos/{}", random.usize(0..KEYS)).into_bytes()
 }
 
-/// Draws a random operation. Most operations read or write a key that all clients share, so that
-/// their results depend on the execution order. Writes store `number`.
+/// Picks a random operation. Most operations access a shared key, so the results depend on the
+/// execution order. A write uses `number` as its value.
 pub(super) fn operation(random: &mut fastrand::Rng, number: u64) -> Operation {
     let key = key(random);
     match random.u8(0..10) {

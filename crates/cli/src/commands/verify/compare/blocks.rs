@@ -14,7 +14,7 @@ use std::cmp::Ordering;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::{Scope, ScopedJoinHandle};
 
-/// How many entries each side's reader may read ahead of the comparison.
+/// How many entries a reader thread may buffer ahead of the comparison.
 const QUEUE_ENTRIES: usize = 256;
 
 /// One of the two ledgers, read block by block.
@@ -25,11 +25,11 @@ pub(super) struct Side {
     removed: Option<Header>,
     /// The certificate of the last pruned block.
     certificate: Option<BlockCertificate>,
-    /// The height of the last block that `next` returned; zero before the first.
+    /// The height of the last block that `next` returned, or zero if it has returned none.
     height: Seq,
 }
 
-/// What a ledger still stores of a block.
+/// The part of a block that is still on disk.
 enum Known {
     /// Only the header, since the block was pruned.
     Header(Header),
@@ -43,7 +43,7 @@ pub(super) enum Comparison {
     Equal(Seq),
     /// The first block that differs.
     Different(Difference),
-    /// No block is in both ledgers. The texts say where each ledger begins or ends.
+    /// The ledgers have no block in common. Each string describes where one ledger begins or ends.
     Disjoint([String; 2]),
 }
 

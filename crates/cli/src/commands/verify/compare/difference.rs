@@ -1,4 +1,4 @@
-//! Explains the first block in which two ledgers differ, and which side to keep.
+//! Describes the first block in which two ledgers differ, and advises which ledger to keep.
 
 use crate::commands::verify::files::LedgerFiles;
 use crate::failure::Failure;
@@ -17,13 +17,13 @@ pub(super) struct Difference {
     pub(super) cause: Cause,
 }
 
-/// Why the blocks differ, with one value for each side.
+/// Why the blocks differ. Each array has one element per ledger.
 pub(super) enum Cause {
     /// The headers differ: the replicas executed different batches, or got different results.
     Headers([SignedHeader; 2]),
     /// The headers are equal, but the transactions or results differ. So a file was damaged or
-    /// changed. For each side, the value says what does not match the header; `None` if everything
-    /// matches.
+    /// changed. Each element says how one ledger's block contradicts the header, or is `None` if
+    /// the block is intact.
     Contents([Option<Fault>; 2]),
 }
 
@@ -34,7 +34,7 @@ pub(super) struct SignedHeader {
     pub(super) certified: Option<Certified>,
 }
 
-/// The details of a valid certificate that are shown to the user.
+/// What the report shows about a valid certificate.
 pub(super) struct Certified {
     /// The height of the certified block.
     pub(super) height: Seq,
@@ -149,8 +149,8 @@ fn first_place<T: PartialEq>(left: &[T], right: &[T]) -> Option<usize> {
     (0..left.len().max(right.len())).find(|place| left.get(*place) != right.get(*place))
 }
 
-/// Names a transaction by its id. For a transaction of the built-in application, also names the
-/// keys, topics and leases that its operations use.
+/// Describes `signed` by its id. For a `kv` transaction, also lists the keys, topics and leases
+/// that the transaction accesses.
 fn name_of(signed: &SignedTransaction) -> String {
     let operations = signed.transaction.operations().unwrap_or_default();
     let names = operations.0.iter().map(|operation| match operation {

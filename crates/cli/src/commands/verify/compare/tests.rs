@@ -24,8 +24,8 @@ fn trust() -> TrustRoot {
     TrustRoot::from_genesis(Genesis::new("compared", LedgerTime(1), members)).unwrap()
 }
 
-/// Builds a child of `parent` whose only transaction sets the key `flag`. The transaction's result
-/// contains `output`.
+/// Builds the block that follows `parent`. The new block has one transaction, which sets the key
+/// `flag`. The transaction's result contains `output`.
 fn block(trust: &TrustRoot, parent: Option<&StoredBlock>, output: &str) -> StoredBlock {
     let parent = parent.map(|stored| &stored.block.header);
     let height = parent.map_or(Seq::new(1), |parent| parent.height.next());
@@ -67,7 +67,7 @@ fn chain(trust: &TrustRoot, outputs: &[&str]) -> Vec<StoredBlock> {
     blocks
 }
 
-/// The signatures of node0 to node2 on the header of a block.
+/// Builds a certificate for `stored`, signed by node0, node1 and node2.
 fn certificate(trust: &TrustRoot, stored: &StoredBlock) -> BlockCertificate {
     let header = &stored.block.header;
     let mut certificate = BlockCertificate {
@@ -118,8 +118,8 @@ impl Ledgers {
         self.write(name, blocks, &[]);
     }
 
-    /// Compares the ledgers `a` and `b`. Returns the height of the last equal block, or all texts
-    /// of the failure.
+    /// Compares the ledgers `a` and `b`. Returns the height of the last equal block, or the full
+    /// error message.
     fn compare(&self) -> Result<u64, String> {
         let sides = ["a", "b"].map(|name| LedgerFiles::find(&self.place.path().join(name)).unwrap());
         let place = format!("{}/", self.place.path().display());
@@ -218,7 +218,7 @@ fn ledgers_without_a_common_block_are_not_equal() {
 }
 
 /// A replica that has just fetched a state has no blocks yet. It has only the header of the block
-/// to which the state belongs, so the comparison must use that header.
+/// that produced the state, so the comparison must use that header.
 #[test]
 fn the_last_removed_block_is_compared_too() {
     let blocks = chain(&trust(), &["1", "2", "3"]);
@@ -258,7 +258,7 @@ fn states_are_compared_if_both_files_were_closed() {
     let mut draft = file.begin_replacing().unwrap();
     draft.add(leaves).unwrap();
     draft.finish(position, Some(&proof)).unwrap();
-    // A copy of the open file is like the file that a killed node leaves behind.
+    // Copying the file while it is open simulates a killed node.
     std::fs::copy(&paths[0], &paths[1]).unwrap();
     drop(file);
     assert!(compared().contains("b, the file was not closed"), "{}", compared());
