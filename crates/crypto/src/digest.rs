@@ -32,6 +32,7 @@ const INITIAL: [u32; 8] =
 ///
 /// # Panics
 /// If the parts have 120 bytes or more.
+#[inline(always)]
 pub(crate) fn sha256_short(parts: &[&[u8]]) -> Digest {
     assert!(
         parts.iter().map(|part| part.len()).sum::<usize>() < 120,

@@ -17,6 +17,7 @@ const NODE_TAG: &str = "quorate/state-node/v1";
 pub const EMPTY: Digest = Digest::ZERO;
 
 /// Hashes the concatenation of `tag`, a zero byte, `one` and `other` (M1).
+#[inline(always)]
 fn tagged_hash(tag: &str, one: &Digest, other: &Digest) -> Digest {
     sha256_short(&[tag.as_bytes(), &[0], &one.0, &other.0])
 }

@@ -6,6 +6,10 @@ use quorate_types::{BlockCertificate, Header, Seq, TransactionId, TransactionNon
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// Ids are random, so an ordered map would miss the processor's cache at every level.
+#[expect(clippy::disallowed_types, reason = "nothing iterates over this map")]
+type ById = std::collections::HashMap<TransactionId, (Seq, u32)>;
+
 /// The final outcome of a transaction, identified by the transaction's position in a certified
 /// block.
 #[derive(Clone, Debug)]
@@ -24,7 +28,7 @@ pub struct Outcome {
 pub(crate) struct RecentBlocks {
     blocks: BTreeMap<Seq, Arc<SealedBlock>>,
     certificates: BTreeMap<Seq, BlockCertificate>,
-    by_id: BTreeMap<TransactionId, (Seq, u32)>,
+    by_id: ById,
     by_nonce: BTreeMap<TransactionNonce, (Seq, u32, TransactionId)>,
 }
 
@@ -114,8 +118,8 @@ impl RecentBlocks {
 /// outcome.
 pub fn receipt(outcome: &Outcome) -> quorate_proof::Receipt {
     let (block, index) = (&outcome.block, outcome.index);
-    let (_, transaction, result) =
-        block.transactions().nth(index as usize).expect("an outcome must name a transaction of its block");
+    let batch = block.batch.as_ref().expect("a block with an outcome must have a batch").batch();
+    let (transaction, result) = (&batch.transactions[index as usize], &block.results[index as usize]);
     quorate_proof::Receipt {
         transaction: transaction.clone(),
         transaction_path: block.transaction_path(index).expect("the transaction must be in the block"),

@@ -79,8 +79,8 @@ impl RecentSenders {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct RequestPool {
     /// The requests, numbered in the order of arrival. Other fields refer to a request by this
-    /// number.
-    requests: BTreeMap<u64, Request>,
+    /// number. Requests are boxed, because the map moves its values at each removal.
+    requests: BTreeMap<u64, Box<Request>>,
     by_id: BTreeMap<TransactionId, u64>,
     by_nonce: BTreeSet<(TransactionNonce, u64)>,
     senders: BTreeMap<PublicKey, Sender>,
@@ -186,8 +186,8 @@ impl RequestPool {
         if in_slot.is_none() {
             self.make_ready(sender, order);
         }
-        self.requests
-            .insert(order, Request { transaction, peer, since: now, in_slot, forwarded: now, excused: 0 });
+        let request = Request { transaction, peer, since: now, in_slot, forwarded: now, excused: 0 };
+        self.requests.insert(order, Box::new(request));
     }
 
     fn make_ready(&mut self, sender: PublicKey, order: u64) {

@@ -14,7 +14,11 @@ pub struct Writer {
 impl Writer {
     /// Starts a layout with its domain tag and a zero byte: `quorate/<kind>/v1\0`.
     pub fn tagged(tag: &str) -> Self {
-        let mut bytes = Vec::with_capacity(INITIAL_BYTES);
+        Self::tagged_with_capacity(tag, INITIAL_BYTES)
+    }
+
+    pub(crate) fn tagged_with_capacity(tag: &str, capacity: usize) -> Self {
+        let mut bytes = Vec::with_capacity(capacity);
         bytes.extend_from_slice(tag.as_bytes());
         bytes.push(0);
         Self { bytes }

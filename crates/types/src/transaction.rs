@@ -71,7 +71,7 @@ impl Transaction {
     /// If `app` is longer than 65,535 bytes. [`Transaction::within_limits`] rejects such names
     /// beforehand.
     pub fn signed_bytes(&self) -> Vec<u8> {
-        Writer::tagged(Self::TAG)
+        Writer::tagged_with_capacity(Self::TAG, self.signed_len())
             .fixed(&self.ledger.0)
             .fixed(&self.sender.0)
             .u64(self.session.get())
