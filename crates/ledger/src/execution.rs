@@ -5,6 +5,7 @@ use crate::application::{Execution, TransactionContext};
 use crate::block::{ApplicationPanic, PANIC_OUTPUT};
 use crate::config::LedgerConfig;
 use crate::governance::{Epochs, GovernanceCall};
+use crate::kv::{self, BlindPuts};
 use crate::leaves::Changes;
 use crate::namespace::{BlockState, Namespace};
 use crate::panics;
@@ -16,6 +17,7 @@ use quorate_types::{
     FailReason, LedgerTime, Seq, SignedTransaction, Transaction, TransactionId, TransactionNonce,
     TransactionResult, VoidReason, governance,
 };
+use std::sync::Arc;
 
 /// The transaction results and state changes that executing a block produces.
 #[derive(Debug)]
@@ -25,6 +27,8 @@ pub(crate) struct BlockEffects {
     /// The nonces that transactions of this block have used up, in order.
     pub(crate) consumed: Vec<TransactionNonce>,
     pub(crate) changes: Changes,
+    /// The puts whose outputs in `results` are not final yet.
+    pub(crate) blind_puts: BlindPuts,
     pub(crate) panics: Vec<ApplicationPanic>,
 }
 
@@ -43,6 +47,8 @@ pub(crate) struct BlockExecution<'a> {
     consumed: Vec<TransactionNonce>,
     /// How many bytes remain of the block's output budget.
     output_left: usize,
+    allows_blind_puts: bool,
+    blind_puts: BlindPuts,
     panics: Vec<ApplicationPanic>,
 }
 
@@ -72,6 +78,11 @@ impl<'a> BlockExecution<'a> {
             results: Vec::new(),
             consumed: Vec::new(),
             output_left: active.ledger.max_block_output_bytes,
+            // Readers wait while the tree applies a block. So a large state must load its pages
+            // from disk before that.
+            allows_blind_puts: Arc::ptr_eq(&program.application, &kv::BUILT_IN)
+                && before.tree.is_probably_cached(),
+            blind_puts: BlindPuts::default(),
             panics: Vec::new(),
         }
     }
@@ -131,6 +142,7 @@ impl<'a> BlockExecution<'a> {
             output_limit,
         };
         let mut namespace = Namespace::new(&self.state, application.name(), self.active);
+        namespace.blind_puts = self.allows_blind_puts.then(Vec::new);
         let execution = panics::catch(|| application.execute(&context, &transaction.payload, &mut namespace));
         let execution = execution.unwrap_or_else(|message| {
             self.panics.push(ApplicationPanic { transaction: id, message });
@@ -139,6 +151,7 @@ impl<'a> BlockExecution<'a> {
         });
         match execution.within(output_limit) {
             Execution::Committed { output } => {
+                self.blind_puts.add(self.results.len(), namespace.blind_puts.take().unwrap_or_default());
                 let changes = namespace.into_changes();
                 self.state.merge(changes);
                 self.output_left = self.output_left.saturating_sub(output.len());
@@ -178,6 +191,7 @@ impl<'a> BlockExecution<'a> {
     pub(crate) fn finish(mut self) -> std::io::Result<BlockEffects> {
         self.sessions.write_to(&mut self.state);
         let changes = self.state.into_changes()?;
-        Ok(BlockEffects { results: self.results, consumed: self.consumed, changes, panics: self.panics })
+        let Self { results, consumed, blind_puts, panics, .. } = self;
+        Ok(BlockEffects { results, consumed, changes, blind_puts, panics })
     }
 }

@@ -1,6 +1,10 @@
 //! The built-in application `kv`: keys with values, log topics and leases. Either all operations of
 //! a transaction take effect, or none of them.
 
+mod blind_puts;
+
+pub(crate) use blind_puts::{BlindPut, BlindPuts};
+
 use crate::application::{Application, Execution, TransactionContext};
 use crate::namespace::Namespace;
 use quorate_crypto::sha256;
@@ -10,10 +14,14 @@ use quorate_types::state::{KV_ENTRY, KV_EXPIRY, KV_LEASE, KV_LEASE_REVIEW, KV_TO
 use quorate_types::{
     FailReason, Lease, LedgerTime, Operation, OperationOutput, Operations, PublicKey, RuleSet, TopicLeaf,
 };
+use std::sync::{Arc, LazyLock};
 
 /// The application `kv`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kv;
+
+/// The only instance that makes blind puts. An application that wraps [`Kv`] may look at outputs.
+pub(crate) static BUILT_IN: LazyLock<Arc<dyn Application>> = LazyLock::new(|| Arc::new(Kv));
 
 /// Why an operation failed. If the operation found an unexpected value or lease, `found` holds it.
 struct Failure {
@@ -59,7 +67,7 @@ impl Application for Kv {
         // each operation.
         let mut size = output_bytes(&[]);
         for (index, operation) in operations.into_iter().enumerate() {
-            let result = run(operation, context, state).and_then(|output| {
+            let result = run(operation, context, state, size).and_then(|output| {
                 size = size.saturating_add(output_size(&output));
                 if size > context.output_limit { Err(Failure::limit()) } else { Ok(output) }
             });
@@ -115,14 +123,16 @@ fn output_bytes(outputs: &[OperationOutput]) -> usize {
     4 + outputs.iter().map(output_size).sum::<usize>()
 }
 
+/// Runs one operation. Its output will begin at `offset` in the output of the transaction.
 fn run(
     operation: Operation,
     context: &TransactionContext,
     state: &mut Namespace<'_>,
+    offset: usize,
 ) -> Result<OperationOutput, Failure> {
     check_limits(&operation, state.ledger_rules())?;
     match operation {
-        Operation::Put { key, value } => Ok(write(context, state, &key, value)),
+        Operation::Put { key, value } => Ok(write(context, state, &key, value, offset)),
         Operation::Delete { key } => {
             let existed = read(context, state, &key).is_some();
             state.delete(&entry_key(&key));
@@ -134,10 +144,10 @@ fn run(
             if found.as_ref().map(|stored| &stored.value) != expected.as_ref() {
                 return Err(Failure::found(FailReason::CasMismatch, found));
             }
-            Ok(write(context, state, &key, value))
+            Ok(write(context, state, &key, value, offset))
         }
         Operation::PutIfAbsent { key, value } => match read(context, state, &key) {
-            None => Ok(write(context, state, &key, value)),
+            None => Ok(write(context, state, &key, value, offset)),
             found => Err(Failure::found(FailReason::KeyExists, found)),
         },
         Operation::Append { topic, entry } => Ok(append(state, &topic, &entry)),
@@ -232,14 +242,17 @@ fn write(
     state: &mut Namespace<'_>,
     key: &[u8],
     value: Vec<u8>,
+    offset: usize,
 ) -> OperationOutput {
     // Each write also removes at most one expired key and a few expired leases. This cleanup keeps
     // dead leaves from accumulating in the state.
     remove_expired(context, state);
     remove_ended_leases(context, state);
-    let existed = read(context, state, key).is_some();
+    let entry = entry_key(key);
+    // The flag `existed` follows the byte with the kind of the output.
+    let existed = !state.add_blind_put(&entry, offset + 1) && read(context, state, key).is_some();
     let stored = StoredValue { value, height: context.height.get(), index: context.index, expires: None };
-    state.put(&entry_key(key), stored.to_bytes());
+    state.put(&entry, stored.to_bytes());
     OperationOutput::Done { existed }
 }
 

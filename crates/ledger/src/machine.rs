@@ -17,7 +17,9 @@ use crate::tree::Tree;
 use quorate_crypto::{HashedBatch, MerkleTree, header_hash, null_batch_digest};
 use quorate_types::genesis::GenesisError;
 use quorate_types::mutants::{Mutant, mutant};
-use quorate_types::{Epoch, Genesis, Header, LedgerTime, Members, PendingWork, QuorumError, Seq, StateKey};
+use quorate_types::{
+    Epoch, Genesis, Header, LedgerTime, Members, PendingWork, QuorumError, Seq, StateKey, TransactionResult,
+};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
@@ -81,7 +83,7 @@ impl std::fmt::Debug for Machine {
 
 /// The applications that come with the ledger.
 pub fn built_in_applications() -> Vec<Arc<dyn Application>> {
-    vec![Arc::new(crate::kv::Kv)]
+    vec![crate::kv::BUILT_IN.clone()]
 }
 
 /// The applications registered with `add_applications`.
@@ -281,15 +283,19 @@ impl Machine {
         batch: Option<Arc<HashedBatch>>,
         effects: BlockEffects,
     ) -> io::Result<Arc<ExecutedBlock>> {
-        let BlockEffects { results, consumed, changes, panics } = effects;
+        let BlockEffects { mut results, consumed, changes, blind_puts, panics } = effects;
         let transactions = || batch.iter().flat_map(|batch| batch.transactions());
         let transactions_tree =
             MerkleTree::new(transactions().map(|(id, signed)| transaction_leaf(&id, signed)));
-        let result_leaves = transactions().zip(&results).map(|((id, _), result)| result.leaf_bytes(&id));
-        let results_tree = MerkleTree::new(result_leaves);
+        let hash_results = |results: &[TransactionResult]| {
+            MerkleTree::new(transactions().zip(results).map(|((id, _), result)| result.leaf_bytes(&id)))
+        };
+        // If the results are final, hash them before readers have to wait for the lock.
+        let results_tree = blind_puts.is_empty().then(|| hash_results(&results));
         let own_changes = own_changes(&changes);
         let mut state = self.state.write();
-        state.tree.apply(&changes)?;
+        state.tree.replace(&changes, |key, old| blind_puts.correct(&mut results, time, key, old))?;
+        let results_tree = results_tree.unwrap_or_else(|| hash_results(&results));
         let parent = state.header_hash();
         let epoch = self.epochs.members.epoch();
         let (header, header_hash) = state.advance(&own_changes, |state_root, leaves| {

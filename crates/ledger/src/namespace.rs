@@ -1,6 +1,7 @@
 //! The part of the state that an application sees: its own keys. The application also sees its
 //! earlier writes in the same block and in the same transaction.
 
+use crate::kv::BlindPut;
 use crate::leaves::{Changes, Leaves};
 use crate::program::ActiveRules;
 use crate::registry;
@@ -27,6 +28,9 @@ pub(crate) struct BlockState<'a> {
     failure: OnceCell<io::Error>,
     /// Recent results of [`BlockState::first_stored`].
     searches: RefCell<BTreeMap<Vec<u8>, Option<Vec<u8>>>>,
+    /// The first key that `tree` did not have. Each write of the built-in application begins by
+    /// reading the same key, which a ledger without leases lacks.
+    absent: OnceCell<Vec<u8>>,
     /// The cached result of [`BlockState::persons`], computed on first use.
     persons: OnceCell<BTreeMap<PublicKey, i64>>,
     /// The clients that have asked for a new key in this block.
@@ -43,6 +47,7 @@ impl<'a> BlockState<'a> {
             tree,
             failure: OnceCell::new(),
             searches: RefCell::default(),
+            absent: OnceCell::new(),
             changes: Changes::new(),
             persons: OnceCell::new(),
             rotations: BTreeSet::new(),
@@ -59,7 +64,12 @@ impl<'a> BlockState<'a> {
         match self.changes.get(key) {
             Some(changed) => Ok(changed.clone()),
             None if StateKey::is_own(key) => Ok(self.leaves.get(key).cloned()),
-            None => self.tree.get(key),
+            None if self.absent.get().is_some_and(|absent| absent == key) => Ok(None),
+            None => self.tree.get(key).inspect(|value| {
+                if value.is_none() {
+                    self.absent.get_or_init(|| key.to_vec());
+                }
+            }),
         }
     }
 
@@ -186,11 +196,19 @@ pub struct Namespace<'a> {
     prefix: Vec<u8>,
     changes: Changes,
     rules: ActiveRules,
+    /// `None` if puts must read the old value at once.
+    pub(crate) blind_puts: Option<Vec<BlindPut>>,
 }
 
 impl<'a> Namespace<'a> {
     pub(crate) fn new(block: &'a BlockState<'a>, application: &str, rules: ActiveRules) -> Self {
-        Self { block, prefix: quorate_types::state::namespace(application), changes: Changes::new(), rules }
+        Self {
+            block,
+            prefix: quorate_types::state::namespace(application),
+            changes: Changes::new(),
+            rules,
+            blind_puts: None,
+        }
     }
 
     /// The version of the application's rules that this block follows.
@@ -217,6 +235,16 @@ impl<'a> Namespace<'a> {
     /// The value of a key.
     pub fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
         self.get_full(&self.full_key(key))
+    }
+
+    /// Registers a blind put of `key`, if that is allowed and this block has not changed `key`.
+    /// Returns whether it did so.
+    pub(crate) fn add_blind_put(&mut self, key: &[u8], flag_offset: usize) -> bool {
+        let key = self.full_key(key);
+        let is_unchanged = !self.changes.contains_key(&key) && !self.block.changes.contains_key(&key);
+        let Some(puts) = self.blind_puts.as_mut().filter(|_| is_unchanged) else { return false };
+        puts.push((key, flag_offset));
+        true
     }
 
     /// Sets a key.

@@ -18,10 +18,11 @@ mod merkle;
 mod node;
 mod page;
 mod pages;
+mod prefetch;
 mod row;
 
 use crate::leaves::Changes;
-use merkle::Change;
+use merkle::{Change, Replaced};
 use node::{Link, Place, Subtree, Target};
 use pages::Pages;
 use quorate_crypto::sparse::key_hash;
@@ -87,8 +88,7 @@ impl Tree {
     pub fn open(&self, roots: &[u8]) -> io::Result<Self> {
         let (merkle, keys) = page::decode_roots(roots).ok_or_else(|| damaged("the roots are damaged"))?;
         let mut tree = Self { merkle, keys, pages: self.pages.clone(), compact_below: 0 };
-        tree.pages.read_from(tree.addresses().start)?;
-        Ok(tree)
+        tree.renew_reader().map(|()| tree)
     }
 
     /// The bytes from which [`Tree::open`] restores this tree. `None` unless the tree is saved.
@@ -120,7 +120,21 @@ impl Tree {
     /// Applies `changes`. Copies only the nodes that a snapshot shares. After an error, every read
     /// from this tree fails.
     pub fn apply(&mut self, changes: &Changes) -> io::Result<()> {
-        self.try_apply(changes).inspect_err(|_| self.spoil())
+        self.replace(changes, |_, _| {})
+    }
+
+    /// Like [`Tree::apply`]. Also passes each overwritten or removed leaf to `replaced`.
+    pub(crate) fn replace(
+        &mut self,
+        changes: &Changes,
+        mut replaced: impl FnMut(&[u8], &[u8]),
+    ) -> io::Result<()> {
+        self.try_apply(changes, &mut replaced).inspect_err(|_| self.spoil())
+    }
+
+    /// Whether the state is so small that the operating system probably caches all its pages.
+    pub(crate) fn is_probably_cached(&self) -> bool {
+        self.bytes() / 4 <= self.pages.sizes.cache_bytes as u64
     }
 
     fn spoil(&mut self) {
@@ -128,12 +142,12 @@ impl Tree {
         (self.merkle.link, self.pages) = (self.keys.clone(), Pages::default());
     }
 
-    fn try_apply(&mut self, changes: &Changes) -> io::Result<()> {
+    fn try_apply(&mut self, changes: &Changes, replaced: Replaced<'_>) -> io::Result<()> {
         let by_key: Vec<_> = changes.iter().map(|(key, value)| Change::new(key, value.as_deref())).collect();
         let mut by_hash: Vec<_> = by_key.iter().collect();
         by_hash.sort_unstable_by_key(|change| change.key_hash);
         for some in by_hash.chunks(CHANGES_PER_STEP) {
-            self.merkle.apply(&self.pages, 0, some)?;
+            self.merkle.apply(&self.pages, 0, some, replaced)?;
             self.tidy(
                 some.iter()
                     .map(|change| change.value.map_or(0, <[u8]>::len) / self.pages.sizes.row_bytes + 1)

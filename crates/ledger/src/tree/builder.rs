@@ -40,7 +40,7 @@ impl TreeBuilder {
         by_hash.sort_unstable_by_key(|change| change.key_hash);
         by_hash.dedup_by_key(|change| change.key_hash);
         let expected = self.tree.key_count() + leaves.len() as u64;
-        self.tree.merkle.apply(&self.tree.pages, 0, &by_hash)?;
+        self.tree.merkle.apply(&self.tree.pages, 0, &by_hash, &mut |_, _| {})?;
         if self.tree.key_count() != expected {
             return Err(damaged("a key occurs twice"));
         }
@@ -90,7 +90,7 @@ impl TreeBuilder {
                 sorted.clear();
             }
         }
-        tree.saved()
+        tree.save().map(|()| tree)
     }
 }
 

@@ -1,26 +1,28 @@
-//! A cache of decoded pages, limited in bytes. It evicts by the clock algorithm: a page that was
-//! read after the hand last passed it stays for another round.
+//! A cache of decoded pages, limited in bytes.
+//!
+//! The cache is set-associative: the address of a page selects one small set of slots. A lookup
+//! therefore reads one place in memory, and no choice of addresses makes it slower.
+//!
+//! Eviction follows the clock algorithm. A hand moves over all slots, and evicts each page that
+//! nobody has read since the hand's last round.
 
 use super::node::Node;
-use slab::Slab;
 
-#[expect(clippy::disallowed_types, reason = "nothing iterates over this map")]
-type ByAddress = std::collections::HashMap<u64, usize>;
-
-/// What the cache itself needs for each page.
-const ENTRY_BYTES: usize = 112;
+/// The number of slots in a set.
+const WAYS: usize = 8;
+/// A table that has just grown has three slots for each page. It never shrinks.
+const TABLE_BYTES_PER_PAGE: usize = 3 * size_of::<Option<Entry>>();
 
 struct Entry {
     address: u64,
     node: Node,
-    bytes: usize,
+    bytes: u32,
     was_read: bool,
 }
 
-#[derive(Default)]
 pub(super) struct Cache {
-    by_address: ByAddress,
-    entries: Slab<Entry>,
+    sets: Vec<[Option<Entry>; WAYS]>,
+    pages: usize,
     hand: usize,
     bytes: usize,
     max_bytes: usize,
@@ -28,39 +30,93 @@ pub(super) struct Cache {
 
 impl Cache {
     pub(super) fn new(max_bytes: usize) -> Self {
-        Self { max_bytes, ..Self::default() }
+        Self { sets: vec![Default::default()], pages: 0, hand: 0, bytes: 0, max_bytes }
+    }
+
+    fn index_of(&self, address: u64) -> usize {
+        let mix = |number: u64| (number ^ (number >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        (mix(mix(address)) >> 32) as usize % self.sets.len()
+    }
+
+    fn set_of(&mut self, address: u64) -> &mut [Option<Entry>; WAYS] {
+        let index = self.index_of(address);
+        &mut self.sets[index]
+    }
+
+    /// Loads the set of `address` into the processor's cache.
+    pub(super) fn prefetch(&self, address: u64) {
+        std::hint::black_box(self.sets[self.index_of(address)].iter().filter(|slot| slot.is_some()).count());
+    }
+
+    /// Like [`Cache::get`], but does not protect the page from eviction.
+    pub(super) fn peek(&self, address: u64) -> Option<&Node> {
+        let mut entries = self.sets[self.index_of(address)].iter().flatten();
+        entries.find(|entry| entry.address == address).map(|entry| &entry.node)
+    }
+
+    fn slot_of(&mut self, address: u64) -> Option<&mut Option<Entry>> {
+        self.set_of(address)
+            .iter_mut()
+            .find(|slot| slot.as_ref().is_some_and(|entry| entry.address == address))
     }
 
     pub(super) fn get(&mut self, address: u64) -> Option<Node> {
-        let entry = &mut self.entries[*self.by_address.get(&address)?];
+        let entry = self.slot_of(address)?.as_mut()?;
         entry.was_read = true;
         Some(entry.node.clone())
     }
 
     pub(super) fn remove(&mut self, address: u64) -> Option<Node> {
-        let entry = self.entries.remove(self.by_address.remove(&address)?);
-        self.bytes -= entry.bytes;
-        Some(entry.node)
+        let entry = self.slot_of(address)?.take()?;
+        Some(self.release(entry))
     }
 
     /// Adds a node that takes `bytes` of memory.
     pub(super) fn insert(&mut self, address: u64, node: Node, bytes: usize) {
-        let bytes = bytes + ENTRY_BYTES;
-        if bytes > self.max_bytes || self.by_address.contains_key(&address) {
+        let Ok(bytes) = u32::try_from(bytes + TABLE_BYTES_PER_PAGE) else { return };
+        if bytes as usize > self.max_bytes || self.slot_of(address).is_some() {
             return;
         }
-        while self.bytes + bytes > self.max_bytes {
-            self.hand = (self.hand + 1) % self.entries.capacity();
-            if let Some(entry) = self.entries.get_mut(self.hand)
-                && !std::mem::take(&mut entry.was_read)
-            {
-                let evicted = entry.address;
-                self.remove(evicted);
-            }
+        while self.bytes + bytes as usize > self.max_bytes {
+            self.advance_hand();
         }
-        // An inner page serves many more keys than a row, so it starts with a round in hand.
-        let was_read = !matches!(node, Node::Row(_));
-        self.by_address.insert(address, self.entries.insert(Entry { address, node, bytes, was_read }));
-        self.bytes += bytes;
+        if 2 * self.pages >= WAYS * self.sets.len() {
+            self.grow();
+        }
+        self.pages += 1;
+        self.bytes += bytes as usize;
+        // An inner page serves many more keys than a row, so it survives at least one round.
+        self.place(Entry { address, was_read: !matches!(node, Node::Row(_)), node, bytes });
+    }
+
+    /// Puts `entry` into its set. A full set evicts a page, if possible an unread one.
+    fn place(&mut self, entry: Entry) {
+        let slots = self.set_of(entry.address).iter_mut();
+        let slot = slots.min_by_key(|slot| slot.as_ref().map(|other| other.was_read));
+        if let Some(evicted) = slot.and_then(|slot| slot.replace(entry)) {
+            self.release(evicted);
+        }
+    }
+
+    fn release(&mut self, entry: Entry) -> Node {
+        self.pages -= 1;
+        self.bytes -= entry.bytes as usize;
+        entry.node
+    }
+
+    fn advance_hand(&mut self) {
+        let slots = self.sets.as_flattened_mut();
+        self.hand = (self.hand + 1) % slots.len();
+        if let Some(evicted) = slots[self.hand].take_if(|entry| !std::mem::take(&mut entry.was_read)) {
+            self.release(evicted);
+        }
+    }
+
+    fn grow(&mut self) {
+        let larger =
+            std::iter::repeat_with(Default::default).take((3 * self.sets.len()).div_ceil(2)).collect();
+        for entry in std::mem::replace(&mut self.sets, larger).into_iter().flatten().flatten() {
+            self.place(entry);
+        }
     }
 }

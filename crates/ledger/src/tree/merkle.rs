@@ -15,9 +15,17 @@ use std::io;
 use std::sync::Arc;
 
 /// The number of bits in a key hash.
-const MAX_DEPTH: usize = 256;
+pub(super) const MAX_DEPTH: usize = 256;
 /// What a message adds to each key and value.
 const LEAF_ENCODING_BYTES: u64 = 16;
+
+/// How many paths the tree prefetches at once. Their forks fit into the processor's cache.
+const PREFETCH_PATHS: usize = 48;
+/// A subtree with fewer leaves gains nothing from prefetching.
+const MIN_LEAVES_TO_PREFETCH: u64 = 1_024;
+
+/// Receives the key and the old value of each leaf that a change replaces or removes.
+pub(super) type Replaced<'a> = &'a mut dyn FnMut(&[u8], &[u8]);
 
 /// A key with its new value, or with `None` if the key is removed.
 pub(super) struct Change<'a> {
@@ -72,18 +80,15 @@ fn misplaced() -> io::Error {
     damaged("a page does not belong to its place in the tree")
 }
 
-/// The value of `key`, whose hash is `wanted`. `link` leads to its subtree at `depth`.
+/// The value of `key`, whose hash is `wanted`. `node` is on the key's path, at `depth`.
 fn find(
     pages: &Pages,
-    mut link: &Link,
+    mut node: &Node,
     (key, wanted): (&[u8], &Digest),
     mut depth: usize,
 ) -> io::Result<Option<Arc<[u8]>>> {
     loop {
-        let Target::Memory { node, .. } = &link.target else {
-            return find(pages, &Link::to(pages.get(link)?), (key, wanted), depth);
-        };
-        link = match node {
+        let link = match node {
             Node::Empty => return Ok(None),
             Node::Row(row) => {
                 return Ok(row::entries(row).find(|entry| entry.0 == key).map(|entry| entry.1.into()));
@@ -92,6 +97,10 @@ fn find(
             Node::Fork(_) | Node::Branch(_) => return Err(misplaced()),
         };
         depth += 1;
+        node = match &link.target {
+            Target::Memory { node, .. } => node,
+            Target::Page(_) => return find(pages, &pages.get(link)?, (key, wanted), depth),
+        };
     }
 }
 
@@ -112,22 +121,36 @@ impl Subtree {
 
     /// Applies `changes`, which must belong to this subtree and be sorted by key hash. The subtree
     /// is unusable after an error.
-    pub(super) fn apply(&mut self, pages: &Pages, depth: usize, changes: &[&Change<'_>]) -> io::Result<()> {
+    pub(super) fn apply(
+        &mut self,
+        pages: &Pages,
+        depth: usize,
+        changes: &[&Change<'_>],
+        replaced: Replaced<'_>,
+    ) -> io::Result<()> {
         if changes.is_empty() {
             return Ok(());
         }
         *self = match pages.edit(&mut self.link)? {
-            Node::Empty => Self::changed_row(pages, depth, &[], changes),
-            Node::Row(row) => Self::changed_row(pages, depth, row, changes),
+            Node::Empty => Self::changed_row(pages, depth, &[], changes, replaced),
+            Node::Row(row) => Self::changed_row(pages, depth, row, changes, replaced),
             Node::Branch(_) => return Err(misplaced()),
             Node::Fork(halves) => {
                 let [left, right] = Arc::make_mut(halves);
                 let to_left = changes.partition_point(|change| !bit(&change.key_hash, depth));
-                left.apply(pages, depth + 1, &changes[..to_left])?;
-                right.apply(pages, depth + 1, &changes[to_left..])?;
+                for (half, own) in [(&mut *left, &changes[..to_left]), (&mut *right, &changes[to_left..])] {
+                    let is_prefetched = depth > 0 && changes.len() <= PREFETCH_PATHS;
+                    if !is_prefetched
+                        && (2..=PREFETCH_PATHS).contains(&own.len())
+                        && half.leaves >= MIN_LEAVES_TO_PREFETCH
+                    {
+                        pages.prefetch(&half.link, depth + 1, own);
+                    }
+                    half.apply(pages, depth + 1, own, replaced)?;
+                }
                 (self.leaves, self.bytes) = (left.leaves + right.leaves, left.bytes + right.bytes);
                 if !fits_row(&pages.sizes, self.leaves, self.bytes) {
-                    // Only here is it certain that the rows of the children will not be joined.
+                    // The children stay separate, so their rows are final.
                     pages.write_early(&mut left.link)?;
                     pages.write_early(&mut right.link)?;
                     self.hash = node_hash(&left.hash, &right.hash);
@@ -136,18 +159,27 @@ impl Subtree {
                 }
                 let mut joined = Vec::new();
                 self.each_row(pages, &mut |row| joined.extend_from_slice(row))?;
-                Self::changed_row(pages, depth, &joined, &[])
+                Self::changed_row(pages, depth, &joined, &[], replaced)
             }
         };
         Ok(())
     }
 
-    fn changed_row(pages: &Pages, depth: usize, row: &[u8], changes: &[&Change<'_>]) -> Self {
-        let mut leaves = Vec::with_capacity(changes.len() + 16);
+    fn changed_row(
+        pages: &Pages,
+        depth: usize,
+        row: &[u8],
+        changes: &[&Change<'_>],
+        replaced: Replaced<'_>,
+    ) -> Self {
+        let mut leaves = Vec::with_capacity(changes.len() + 6);
         let mut old = leaves_in(row).peekable();
         for change in changes {
             leaves.extend(std::iter::from_fn(|| old.next_if(|(hash, _)| *hash < change.key_hash)));
-            change.existed.set(old.next_if(|(hash, _)| *hash == change.key_hash).is_some());
+            if let Some((_, (key, value))) = old.next_if(|(hash, _)| *hash == change.key_hash) {
+                change.existed.set(true);
+                replaced(key, value);
+            }
             leaves.extend(change.value.map(|value| (change.key_hash, (change.key, value))));
         }
         leaves.extend(old);
@@ -166,7 +198,7 @@ impl Subtree {
 
     /// The value of `key`. `self` must be the root.
     pub(super) fn get(&self, pages: &Pages, key: &[u8]) -> io::Result<Option<Arc<[u8]>>> {
-        find(pages, &self.link, (key, &key_hash(key)), 0)
+        find(pages, &pages.get(&self.link)?, (key, &key_hash(key)), 0)
     }
 
     /// The two children of this subtree, which is at `depth`.

@@ -1,11 +1,15 @@
 //! Moves nodes between memory and the log of pages.
 
 use super::cache::Cache;
+use super::merkle::Change;
 use super::node::{Link, Node, Place, Target};
-use super::{damaged, page};
+use super::{damaged, page, prefetch, row};
 use quorate_types::mutants::{Mutant, mutant};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// A write prefetches subtrees of up to this size, which fit into the processor's cache.
+const PREFETCH_BYTES: usize = 128 << 10;
 
 /// An append-only sequence of bytes, to which trees write their pages.
 pub trait PageLog: Send + Sync {
@@ -25,11 +29,11 @@ pub trait PageLog: Send + Sync {
 
 /// Reads from a part of a [`PageLog`].
 pub trait PageReader: Send + Sync {
-    /// Reads one page.
+    /// Fills `page` with the bytes at `address`.
     ///
     /// # Errors
     /// If the disk fails. The kind is [`io::ErrorKind::InvalidData`] if the page is missing.
-    fn read(&self, address: u64, length: usize) -> io::Result<Vec<u8>>;
+    fn read(&self, address: u64, page: &mut [u8]) -> io::Result<()>;
 }
 
 /// The sizes of a tree's nodes and buffers. No root or proof depends on them.
@@ -106,14 +110,15 @@ impl Backing {
     /// Turns the node in memory at `link` into a page.
     fn append(&self, link: &mut Link, is_cached: bool) -> io::Result<()> {
         let Target::Memory { node, bytes } = &link.target else { return Ok(()) };
-        let mut page = Vec::with_capacity(*bytes);
-        page::encode(node, &mut page);
-        let length = u32::try_from(page.len()).map_err(|_| io::Error::other("a value exceeds 4 GiB"))?;
-        let address = self.log.append(&page)?;
+        let place @ Place { address, length, .. } = row::with_buffer(|page| {
+            page::encode(node, page);
+            let length = u32::try_from(page.len()).map_err(|_| io::Error::other("a value exceeds 4 GiB"))?;
+            self.log.append(page).map(|address| Place { address, length, checksum: page::checksum(page) })
+        })?;
         if is_cached {
             self.cache().insert(address, node.clone(), *bytes);
         }
-        link.target = Target::Page(Place { address, length, checksum: page::checksum(&page) });
+        link.target = Target::Page(place);
         link.oldest = if mutant(Mutant::ForgetOldPages) { address } else { link.oldest.min(address) };
         link.page_bytes += u64::from(length);
         Ok(())
@@ -139,14 +144,18 @@ impl Pages {
     /// Appends the nodes below `link` that are in memory to the log. The caller must call
     /// [`Pages::read_from`] before it follows the link again.
     pub(super) fn write(&self, link: &mut Link) -> io::Result<()> {
-        self.write_below(link, None)
+        self.write_below(link, None, false)
     }
 
     /// `above` is the tier of the parent, if that is a fork.
-    fn write_below(&self, link: &mut Link, above: Option<u32>) -> io::Result<()> {
-        let (Some(backing), Target::Memory { node, .. }) = (&self.backing, &mut link.target) else {
+    fn write_below(&self, link: &mut Link, above: Option<u32>, is_prefetched: bool) -> io::Result<()> {
+        let (Some(backing), Target::Memory { node, bytes }) = (&self.backing, &mut link.target) else {
             return Ok(());
         };
+        let is_small = *bytes <= PREFETCH_BYTES;
+        if is_small && !is_prefetched {
+            prefetch::unsaved(node);
+        }
         let tier = match node {
             Node::Empty => return Ok(()),
             Node::Fork(halves) => {
@@ -154,7 +163,7 @@ impl Pages {
             }
             Node::Row(_) | Node::Branch(_) => None,
         };
-        node.relink(|child| self.write_below(child, tier))?;
+        node.relink(|child| self.write_below(child, tier, is_small))?;
         link.sum_up();
         if tier.is_none() || tier != above { backing.append(link, true) } else { Ok(()) }
     }
@@ -170,6 +179,13 @@ impl Pages {
         }
     }
 
+    /// See [`prefetch::paths`].
+    pub(super) fn prefetch(&self, top: &Link, depth: usize, changes: &[&Change<'_>]) {
+        if let Some(backing) = &self.backing {
+            prefetch::paths(&backing.cache(), top, depth, changes);
+        }
+    }
+
     /// The linked node. Bypasses the cache, so that a scan evicts nothing.
     pub(super) fn read(&self, link: &Link) -> io::Result<Node> {
         let place = match &link.target {
@@ -177,12 +193,15 @@ impl Pages {
             Target::Page(place) => place,
         };
         let is_damaged = || damaged(format!("the page at address {:#x} is damaged", place.address));
-        let bytes =
-            self.reader.as_ref().ok_or_else(is_damaged)?.read(place.address, place.length as usize)?;
-        if page::checksum(&bytes) != place.checksum && !mutant(Mutant::TrustPages) {
-            return Err(is_damaged());
-        }
-        page::decode(&bytes).ok_or_else(is_damaged)
+        let reader = self.reader.as_ref().ok_or_else(is_damaged)?;
+        row::with_buffer(|bytes| {
+            bytes.resize(place.length as usize, 0);
+            reader.read(place.address, bytes)?;
+            if page::checksum(bytes) != place.checksum && !mutant(Mutant::TrustPages) {
+                return Err(is_damaged());
+            }
+            page::decode(bytes).ok_or_else(is_damaged)
+        })
     }
 
     /// The linked node, through the cache.

@@ -2,6 +2,7 @@
 //!
 //! Each key and each value follows its length. Numbers are in unsigned LEB128.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 /// A key and its value.
@@ -15,6 +16,7 @@ pub(super) fn put_number(out: &mut Vec<u8>, mut number: u64) {
     out.push(number.to_le_bytes()[0]);
 }
 
+#[inline]
 pub(super) fn take_number(rest: &mut &[u8]) -> Option<u64> {
     let (mut number, mut shift) = (0, 0);
     loop {
@@ -52,11 +54,25 @@ pub(super) fn size((key, value): Entry<'_>) -> usize {
 }
 
 /// Makes a row.
-pub(super) fn of<'a>(entries: impl Iterator<Item = Entry<'a>> + Clone) -> Arc<[u8]> {
-    let mut row = Vec::with_capacity(entries.clone().map(size).sum());
-    for (key, value) in entries {
-        put_field(&mut row, key);
-        put_field(&mut row, value);
-    }
-    row.into()
+pub(super) fn of<'a>(entries: impl Iterator<Item = Entry<'a>>) -> Arc<[u8]> {
+    with_buffer(|row| {
+        for (key, value) in entries {
+            put_field(row, key);
+            put_field(row, value);
+        }
+        Arc::from(&row[..])
+    })
+}
+
+/// Lends `work` an empty buffer. The thread reuses the buffer, which therefore stays in the
+/// processor's cache.
+pub(super) fn with_buffer<T>(work: impl FnOnce(&mut Vec<u8>) -> T) -> T {
+    const KEPT_BYTES: usize = 64 << 10;
+    thread_local!(static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) });
+    let mut buffer = BUFFER.take();
+    let result = work(&mut buffer);
+    buffer.clear();
+    buffer.shrink_to(KEPT_BYTES);
+    BUFFER.set(buffer);
+    result
 }

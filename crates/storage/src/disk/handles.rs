@@ -21,6 +21,10 @@ pub enum Access {
 pub trait OpenFile: Send + Sync {
     fn length(&self) -> io::Result<u64>;
     fn read(&self, offset: u64, length: usize) -> io::Result<Vec<u8>>;
+    /// Like [`OpenFile::read`], but fills `bytes`.
+    fn read_into(&self, offset: u64, bytes: &mut [u8]) -> io::Result<()> {
+        self.read(offset, bytes.len()).map(|read| bytes.copy_from_slice(&read))
+    }
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
     fn sync(&self) -> io::Result<()>;
 }
@@ -46,6 +50,10 @@ impl OpenFile for File {
         let mut bytes = vec![0; length];
         self.read_exact_at(&mut bytes, offset)?;
         Ok(bytes)
+    }
+
+    fn read_into(&self, offset: u64, bytes: &mut [u8]) -> io::Result<()> {
+        self.read_exact_at(bytes, offset)
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {

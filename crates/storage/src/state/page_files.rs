@@ -35,10 +35,10 @@ impl Files {
 }
 
 impl PageReader for Files {
-    fn read(&self, address: u64, length: usize) -> io::Result<Vec<u8>> {
+    fn read(&self, address: u64, page: &mut [u8]) -> io::Result<()> {
         let missing = || damaged(format!("the page at address {address:#x} is missing"));
         let (start, file) = self.0.get(self.index_of(address)).ok_or_else(missing)?;
-        match file.read(address.checked_sub(*start).ok_or_else(missing)?, length) {
+        match file.read_into(address.checked_sub(*start).ok_or_else(missing)?, page) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(missing()),
             read => read,
         }

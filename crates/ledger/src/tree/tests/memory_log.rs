@@ -58,7 +58,8 @@ struct Reader {
 }
 
 impl PageReader for Reader {
-    fn read(&self, address: u64, length: usize) -> io::Result<Vec<u8>> {
+    fn read(&self, address: u64, page: &mut [u8]) -> io::Result<()> {
+        let length = page.len();
         let mut disk = self.log.disk();
         let fails = disk.failing_reads.contains(&disk.reads);
         disk.reads += 1;
@@ -68,6 +69,7 @@ impl PageReader for Reader {
         if address < self.readable.start || address + length as u64 > self.readable.end {
             return Err(damaged("the page is missing"));
         }
-        Ok(disk.bytes[usize::try_from(address).unwrap()..][..length].to_vec())
+        page.copy_from_slice(&disk.bytes[usize::try_from(address).unwrap()..][..length]);
+        Ok(())
     }
 }

@@ -201,6 +201,33 @@ fn the_cache_evicts_even_if_all_its_pages_are_in_use() {
 }
 
 #[test]
+fn a_growing_cache_loses_few_pages_and_frees_their_bytes() {
+    let mut cache = cache::Cache::new(4 << 20);
+    for stride in [1, 600, 4_096, 1 << 32] {
+        let addresses = || (0..10_000).map(|page: u64| page * stride);
+        addresses().for_each(|address| cache.insert(address, node::Node::Empty, 200));
+        let held = addresses().filter_map(|address| cache.remove(address)).count();
+        assert!(held > 9_500, "{held} pages with a stride of {stride}");
+    }
+}
+
+/// Only large trees prefetch.
+#[test]
+fn a_large_tree_reports_the_values_that_it_replaces() {
+    let (log, tree, mut model) = filled(5_000, 3);
+    let mut tree = log.reopen(&tree, TreeSizes { cache_bytes: 1 << 20, ..TINY });
+    for length in [Some(4), None, Some(5)] {
+        let (changes, mut replaced) = (set((0..6_000).step_by(100), length), Model::new());
+        let expected: Model = changes.keys().filter_map(|key| model.remove_entry(key)).collect();
+        tree.replace(&changes, |key, old| assert!(replaced.insert(key.into(), old.into()).is_none()))
+            .unwrap();
+        model.extend(changes.into_iter().filter_map(|(key, value)| Some((key, value?.to_vec()))));
+        assert_eq!((replaced, tree.root()), (expected, naive_root_of(&model)));
+        tree.save().unwrap();
+    }
+}
+
+#[test]
 fn a_flipped_bit_gives_the_right_answer_or_invalid_data() {
     fn same<T: PartialEq + std::fmt::Debug>(trees: [&Tree; 2], read: impl Fn(&Tree) -> io::Result<T>) {
         match read(trees[0]) {

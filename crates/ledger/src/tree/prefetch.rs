@@ -1,0 +1,66 @@
+//! Loads forks into the processor's cache just before the tree changes them.
+//!
+//! In a large tree, almost every step to a child waits for main memory. These functions walk many
+//! paths together, level by level, so that the waits overlap. They change nothing and never read
+//! from disk.
+
+use super::cache::Cache;
+use super::merkle::{Change, MAX_DEPTH};
+use super::node::{Link, Node, Subtree, Target};
+use quorate_crypto::sparse::bit;
+use std::hint::black_box;
+use std::sync::Arc;
+
+/// Loads the paths to the sorted `changes`, from the node `top` at `depth`. A path ends at the
+/// first page that `cache` lacks.
+pub(super) fn paths(cache: &Cache, top: &Link, depth: usize, changes: &[&Change<'_>]) {
+    let (mut links, mut nodes) = (Vec::with_capacity(changes.len()), Vec::with_capacity(changes.len()));
+    links.push((top, changes));
+    for depth in depth..MAX_DEPTH {
+        // The loops that load are short, so the processor runs many of their iterations at once.
+        for (link, _) in &links {
+            if let Target::Page(place) = link.target {
+                cache.prefetch(place.address);
+            }
+        }
+        nodes.extend(links.drain(..).filter_map(|(link, changes)| match &link.target {
+            Target::Memory { node, .. } => Some((node, changes)),
+            Target::Page(place) => Some((cache.peek(place.address)?, changes)),
+        }));
+        if nodes.is_empty() {
+            return;
+        }
+        nodes.iter().for_each(|(node, _)| touch(node));
+        for (node, changes) in nodes.drain(..) {
+            let Node::Fork(halves) = node else { continue };
+            let (left, right) =
+                changes.split_at(changes.partition_point(|change| !bit(&change.key_hash, depth)));
+            let children = [(&halves[0].link, left), (&halves[1].link, right)];
+            links.extend(children.into_iter().filter(|(_, changes)| !changes.is_empty()));
+        }
+    }
+}
+
+/// Loads the forks below `node` that are not in the log yet.
+pub(super) fn unsaved(node: &Node) {
+    let (mut level, mut next) = (vec![node], Vec::new());
+    while !level.is_empty() {
+        level.iter().for_each(|node| touch(node));
+        for node in level.drain(..) {
+            let Node::Fork(halves) = node else { continue };
+            next.extend(halves.iter().filter_map(|half| match &half.link.target {
+                Target::Memory { node, .. } => Some(node),
+                Target::Page(_) => None,
+            }));
+        }
+        std::mem::swap(&mut level, &mut next);
+    }
+}
+
+/// Reads from each cache line of a fork. Safe Rust has no prefetch instruction.
+fn touch(node: &Node) {
+    if let Node::Fork(halves) = node {
+        let read = |half: &Subtree| half.bytes ^ half.link.oldest;
+        black_box(Arc::strong_count(halves) as u64 ^ read(&halves[0]) ^ read(&halves[1]));
+    }
+}
