@@ -44,19 +44,16 @@ pub fn import(
 ) -> io::Result<()> {
     let path = directory.join(state_file::NAME);
     report(Progress { step: "checks the file", done: 0, total: 1 });
-    let file = match FileReader::open(&path) {
-        Err(error) if error.is_not_closed() => checked(&path)?,
-        opened => opened?,
+    let (mut file, is_checked) = match FileReader::open(&path) {
+        Err(error) if error.is_not_closed() => (checked(&path)?, true),
+        opened => (opened?, false),
     };
     let position = file.position()?;
     let store = open_at(disk, (ledger, sizes), position)?;
-    let file = match store.position() {
-        Some(_) => file,
-        None => {
-            drop(file);
-            checked(&path)?
-        }
-    };
+    if !is_checked && store.position().is_none() {
+        drop(file);
+        file = checked(&path)?;
+    }
     let Some(position) = position else { return Ok(()) };
     let state = copy_state(&file, &store, position, sizes.cache_bytes / 4, &mut report)?;
     let (proof, (_, total)) = (file.proof()?, file.counts()?);
