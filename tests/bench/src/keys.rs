@@ -75,9 +75,7 @@ impl<'p> Case<'p> {
 /// # Errors
 /// If a command or a write fails, or two members' ledgers differ.
 pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
-    // Commands run in the testnet's directory, so they need an absolute path.
-    let absolute = |path: &Path| path.canonicalize().map_err(|why| format!("{}: {why}", path.display()));
-    let old = plan.old.as_deref().map(absolute).transpose()?;
+    let old = plan.old.as_deref().map(crate::absolute).transpose()?;
     let runtime = Runtime::new().map_err(|why| why.to_string())?;
     let filled = plan.keys.iter().map(|keys| runtime.block_on(Case::fill(program, *keys, "")));
     let mut cases = filled.collect::<Result<Vec<_>, _>>()?;
@@ -98,20 +96,22 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
     Ok(text(&cases))
 }
 
-/// A table of medians, with one row for each testnet.
+/// A table of medians, with one row for each testnet. The last column compares runs of the same
+/// round, because the speed of a shared machine drifts.
 fn text(cases: &[Case<'_>]) -> String {
     let mut text = String::from("| ledger | tx/s (least–most) | p99, ms | CPU-s per 1,000 |");
-    text += " tx/s of the first row |\n|---|---|---|---|---|\n";
-    let (first, ..) = cases[0].spread(|sample| sample.writes_per_second);
+    text += " of the first row (least–most) |\n|---|---|---|---|---|\n";
     for case in cases {
         let (median, least, most) = case.spread(|sample| sample.writes_per_second);
+        let rounds = case.samples.iter().zip(&cases[0].samples);
+        let percents = rounds.map(|(own, first)| 100.0 * own.writes_per_second / first.writes_per_second);
+        let (percent, worst, best) = spread(percents.collect());
         let _ = writeln!(
             text,
-            "| {} | {median:.0} ({least:.0}–{most:.0}) | {:.1} | {:.3} | {:.0} % |",
+            "| {} | {median:.0} ({least:.0}–{most:.0}) | {:.1} | {:.3} | {percent:.0} ({worst:.0}–{best:.0}) % |",
             case.name,
             case.spread(|sample| sample.p99).0,
             case.spread(|sample| sample.cpu).0,
-            100.0 * median / first,
         );
     }
     text

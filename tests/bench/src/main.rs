@@ -111,17 +111,8 @@ enum Command {
         #[arg(long)]
         in_genesis: bool,
     },
-    /// Compare writes with those of etcd, under the same load; needs the program `etcd`
-    Peers {
-        #[command(flatten)]
-        runs: Runs,
-        /// The number of clients. Each waits for the answer to one write before it sends the next
-        #[arg(long, default_value_t = 256, value_parser = at_least_one)]
-        clients: usize,
-        /// Bytes of each value
-        #[arg(long, default_value_t = 1_024)]
-        size: usize,
-    },
+    /// Compare writes with those of etcd, under the same load; needs `etcd` and `etcdctl`
+    Peers(peers::Plan),
     /// Fill ledgers with keys, and measure what may grow with their number: memory, starts, changes
     /// of members, checkpoints, backups, lists and transfers of the state
     Size(size::Plan),
@@ -200,9 +191,7 @@ fn measure(options: &Options) -> Result<(), String> {
             };
             ("clients", clients::run(&program(options)?, &plan)?)
         }
-        Command::Peers { runs, clients, size } => {
-            ("peers", peers::run(&program(options)?, runs, *clients, *size)?)
-        }
+        Command::Peers(plan) => ("peers", peers::run(&program(options)?, plan)?),
         Command::Size(plan) => ("size", size::run(&program(options)?, plan)?),
         Command::Keys(plan) => ("keys", keys::run(&program(options)?, plan)?),
         Command::Soak(plan) => {
@@ -216,13 +205,21 @@ fn measure(options: &Options) -> Result<(), String> {
     }
 }
 
+/// Commands run in the testnet's directory, so a program needs an absolute path.
+fn absolute(program: &Path) -> Result<PathBuf, String> {
+    program.canonicalize().map_err(|why| format!("{}: {why}", program.display()))
+}
+
 fn program(options: &Options) -> Result<PathBuf, String> {
     let beside = || std::env::current_exe().ok().map(|own| own.with_file_name("quorate"));
     let named = options.quorate.clone().or_else(beside);
-    named.filter(|path: &PathBuf| Path::is_file(path)).ok_or_else(|| {
-        "this program's directory has no `quorate`: build it in the same profile, or pass --quorate"
-            .to_owned()
-    })
+    named
+        .filter(|path: &PathBuf| Path::is_file(path))
+        .ok_or_else(|| {
+            "this program's directory has no `quorate`: build it in the same profile, or pass --quorate"
+                .to_owned()
+        })
+        .and_then(|path| absolute(&path))
 }
 
 #[cfg(test)]

@@ -3,84 +3,153 @@
 
 mod etcd;
 
-use crate::Runs;
 use crate::net::Net;
 use crate::table::spread;
 use crate::writers::{Sample, load, put, signing};
+use crate::{Runs, at_least_one};
+use clap::Args;
 use etcd::{Etcd, NODES};
+use quorate_client::Client;
 use std::fmt::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::runtime::Runtime;
 
 const MEMBERS: u16 = 4;
+const GUARANTEES: &str = "Both systems survive the crash of one node. Only Quorate survives a node that lies, \
+                          and proves each answer with the signatures of three nodes.";
 
-/// Measures etcd and a ledger under load. `runs` sets the number and length of the measurements.
-///
-/// # Errors
-/// If `etcd` is not installed, a command fails, or a write fails.
-pub(crate) fn run(program: &Path, runs: &Runs, clients: usize, size: usize) -> Result<String, String> {
-    let runtime = tokio::runtime::Runtime::new().map_err(|why| why.to_string())?;
-    let etcd = Etcd::start()?;
-    let net = Net::new(program, MEMBERS)?;
-    net.run(&["testnet", "up", ".", "--detach"])?;
-    let members: Vec<u32> = net.pids()?.into_iter().flatten().collect();
-    let channels = runtime.block_on(etcd.connect(clients))?;
-    let signing = runtime.block_on(signing(&net))?;
-    let value = vec![b'x'; size];
-    let key = |client: usize, number: u64| format!("bench/{client}/{}", number % 64);
-
-    let load_etcd = || {
-        let write = |client: usize, number: u64| {
-            let channel = channels[client % channels.len()].clone();
-            etcd::put(channel, key(client, number).into_bytes(), value.clone())
-        };
-        runtime.block_on(load(clients, runs.duration(), &etcd.pids(), write))
-    };
-    let load_ledger = || {
-        let write = |client: usize, number: u64| {
-            put(signing[client % signing.len()].clone(), key(client, number).into_bytes(), value.clone())
-        };
-        runtime.block_on(load(clients, runs.duration(), &members, write))
-    };
-    let mut samples = [Vec::new(), Vec::new()];
-    for run in 0..runs.runs {
-        for system in if run.is_multiple_of(2) { [0, 1] } else { [1, 0] } {
-            let sample = if system == 0 { load_etcd()? } else { load_ledger()? };
-            let Sample { writes_per_second, p50, p99, cpu } = sample;
-            let name = ["etcd", "quorate"][system];
-            eprintln!(
-                "{}/{} {name:<8} {writes_per_second:>7.0}/s  p50 {p50:.1} ms  p99 {p99:.1} ms  cpu {cpu:.3}",
-                run + 1,
-                runs.runs
-            );
-            samples[system].push(sample);
-        }
-    }
-    net.verify_ledgers(&[0, 1, 2, 3])?;
-    Ok(text(etcd.version(), &samples))
+#[derive(Debug, Args)]
+pub(crate) struct Plan {
+    #[command(flatten)]
+    runs: Runs,
+    /// Numbers of clients. Each client waits for the answer to one write before it sends the next
+    #[arg(long, value_delimiter = ',', default_value = "1,64,256,1000", value_parser = at_least_one)]
+    clients: Vec<usize>,
+    /// Sizes of the values, in bytes
+    #[arg(long, value_delimiter = ',', default_value = "128,1024")]
+    size: Vec<usize>,
+    /// Also measure this older `quorate`
+    #[arg(long, value_name = "PROGRAM")]
+    old: Option<PathBuf>,
+    /// Do not compare the load generator with `etcdctl check perf`, which takes a minute
+    #[arg(long)]
+    no_etcdctl: bool,
 }
 
-/// Takes one figure out of a sample.
-type Figure = fn(&Sample) -> f64;
+/// A number of clients, and the size of their values in bytes.
+type Case = (usize, usize);
 
-/// Formats a table that shows the medians, their spread, and each system's guarantees.
-fn text(version: &str, samples: &[Vec<Sample>; 2]) -> String {
-    let mut text =
-        format!("| median (least–most) | {NODES} × {version} | {MEMBERS} × Quorate |\n|---|---|---|\n");
-    let figures: [(&str, usize, Figure); 4] = [
-        ("writes/s", 0, |sample| sample.writes_per_second),
-        ("p50, ms", 1, |sample| sample.p50),
-        ("p99, ms", 1, |sample| sample.p99),
-        ("CPU-s per 1,000 writes", 3, |sample| sample.cpu),
-    ];
-    for (name, decimals, of) in figures {
-        let _ = write!(text, "| {name} |");
-        for samples in samples {
-            let (median, least, most) = spread(samples.iter().map(of).collect());
-            let _ = write!(text, " {median:.decimals$} ({least:.decimals$}–{most:.decimals$}) |");
-        }
-        text.push('\n');
+enum System<'a> {
+    Etcd(&'a Etcd),
+    Ledger(Net<'a>, Vec<Client>),
+}
+
+impl<'a> System<'a> {
+    async fn ledger(program: &'a Path) -> Result<Self, String> {
+        let net = Net::new(program, MEMBERS)?;
+        net.run(&["testnet", "up", ".", "--detach"])?;
+        let signers = signing(&net).await?;
+        Ok(Self::Ledger(net, signers))
     }
-    text += "| nodes that may crash | 1 | 1 |\n| nodes that may lie | 0 | 1 |\n";
-    text += "| who vouches for an answer | the node that answers | 3 nodes, by signatures |\n";
-    text
+
+    async fn measure(&self, (clients, size): Case, duration: Duration) -> Result<Sample, String> {
+        let key = |client: usize, number: u64| format!("bench/{client}/{}", number % 64).into_bytes();
+        match self {
+            Self::Etcd(etcd) => {
+                let channels = etcd.connect(clients).await?;
+                let write = |client: usize, number| {
+                    etcd::put(
+                        channels[client % channels.len()].clone(),
+                        key(client, number),
+                        vec![b'x'; size],
+                    )
+                };
+                load(clients, duration, &etcd.pids(), write).await
+            }
+            Self::Ledger(net, signers) => {
+                let pids: Vec<u32> = net.pids()?.into_iter().flatten().collect();
+                let write = |client: usize, number| {
+                    put(signers[client % signers.len()].clone(), key(client, number), vec![b'x'; size])
+                };
+                let sample = load(clients, duration, &pids, write).await?;
+                // A member that lags would take CPU time from the next system.
+                net.settle(&[0, 1, 2, 3])?;
+                Ok(sample)
+            }
+        }
+    }
+}
+
+/// Measures all systems in each case. Each run reverses the order of the systems.
+///
+/// # Errors
+/// If etcd is not installed, a command or a write fails, or `etcdctl` loads etcd better than this
+/// program does.
+pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
+    let runtime = Runtime::new().map_err(|why| why.to_string())?;
+    let old = plan.old.as_deref().map(crate::absolute).transpose()?;
+    let etcd = Etcd::start()?;
+    let mut systems = vec![(format!("{NODES} × {}", etcd.version()), System::Etcd(&etcd))];
+    systems.push((format!("{MEMBERS} × Quorate"), runtime.block_on(System::ledger(program))?));
+    if let Some(old) = &old {
+        systems.push((format!("{MEMBERS} × old Quorate"), runtime.block_on(System::ledger(old))?));
+    }
+    let mut text = String::from("| median (least–most) | system | writes/s | p50, ms | p99, ms |");
+    text += " CPU-s per 1,000 |\n|---|---|---|---|---|---|\n";
+    for case in plan.size.iter().flat_map(|size| plan.clients.iter().map(|clients| (*clients, *size))) {
+        let title = format!("clients={} B={}", case.0, case.1);
+        if plan.runs.only.as_ref().is_some_and(|only| !title.contains(only)) {
+            continue;
+        }
+        let mut samples: Vec<Vec<Sample>> = systems.iter().map(|_| Vec::new()).collect();
+        let mut order: Vec<_> = systems.iter().zip(&mut samples).collect();
+        for run in 1..=plan.runs.runs {
+            for ((name, system), samples) in &mut order {
+                let sample = runtime.block_on(system.measure(case, plan.runs.duration()))?;
+                eprintln!("{run}/{} {title} {name}: {:.0}/s", plan.runs.runs, sample.writes_per_second);
+                samples.push(sample);
+            }
+            order.reverse();
+        }
+        for ((name, _), samples) in systems.iter().zip(&samples) {
+            let _ = writeln!(text, "| {title} | {name} | {} |", cells(samples).join(" | "));
+        }
+    }
+    for (_, system) in &systems {
+        if let System::Ledger(net, _) = system {
+            net.verify_ledgers(&[0, 1, 2, 3])?;
+        }
+    }
+    let _ = writeln!(text, "\n{GUARANTEES}");
+    if !plan.no_etcdctl {
+        let checked = check_generator(&runtime, plan.runs.duration()).inspect_err(|_| print!("{text}"))?;
+        let _ = writeln!(text, "{checked}");
+    }
+    Ok(text)
+}
+
+/// Checks that this load generator gets at least as much out of a new etcd cluster as etcd's own.
+fn check_generator(runtime: &Runtime, duration: Duration) -> Result<String, String> {
+    let etcd = Etcd::start()?;
+    let own =
+        runtime.block_on(System::Etcd(&etcd).measure(etcd::CHECK_PERF_CASE, duration))?.writes_per_second;
+    let theirs = etcd.check_perf()?;
+    let line = format!(
+        "This load generator gets {own:.0} writes/s from etcd; `etcdctl check perf` gets {theirs:.0}."
+    );
+    if own >= theirs { Ok(line) } else { Err(format!("the comparison is unfair to etcd. {line}")) }
+}
+
+fn cells(samples: &[Sample]) -> [String; 4] {
+    let cell = |decimals: usize, of: fn(&Sample) -> f64| {
+        let (median, least, most) = spread(samples.iter().map(of).collect());
+        format!("{median:.decimals$} ({least:.decimals$}–{most:.decimals$})")
+    };
+    [
+        cell(0, |one| one.writes_per_second),
+        cell(1, |one| one.p50),
+        cell(1, |one| one.p99),
+        cell(3, |one| one.cpu),
+    ]
 }

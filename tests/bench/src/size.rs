@@ -77,8 +77,10 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
     add("memory of a replica, MiB", spread(resident).0);
     add("start until ready, s", ledger.restart(0)?);
     // This step must precede all changes of members: a replica fetches no blocks of earlier epochs.
-    add("wiped member executes all blocks, s", ledger.refill()?);
-    ledger.admit()?;
+    if ledger.plan.wants_slow_rows() {
+        add("wiped member executes all blocks, s", ledger.refill()?);
+        ledger.admit()?;
+    }
     // The members still have all blocks here, so the check notices a start that reads them.
     checks.run(Check::Start, start::check);
     checks.run(Check::Checkpoints, checkpoints::check);
@@ -89,9 +91,11 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
     add("`backup create`, peak MiB", mib);
     let (_, mib) = peak(net.spawn(&["backup", "verify", "copy"])?)?;
     add("`backup verify`, peak MiB", mib);
-    let (seconds, mib) = peak(net.spawn(&["kv", "list"])?)?;
-    add("`kv list` of all keys, s", seconds);
-    add("`kv list` of all keys, peak MiB", mib);
+    if ledger.plan.wants_slow_rows() {
+        let (seconds, mib) = peak(net.spawn(&["kv", "list"])?)?;
+        add("`kv list` of all keys, s", seconds);
+        add("`kv list` of all keys, peak MiB", mib);
+    }
 
     // The members prune the blocks that filled the ledger, so a wiped member cannot replay them and
     // must fetch the state.

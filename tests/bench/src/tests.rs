@@ -45,8 +45,9 @@ fn ledgers_with_few_and_many_keys_are_compared() {
 #[test]
 #[ignore = "needs the program `etcd`"]
 fn etcd_is_compared() {
-    let runs = Runs { runs: 1, seconds: 1, only: None };
-    let table = peers::run(&quorate(), &runs, 16, 100).unwrap();
+    let line = "bench peers --runs 1 --seconds 1 --clients 16 --size 100 --no-etcdctl";
+    let Command::Peers(plan) = Options::parse_from(line.split(' ')).command else { panic!("{line}") };
+    let table = peers::run(&quorate(), &plan).unwrap();
     println!("{table}");
     assert!(!table.contains("NaN"), "{table}");
 }

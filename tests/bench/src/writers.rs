@@ -58,14 +58,17 @@ where
     for client in 0..clients {
         writes.spawn(timed(client, write(client, 0)));
     }
-    let mut cpu_before = None;
+    let (mut cpu_before, mut cpu_after) = (None, None);
     while let Some(done) = writes.join_next().await {
         let (client, start) = done.map_err(|why| why.to_string())??;
         let now = Instant::now();
         if now >= from && cpu_before.is_none() {
             cpu_before = Some(cpu()?);
         }
-        if start >= from && now <= until {
+        if now >= until && cpu_after.is_none() {
+            cpu_after = Some(cpu()?);
+        }
+        if (from..until).contains(&now) {
             latencies.push(1_000.0 * (now - start).as_secs_f64());
         }
         if now < until {
@@ -74,7 +77,8 @@ where
         }
     }
     let count = latencies.len() as f64;
-    let used = cpu()? - cpu_before.ok_or("no write ended in time")?;
+    let used =
+        cpu_after.zip(cpu_before).map(|(after, before)| after - before).ok_or("no write ended in time")?;
     latencies.sort_by(f64::total_cmp);
     let at = |percent: usize| latencies.get(percent * latencies.len() / 100).copied().unwrap_or(f64::NAN);
     Ok(Sample {

@@ -11,6 +11,8 @@ use tonic::transport::{Channel, Endpoint};
 use tonic_prost::ProstCodec;
 
 pub(super) const NODES: usize = 3;
+/// The clients and the value size of `etcdctl check perf --load xl`.
+pub(super) const CHECK_PERF_CASE: (usize, usize) = (1_000, 1_024);
 /// How many clients share a connection.
 const CLIENTS_PER_CONNECTION: usize = 16;
 const START_LIMIT: Duration = Duration::from_secs(30);
@@ -75,6 +77,34 @@ impl Etcd {
             }
         }
         Ok(channels)
+    }
+
+    /// Runs `etcdctl check perf` for its fixed minute. Returns the writes per second.
+    pub(super) fn check_perf(&self) -> Result<f64, String> {
+        let mut command = Command::new("etcdctl");
+        command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("ETCDCTL_API", "3");
+        command.args([
+            "check",
+            "perf",
+            "--load",
+            "xl",
+            "--command-timeout",
+            "120s",
+            "--endpoints",
+            &self.urls.join(","),
+        ]);
+        let output = command.stdin(Stdio::null()).output().map_err(|why| {
+            format!(
+                "the program `etcdctl` does not run ({why}); on Debian, install it: apt install etcd-client"
+            )
+        })?;
+        // The exit code tells only whether etcd met the targets of `etcdctl`.
+        let text = String::from_utf8_lossy(&output.stdout);
+        let rate =
+            text.lines().find_map(|line| line.strip_suffix(" writes/s")?.rsplit(' ').next()?.parse().ok());
+        rate.ok_or_else(|| {
+            format!("`etcdctl` printed no throughput: {}", String::from_utf8_lossy(&output.stderr))
+        })
     }
 
     pub(super) fn pids(&self) -> Vec<u32> {

@@ -43,7 +43,7 @@ pub(crate) struct Plan {
     /// memory reached 1 GB
     #[arg(long)]
     pub(super) check: bool,
-    /// Run only these checks
+    /// Run only these checks, and skip the two slowest rows of the table
     #[arg(long, value_delimiter = ',', requires = "check")]
     only: Vec<Check>,
     /// Let `start` print its times without checking them
@@ -69,6 +69,10 @@ pub(crate) struct Plan {
 impl Plan {
     pub(super) fn wants(&self, check: Check) -> bool {
         self.check && (self.only.is_empty() || self.only.contains(&check))
+    }
+
+    pub(super) fn wants_slow_rows(&self) -> bool {
+        self.only.is_empty()
     }
 
     pub(super) fn step_limit(&self) -> Duration {
