@@ -202,9 +202,9 @@ impl PeerHealth {
     /// The primary is silent if requests are waiting and the primary has sent nothing for longer
     /// than a limit. The limit is the longest of [`MIN_SILENCE`], 8 times the smoothed round trip
     /// and 4 times the worst recent one. If another member suspects the primary too (`doubted`),
-    /// the limit is instead the longest of [`MIN_SECONDED_SILENCE`], the worst recent round trip
-    /// and 4 times the smoothed one. Silence counts only while this process runs and hears from
-    /// enough other members for a view change.
+    /// the limit is shorter: the minimum is [`MIN_SECONDED_SILENCE`], and the factors are 4 and 1.
+    /// Silence counts only while this process runs and hears from enough other members for a view
+    /// change.
     pub(crate) fn silence_changed(
         &mut self,
         primary: ReplicaId,

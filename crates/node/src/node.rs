@@ -291,9 +291,9 @@ async fn start_network(
 }
 
 /// The addresses to try for each member. An address in the configuration overrides all others. If
-/// no address is configured, the node tries three sources in order: the state, the proven member
-/// set and the genesis. Operators can change the address in the state (A9). A wrong address is
-/// harmless, since peers prove their identity with their keys.
+/// no address is configured, the node tries three sources in order: the ledger's current state, the
+/// latest handover and the genesis. Operators can change the address in the state (A9). A wrong
+/// address is harmless, since peers prove their identity with their keys.
 fn addresses(config: &FileConfig, member: &Member, state: SharedState) -> Addresses {
     let overrides: &BTreeMap<String, String> = &config.peer.addresses;
     let genesis = &member.trust.genesis().members;

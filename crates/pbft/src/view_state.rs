@@ -24,8 +24,8 @@ pub(crate) struct ViewState {
     missing_batches: BTreeMap<Seq, Digest>,
 }
 
-/// The view and the work for which the request timer runs. The replica ignores an expiry if the
-/// view or the work has changed since the timer was set (V10).
+/// What the request timer is waiting for, and the view in which the timer was set. The replica
+/// ignores an expiry if the view or the work has changed since the timer was set (V10).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct RequestTimer {
     pub(crate) view: View,

@@ -37,7 +37,7 @@ pub struct Receipt {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReceiptError {
     /// The receipt and the genesis belong to different ledgers.
-    #[error("it is for ledger {found}, the genesis is of ledger {expected}")]
+    #[error("it is for ledger {found}, but the genesis is for ledger {expected}")]
     OtherLedger {
         /// The ledger id in the receipt.
         found: String,

@@ -143,9 +143,9 @@ fn a_quorum_answers_before_a_replica_signs() -> bool {
     run_seed(0).is_ok()
 }
 
-/// Table D: a COMMIT is sent only after its prepared certificate is durable. If the replica does
-/// not wait, both the COMMIT and the later ATTEST violate the same property. The test therefore
-/// checks that the COMMIT causes the first violation.
+/// Table D: a COMMIT is sent only after its prepared certificate is durable. A replica that does
+/// not wait for the disk violates table D twice: first with its COMMIT, then with its ATTEST. The
+/// test therefore checks that the COMMIT causes the first violation.
 fn commits_wait_for_their_certificates() -> bool {
     let Err(failure) = run_seed(0) else { return true };
     let what = failure.violation.what;

@@ -296,7 +296,7 @@ async fn cancel(context: &Context, target: &[String]) -> Result {
             let kept = client.session().pending().and_then(|pending| pending.find(&id)).ok_or_else(|| {
                 Failure::new(ErrorCode::NotFound)
                     .what(format!("this machine does not have transaction {id}"))
-                    .why("a transaction is kept only on the machine that signed it, until it has an outcome")
+                    .why("only the machine that signed a transaction keeps a copy, and only until the outcome is known")
                     .fix("give its session and number instead: quorate tx cancel SESSION NUMBER")
             })?;
             (kept.transaction.session, kept.transaction.number)

@@ -55,8 +55,8 @@ struct JsonList<'a> {
 }
 
 impl JsonList<'_> {
-    /// Returns the JSON text of `entry`, preceded by a comma. The first entry is preceded by the
-    /// beginning of the document instead.
+    /// Returns the JSON text of `entry`, preceded by a comma. For the first entry, the document's
+    /// opening text replaces the comma.
     fn entry(&mut self, entry: &Value) -> String {
         let before = if self.has_entries { ",".to_owned() } else { self.beginning() };
         self.has_entries = true;

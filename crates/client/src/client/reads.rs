@@ -127,8 +127,8 @@ impl Client {
         self.in_time(read_block(&self.pool, height)).await
     }
 
-    /// Streams every block, beginning with the one at height `from`. The first block has height 1.
-    /// The stream yields existing blocks immediately, and new blocks as they are committed.
+    /// Streams every block, beginning with the one at height `from`. To stream the whole ledger,
+    /// pass 1. The stream yields existing blocks immediately, and new blocks as they are committed.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::ClientError> {

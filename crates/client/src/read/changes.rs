@@ -72,7 +72,7 @@ impl Changes {
                 Err(ClientError::NotFound(_) | ClientError::Unreachable(_))
                     if blocks.height() < self.from =>
                 {
-                    // No gateway that answers has the blocks before `from`. The watch uses those
+                    // No reachable gateway has the blocks before `from`. The watch uses those
                     // blocks only to find expiring keys, so it can skip them and start at `from`.
                     *blocks = Blocks::new(self.pool.clone(), self.from);
                     continue;

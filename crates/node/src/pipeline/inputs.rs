@@ -35,7 +35,7 @@ pub(crate) enum CoreInput {
     Event(Event),
     /// An operator asks what the replica waits for.
     Explain(oneshot::Sender<Explanation>),
-    /// End the thread. The log thread then finishes its queued turns, and ends as well.
+    /// End the thread. The log thread then empties its queue, and ends as well.
     Stop,
 }
 

@@ -62,9 +62,9 @@ pub(super) struct Segment {
     pub(super) bytes: Vec<u8>,
 }
 
-/// The lowest possible mark in any frame that follows the header of `segment`. A mark is the
-/// position up to which the log was synced when the frame was written. That position is always in
-/// `segment` or in the previous segment.
+/// Each frame has a mark: the position up to which the log was synced when the frame was written.
+/// Returns the lowest mark that a record in `segment` can have, which is the start of the previous
+/// segment.
 pub(super) fn lowest_mark(segment: u64) -> Position {
     Position { file: segment.saturating_sub(1), offset: 0 }
 }
