@@ -2,7 +2,6 @@
 //! in alphabetical order. This module therefore comes first, and need not wait for long tests to
 //! finish.
 
-mod chaos;
 mod old_image;
 mod rates;
 mod two_results;

@@ -6,4 +6,6 @@ mod causes;
 mod faults;
 mod health;
 pub(crate) mod held_commands;
+mod in_process;
+mod links;
 mod locks;

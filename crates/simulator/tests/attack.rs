@@ -2,6 +2,7 @@
 //! first primary, is Byzantine. Computation takes no virtual time, so the test measures only the
 //! effect of delays. `quorate-bench` measures floods on real processes.
 
+mod allocator;
 mod parallel;
 
 use quorate_engine::Answer;

@@ -1,6 +1,8 @@
 //! Tests that the liveness check in seeded runs can fail. The check must report a violation if all
 //! NEW-VIEWs are lost, but not if only one primary's NEW-VIEWs are lost.
 
+mod allocator;
+
 use quorate_simulator::draw::Draw;
 use quorate_simulator::run_draw;
 use quorate_types::ReplicaId;

@@ -3,6 +3,7 @@
 //!
 //! `cargo test -p quorate-simulator --features mutants --test mutants`
 
+mod allocator;
 #[path = "known_failures/censored.rs"]
 mod censored;
 #[path = "known_failures/epochs.rs"]

@@ -1,5 +1,6 @@
 //! Runs every file in `tests/scenarios` and compares the events with the recorded ones.
 
+mod allocator;
 mod parallel;
 
 use std::path::PathBuf;

@@ -1,6 +1,7 @@
 //! Runs a sample of seeds, including those that once exposed a bug. To run more:
 //! `cargo run --release --bin quorate-sim -- --count 10000`.
 
+mod allocator;
 mod parallel;
 
 use quorate_simulator::run_seed;

@@ -1,6 +1,7 @@
 //! Runs Twins scenarios, in which some members run as two copies. To run more:
 //! `cargo run --release --bin quorate-sim -- --twins 10000`.
 
+mod allocator;
 mod parallel;
 
 use quorate_simulator::Partition;

@@ -1,5 +1,7 @@
 //! Replays failures of other systems. `docs/known-failures.md` maps each of them to its test.
 
+#[path = "../allocator/mod.rs"]
+mod allocator;
 mod attacks;
 mod censored;
 mod epochs;

@@ -20,7 +20,7 @@ fn commits(net: &Net<'_>, timeout: &str) -> bool {
 /// the other three commit, and the fourth catches up after `testnet heal`.
 #[test]
 fn a_partition_stops_only_the_side_without_a_quorum() {
-    let place = Place::new(43);
+    let place = Place::waiting(43);
     let net = place.testnet_with_links();
     assert_eq!(links(&net).len(), 12);
     net.succeed(&["testnet", "partition", "0,1|2,3"]);
@@ -44,7 +44,7 @@ fn a_partition_stops_only_the_side_without_a_quorum() {
 /// includes the delay only once.
 #[test]
 fn a_slow_link_shows_in_round_trips() {
-    let place = Place::new(44);
+    let place = Place::waiting(44);
     let net = place.testnet_with_links();
     net.succeed(&["testnet", "net", "3", "--delay", "80ms", "--jitter", "20ms"]);
     let round_trip = || {
@@ -59,7 +59,7 @@ fn a_slow_link_shows_in_round_trips() {
 
 #[test]
 fn chaos_leaves_one_ledger_and_loses_no_transaction() {
-    let place = Place::new(45);
+    let place = Place::waiting(45);
     let net = place.testnet_with_links();
     let document = net.json(&["testnet", "chaos", "--for", "15s", "--load", "40", "--seed", "11"]);
     assert!(document["acknowledged"].as_u64() > Some(100), "{document}");
@@ -70,7 +70,7 @@ fn chaos_leaves_one_ledger_and_loses_no_transaction() {
 
 #[test]
 fn faults_need_simulated_links() {
-    let place = Place::beside_others(46);
+    let place = Place::waiting(46);
     let net = place.testnet(&[]);
     for arguments in [&["testnet", "net", "0"][..], &["testnet", "heal"], &["testnet", "chaos"]] {
         let failed = net.run(arguments);

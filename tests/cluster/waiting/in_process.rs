@@ -1,6 +1,7 @@
 //! Runs four nodes in one process, each with its own threads, sockets and data directory. The tests
 //! commit transactions, and stop and restart the nodes.
 
+use crate::turns::{Kind, Turn};
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::{receipt_from, transaction_to, v1};
 use quorate_crypto::{Ed25519Signer, Signer};
@@ -36,6 +37,7 @@ struct Cluster {
     client: Ed25519Signer,
     peers: Vec<SocketAddr>,
     running: Vec<(SocketAddr, oneshot::Sender<()>, JoinHandle<()>)>,
+    _turn: Turn,
 }
 
 fn make_keys(base: &Path, peers: &[SocketAddr]) -> Vec<GenesisMember> {
@@ -61,6 +63,7 @@ fn make_keys(base: &Path, peers: &[SocketAddr]) -> Vec<GenesisMember> {
 
 impl Cluster {
     async fn new(test: u8) -> Self {
+        let turn = Turn::take(Kind::Waiting);
         let directory = tempfile::tempdir().unwrap();
         let peers = addresses(test);
         let client = Ed25519Signer::generate();
@@ -79,7 +82,7 @@ impl Cluster {
         };
         std::fs::write(directory.path().join("genesis.toml"), genesis_file::print(&genesis)).unwrap();
         let trust = TrustRoot::from_genesis(genesis).unwrap();
-        let mut cluster = Self { directory, trust, client, peers, running: Vec::new() };
+        let mut cluster = Self { directory, trust, client, peers, running: Vec::new(), _turn: turn };
         for index in 0..4 {
             init(&cluster.config(index)).unwrap();
         }
