@@ -10,7 +10,7 @@
 //! QUORATE_OLD=$PWD/../old/target/debug/quorate \
 //!   QUORATE_OLD_PYTHON=$PWD/../old/crates/client/python \
 //!   QUORATE_NEXT=$PWD/target/next/debug/quorate \
-//!   cargo test -p quorate --test cluster upgrades -- --ignored
+//!   cargo test -p quorate --test cluster -- --ignored upgrades migration
 //! ```
 
 use crate::harness::{Net, Place, all_equal, same_in_all, until};
