@@ -142,10 +142,10 @@ impl RequestPool {
         }
     }
 
-    /// Whether to tolerate the delay of request `id` once more, because its sender's own backlog
-    /// explains it. Two conditions must hold. The sender has more than [`MIN_SHARE_REQUESTS`]
-    /// requests waiting, and the primary served the sender less than `within` ago. Each request is
-    /// excused only a limited number of times, so that a faulty primary cannot skip it forever.
+    /// Whether the sender's own backlog excuses the delay of request `id`. Two conditions must
+    /// hold. The sender has more than [`MIN_SHARE_REQUESTS`] requests waiting, and the primary
+    /// served the sender less than `within` ago. Each request is excused only a limited number of
+    /// times, so that a faulty primary cannot skip it forever.
     pub(crate) fn excuse(&mut self, id: &TransactionId, now: Monotonic, within: Duration) -> bool {
         let Some(request) = self.by_id.get(id).and_then(|order| self.requests.get_mut(order)) else {
             return false;

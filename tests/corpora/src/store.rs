@@ -199,8 +199,8 @@ pub fn store(bytes: &[u8]) {
     }
 }
 
-/// Checks that `member` keeps working: it connects to its peers, receives a transaction, and
-/// crashes once more.
+/// Checks that `member` keeps working: it connects to its peers and receives a transaction. The
+/// check then crashes the member again.
 fn continue_running(mut member: Member) {
     for peer in ReplicaId::all(4).filter(|peer| *peer != member.me).collect::<Vec<_>>() {
         member.event(Event::PeerUp(peer));

@@ -278,8 +278,8 @@ fn subject(proof: &StateProof) -> Subject {
     }
 }
 
-/// Describes `proof` in one line. Quotes names and values, so that nobody mistakes a name such as
-/// `a = 1` for a key and its value.
+/// Describes `proof` in one line. Quotes names and values, so that the user cannot mistake a name
+/// such as `a = 1` for a key and its value.
 fn state_text(proof: &StateProof) -> String {
     let quoted = |bytes: &[u8]| format!("{:?}", shown(bytes));
     let held = match subject(proof) {

@@ -4,7 +4,7 @@
 //! therefore reads one place in memory, and no choice of addresses makes it slower.
 //!
 //! Eviction follows the clock algorithm. A hand moves over all slots, and evicts each page that
-//! nobody has read since the hand's last round.
+//! no tree has read since the hand's last round.
 
 use super::node::Node;
 
