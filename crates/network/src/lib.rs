@@ -13,6 +13,7 @@ mod network;
 mod preface;
 mod queue;
 mod rivals;
+mod socket;
 
 pub use identity::IdentityError;
 pub use network::{Addresses, Config, Event, Network, NetworkError, PeerStats, Refuses, Statistics, Stream};

@@ -7,12 +7,13 @@ use crate::link::{HANDSHAKE_TIMEOUT, STOPPING, serve};
 use crate::preface::Preface;
 use crate::queue::SendQueue;
 use crate::rivals::Rivals;
+use crate::socket::SocketHandle;
 use bytes::Bytes;
 use quinn::{Connection, Endpoint, TransportConfig, VarInt};
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_types::{Members, ReplicaId};
 use rustls::pki_types::CertificateDer;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -272,6 +273,7 @@ impl Shared {
 #[derive(Clone)]
 pub struct Network {
     endpoint: Endpoint,
+    socket: Arc<SocketHandle>,
     shared: Arc<Shared>,
 }
 
@@ -282,10 +284,32 @@ impl Network {
     /// # Errors
     /// If the address cannot be bound or the transport key is not usable.
     pub fn start(config: Config) -> Result<(Self, mpsc::Receiver<Event>), NetworkError> {
+        Self::start_on(&Self::bind(config.listen)?, config)
+    }
+
+    /// Binds a socket for [`Network::start_on`].
+    ///
+    /// # Errors
+    /// If the address cannot be bound.
+    pub fn bind(address: SocketAddr) -> Result<UdpSocket, NetworkError> {
+        UdpSocket::bind(address).map_err(|error| NetworkError::Bind(address, error))
+    }
+
+    /// Like [`Network::start`], but uses `socket`. If an earlier endpoint used the socket, call its
+    /// [`Network::stop_receiving`] first.
+    ///
+    /// # Errors
+    /// If the socket or the transport key is not usable.
+    pub fn start_on(
+        socket: &UdpSocket,
+        config: Config,
+    ) -> Result<(Self, mpsc::Receiver<Event>), NetworkError> {
         let identity = Identity::new(&config.transport, config.members.clone(), config.me)?;
         let mut server = quinn::ServerConfig::with_crypto(Arc::new(identity.server()?));
         server.transport_config(transport(&config.caps));
-        let endpoint = bind(&config, server).map_err(|error| NetworkError::Bind(config.listen, error))?;
+        let unusable = |error| NetworkError::Bind(config.listen, error);
+        let socket = SocketHandle::new(socket).map_err(unusable)?;
+        let endpoint = endpoint(&config, server, socket.clone()).map_err(unusable)?;
         let (events, receiver) = mpsc::channel(EVENT_QUEUE_LEN);
         let name = config.members.get(config.me).map(|member| member.name.clone()).unwrap_or_default();
         let shared = Arc::new(Shared {
@@ -300,7 +324,7 @@ impl Network {
             addresses: config.addresses,
             closing: watch::Sender::new(false),
         });
-        let network = Self { endpoint: endpoint.clone(), shared: shared.clone() };
+        let network = Self { endpoint: endpoint.clone(), socket, shared: shared.clone() };
         tokio::spawn(accept(endpoint.clone(), shared.clone()));
         for peer in ReplicaId::all(shared.members.count()).filter(|peer| *peer > shared.me) {
             tokio::spawn(dial(endpoint.clone(), shared.clone(), peer));
@@ -357,10 +381,21 @@ impl Network {
         self.statistics().of(peer)
     }
 
-    /// Closes all connections and stops listening.
-    pub async fn close(&self) {
-        let _ = self.shared.closing.send(true);
+    /// Leaves all further packets to the next endpoint on the same socket. This endpoint still
+    /// sends its queued frames.
+    pub fn stop_receiving(&self) {
+        self.socket.stop_receiving();
+    }
+
+    /// Closes all connections and stops listening. Tasks in the background tell the peers.
+    pub fn close_in_background(&self) {
+        self.shared.closing.send_replace(true);
         self.endpoint.close(0u8.into(), STOPPING);
+    }
+
+    /// Closes all connections, stops listening, and gives the peers time to learn of it.
+    pub async fn close(&self) {
+        self.close_in_background();
         let _ = tokio::time::timeout(Duration::from_millis(500), self.endpoint.wait_idle()).await;
     }
 }
@@ -389,21 +424,24 @@ impl Statistics {
     }
 }
 
-/// Binds the endpoint. Its connection ids and stateless resets (RFC 9000, 10.3) are derived from
+/// Makes the endpoint. Its connection ids and stateless resets (RFC 9000, 10.3) are derived from
 /// the transport key. So a node that restarts after being killed can reset the connections of its
 /// previous process. Without the reset, peers that dial the node would notice the restart only at
 /// the idle timeout. Until then, they could not exchange messages with the node, and a view change
 /// could lack a quorum. A shorter idle timeout is no remedy, since it would close working
 /// connections.
-fn bind(config: &Config, server: quinn::ServerConfig) -> std::io::Result<Endpoint> {
+fn endpoint(
+    config: &Config,
+    server: quinn::ServerConfig,
+    socket: Arc<SocketHandle>,
+) -> std::io::Result<Endpoint> {
     let secret = quorate_crypto::sha256(&config.transport.sign(b"quorate/stateless-reset/v1").0).0;
     let (reset, ids) = secret.split_at(24);
     let ids = u64::from_be_bytes(ids.try_into().expect("eight of the 32 bytes must be left"));
     let mut endpoint =
         quinn::EndpointConfig::new(Arc::new(ring::hmac::Key::new(ring::hmac::HMAC_SHA256, reset)));
     endpoint.cid_generator(move || Box::new(quinn_proto::HashedConnectionIdGenerator::from_key(ids)));
-    let socket = std::net::UdpSocket::bind(config.listen)?;
-    Endpoint::new(endpoint, Some(server), socket, Arc::new(quinn::TokioRuntime))
+    Endpoint::new_with_abstract_socket(endpoint, Some(server), socket, Arc::new(quinn::TokioRuntime))
 }
 
 /// The QUIC settings of a connection. Small flow-control windows bound the memory that a peer can

@@ -51,7 +51,7 @@ impl World {
         Arc::new(Members::new(LedgerId([ledger; 32]), Epoch::ZERO, 1, members).unwrap())
     }
 
-    async fn start(&self, me: u16, ledger: u8, transport: Ed25519Signer) -> (Network, Receiver<Event>) {
+    fn config(&self, me: u16, ledger: u8, transport: Ed25519Signer) -> Config {
         let mut addresses: Vec<Vec<String>> = self
             .wrong_addresses
             .iter()
@@ -69,21 +69,24 @@ impl World {
             address.map_or_else(|| addresses[peer.index()].clone(), |address| vec![address])
         };
         let addresses: Addresses = Arc::new(addresses);
-        let config = || Config {
+        Config {
             listen: self.addresses[usize::from(me)],
             me: ReplicaId::new(me),
             members: self.members(ledger),
-            transport: transport.clone(),
-            addresses: addresses.clone(),
+            transport,
+            addresses,
             caps: [1 << 16, 1 << 16, 1 << 20],
             version: if self.outdated == Some(me) { "0.1.0" } else { "0.2.0" }.to_owned(),
             refuses: Arc::new(|version| (version == "0.1.0").then(|| "it is too old".to_owned())),
-        };
+        }
+    }
+
+    async fn start(&self, me: u16, ledger: u8, transport: Ed25519Signer) -> (Network, Receiver<Event>) {
         // A closed endpoint releases its socket only when its last task has ended. A new endpoint
         // at the same address must wait until the socket is free.
         let started = async {
             loop {
-                match Network::start(config()) {
+                match Network::start(self.config(me, ledger, transport.clone())) {
                     Ok(started) => return started,
                     Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
                 }
@@ -348,4 +351,30 @@ fn a_restarted_member_is_dialled_again_at_once() {
         });
         dialled.await.expect("member 0 must connect again before the idle timeout of 10 s");
     });
+}
+
+#[tokio::test]
+async fn a_new_endpoint_takes_over_the_socket_of_an_old_one() {
+    let world = World::new();
+    let socket = Network::bind(world.addresses[3]).unwrap();
+    let start = || Network::start_on(&socket, world.config(3, 7, world.keys[3].clone())).unwrap();
+    let (old, mut old_events) = start();
+    let (first, mut first_events) = world.honest(0).await;
+    next(&mut old_events, up(0)).await;
+    next(&mut first_events, up(3)).await;
+
+    old.stop_receiving();
+    first.send(ReplicaId::new(3), Stream::Votes, Bytes::from_static(b"too late"));
+    old.send(ReplicaId::new(0), Stream::Votes, Bytes::from_static(b"last vote"));
+    assert_eq!(next(&mut first_events, frame).await.2, "last vote");
+    let (_second, _second_events) = world.honest(1).await;
+    next(&mut first_events, up(1)).await;
+    assert!(old_events.try_recv().is_err(), "the old endpoint receives nothing");
+    old.close_in_background();
+    assert!(next(&mut first_events, down(3)).await, "the peer learns why the connection ended");
+
+    let (new, mut new_events) = start();
+    while ![0, 1].iter().all(|peer| new.stats(ReplicaId::new(*peer)).connected) {
+        next(&mut new_events, |_| Some(())).await;
+    }
 }

@@ -20,14 +20,14 @@ use crate::startup::threads::{self, Handles, PeerNetwork, Threads};
 use crate::startup::{epochs, peer_names};
 use quorate_codec::Caps;
 use quorate_ledger::SharedState;
-use quorate_network::{Addresses, Network, NetworkError};
+use quorate_network::{Addresses, Network};
 use quorate_types::{Seat, limits};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
 /// How long the threads may take to finish when the node stops. After that, the process ends
@@ -78,7 +78,6 @@ pub async fn run_with(
     ready: impl FnOnce(&RunningNode),
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), NodeError> {
-    let mut config = config;
     let mut previous = Previous::default();
     let mut known_keys = None;
     let mut ready = Some(ready);
@@ -92,7 +91,7 @@ pub async fn run_with(
         let keys = &*known_keys.insert(keys);
         let listener = listener.try_clone().map_err(|error| NodeError::Listen(listen, error))?;
         let socket = ApiSocket { listener, tls: tls.clone(), log: log.clone() };
-        let started = start(&config, keys, &mut previous, socket, outgoing.clone()).await;
+        let started = start(&config, keys, &mut previous, socket, outgoing.clone());
         if let Err(NodeError::Recovery(error)) = &started
             && std::mem::take(&mut previous.was_taken_over)
             && error.is_damage()
@@ -111,9 +110,6 @@ pub async fn run_with(
             }
         }
         let (node, server) = started?;
-        // If the configuration has port 0, the system has chosen a port. Peers know that port by
-        // now, so later epochs use it too.
-        config.peer.listen.set_port(node.peer.port());
         if let Some(ready) = ready.take() {
             notify_started();
             ready(&node);
@@ -139,11 +135,16 @@ pub async fn run_with(
         // them.
         shared.end_run();
         server.abort();
+        let network = node.network.clone();
         if stopped {
             drop(node.stop(EXIT_LIMIT, |_| None).await);
+            network.close().await;
             return Ok(());
         }
+        // Faster peers may dial already. Their packets wait in the socket for the next epoch.
+        network.stop_receiving();
         previous.stores = node.stop(EPOCH_END_LIMIT, Some).await;
+        network.close_in_background();
     }
 }
 
@@ -153,8 +154,8 @@ impl RunningNode {
         &self.network
     }
 
-    /// Lets the threads finish their work, then closes all files and sockets. Waits at most `limit`
-    /// for the threads. Passes the open stores to `keep`, and returns what `keep` returns.
+    /// Lets the threads finish their work, then closes all files. Waits at most `limit` for the
+    /// threads. Passes the open stores to `keep`, and returns what `keep` returns.
     async fn stop(self, limit: Duration, keep: fn(Stores) -> Option<Stores>) -> Option<Stores> {
         let Handles { shared, verify, core, state_server } = self.handles;
         post(&core, CoreInput::Stop);
@@ -177,21 +178,20 @@ impl RunningNode {
         let kept = tokio::time::timeout(limit, finished).await.ok().and_then(Result::ok).flatten();
         inbound.abort();
         let _ = inbound.await;
-        self.network.close().await;
+        tracing::debug!(event = "threads_stopped", "the threads have stopped");
         kept
     }
 }
 
 /// Starts the threads and sockets for one epoch. Returns the node, and the task that serves its
 /// client API.
-async fn start(
+fn start(
     config: &FileConfig,
     keys: &Keys,
     previous: &mut Previous,
     socket: ApiSocket,
     outgoing: Option<Arc<dyn Outgoing>>,
 ) -> Result<(RunningNode, JoinHandle<()>), NodeError> {
-    let is_restart = previous.metrics.is_some();
     let loaded = load(config, keys, previous)?;
     let member = &loaded.member;
     // Only warn about an unknown name, because it may belong to a member that has yet to join.
@@ -213,7 +213,9 @@ async fn start(
     if tls.is_none() && !api.ip().is_loopback() {
         tracing::warn!(event = "plain_api", "the client API listens on {api} without TLS");
     }
-    let (network, events) = start_network(network_config(config, &loaded), is_restart).await?;
+    let socket = previous.peer_socket.take().map_or_else(|| Network::bind(config.peer.listen), Ok)?;
+    let socket = previous.peer_socket.insert(socket);
+    let (network, events) = Network::start_on(socket, network_config(config, &loaded))?;
     let peer = network.local_address();
     let store = loaded.directory.store_id();
     let peers = PeerNetwork { network: network.clone(), events, outgoing };
@@ -264,29 +266,6 @@ fn network_config(config: &FileConfig, loaded: &Loaded) -> quorate_network::Conf
         caps: [caps.small_frame, caps.small_frame, caps.frame],
         version: rules::version_text(&genesis.app),
         refuses: rules::refuses_outdated(loaded.stores.machine.shared_state()),
-    }
-}
-
-/// Starts the endpoint for peers. The socket of a previous epoch may take a moment to close, so
-/// after a change of epoch this function waits until the UDP port is free.
-async fn start_network(
-    config: quorate_network::Config,
-    is_restart: bool,
-) -> Result<(Network, mpsc::Receiver<quorate_network::Event>), NetworkError> {
-    const RETRY_INTERVAL: Duration = Duration::from_millis(5);
-    const TRIES_PER_WARNING: u32 = 800;
-    let mut tries = 0_u32;
-    loop {
-        match Network::start(config.clone()) {
-            Err(NetworkError::Bind(address, error)) if is_restart => {
-                tries = tries.wrapping_add(1);
-                if tries.is_multiple_of(TRIES_PER_WARNING) {
-                    tracing::warn!(event = "port_in_use", %address, %error, "cannot listen on UDP {address} yet, so the node tries again: {error}");
-                }
-                tokio::time::sleep(RETRY_INTERVAL).await;
-            }
-            started => return started,
-        }
     }
 }
 

@@ -22,8 +22,7 @@ pub(crate) async fn run(
     caps: Caps,
     verify: &VerifyQueue,
 ) {
-    // `links` keeps the network's socket open. So this task must end with the epoch, or the next
-    // epoch could not use the port.
+    // `links` keeps the epoch's endpoint alive, so this task must end with the epoch.
     let mut ended = std::pin::pin!(shared.ended());
     loop {
         let event = tokio::select! {

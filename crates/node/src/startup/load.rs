@@ -53,6 +53,8 @@ pub(crate) struct Previous {
     /// A locked file that shows other processes that this node is running. See
     /// [`DataDirectory::show_running`].
     pub(crate) running: Option<std::fs::File>,
+    /// The socket for peers. All epochs share it.
+    pub(crate) peer_socket: Option<std::net::UdpSocket>,
 }
 
 /// Opens the data directory. Takes the open stores out of `previous`. Creates `previous.metrics` if

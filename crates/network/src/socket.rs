@@ -1,0 +1,71 @@
+//! An endpoint's handle on a UDP socket that a later endpoint can take over.
+//!
+//! A closed QUIC connection lingers for three probe timeouts, and keeps its socket open meanwhile.
+//! If the next epoch had to wait for a free port, commits would pause for that long. So both
+//! endpoints share one socket, and only the newer one receives.
+
+use quinn::udp::{RecvMeta, Transmit};
+use quinn::{AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
+use std::io::{self, IoSliceMut};
+use std::net::{SocketAddr, UdpSocket};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
+
+#[derive(Debug)]
+pub(crate) struct SocketHandle {
+    inner: Arc<dyn AsyncUdpSocket>,
+    receives: AtomicBool,
+}
+
+impl SocketHandle {
+    pub(crate) fn new(socket: &UdpSocket) -> io::Result<Arc<Self>> {
+        let inner = TokioRuntime.wrap_udp_socket(socket.try_clone()?)?;
+        Ok(Arc::new(Self { inner, receives: AtomicBool::new(true) }))
+    }
+
+    /// Leaves all further packets in the socket's buffer. The handle can still send.
+    pub(crate) fn stop_receiving(&self) {
+        self.receives.store(false, Ordering::Relaxed);
+    }
+}
+
+impl AsyncUdpSocket for SocketHandle {
+    fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
+        self.inner.clone().create_io_poller()
+    }
+
+    fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        self.inner.try_send(transmit)
+    }
+
+    fn poll_recv(
+        &self,
+        context: &mut Context<'_>,
+        buffers: &mut [IoSliceMut<'_>],
+        meta: &mut [RecvMeta],
+    ) -> Poll<io::Result<usize>> {
+        if self.receives.load(Ordering::Relaxed) {
+            self.inner.poll_recv(context, buffers, meta)
+        } else {
+            Poll::Pending
+        }
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.inner.local_addr()
+    }
+
+    fn max_transmit_segments(&self) -> usize {
+        self.inner.max_transmit_segments()
+    }
+
+    fn max_receive_segments(&self) -> usize {
+        self.inner.max_receive_segments()
+    }
+
+    fn may_fragment(&self) -> bool {
+        self.inner.may_fragment()
+    }
+}
