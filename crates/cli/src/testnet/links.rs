@@ -9,7 +9,7 @@ use crate::testnet::layout::Testnet;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::net::UdpSocket;
@@ -127,12 +127,19 @@ impl Links {
         });
         let table = Table { directions: directions.collect(), random: fastrand::Rng::new() };
         let table = Arc::new(Mutex::new(table));
+        let replica_ports: Arc<[u16]> = places.iter().map(|place| place.peer.port()).collect();
         let mut addresses = BTreeMap::new();
         for first in all() {
             for second in first + 1..places.len() {
-                let socket = Arc::new(UdpSocket::bind((places[first].peer.ip(), 0)).await?);
+                let socket = Arc::new(bind_except(places[first].peer.ip(), &replica_ports).await?);
                 addresses.insert((first, second), socket.local_addr()?);
-                let line = Line { table: table.clone(), first, second, target: places[second].peer };
+                let line = Line {
+                    table: table.clone(),
+                    first,
+                    second,
+                    target: places[second].peer,
+                    replica_ports: replica_ports.clone(),
+                };
                 tokio::spawn(line.carry(socket));
             }
         }
@@ -188,6 +195,20 @@ impl Links {
     }
 }
 
+/// Binds a free port that is not in `replica_ports`. A replica's port is free while the replica is
+/// down. If a link took that port, the replica could not start.
+async fn bind_except(ip: IpAddr, replica_ports: &[u16]) -> io::Result<UdpSocket> {
+    // Rejected sockets stay open, so that the system does not offer their ports again.
+    let mut rejected = Vec::new();
+    loop {
+        let socket = UdpSocket::bind((ip, 0)).await?;
+        if !replica_ports.contains(&socket.local_addr()?.port()) {
+            return Ok(socket);
+        }
+        rejected.push(socket);
+    }
+}
+
 fn lock(table: &Mutex<Table>) -> MutexGuard<'_, Table> {
     // Ignore lock poisoning, because a panic cannot leave the table half updated.
     table.lock().unwrap_or_else(PoisonError::into_inner)
@@ -200,6 +221,7 @@ struct Line {
     first: usize,
     second: usize,
     target: SocketAddr,
+    replica_ports: Arc<[u16]>,
 }
 
 impl Line {
@@ -230,7 +252,7 @@ impl Line {
     }
 
     async fn connect(&self) -> io::Result<Arc<UdpSocket>> {
-        let onward = UdpSocket::bind((self.target.ip(), 0)).await?;
+        let onward = bind_except(self.target.ip(), &self.replica_ports).await?;
         onward.connect(self.target).await?;
         Ok(Arc::new(onward))
     }

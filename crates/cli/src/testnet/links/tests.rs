@@ -97,3 +97,12 @@ async fn each_direction_of_a_link_has_its_own_rule() {
     assert_eq!(&buffer[..bytes], b"healed");
     assert!(links.set(&[(0, 7)], Rule::default()).is_err());
 }
+
+#[tokio::test]
+async fn a_link_never_takes_the_port_of_a_replica() {
+    let replica_ports: Vec<u16> = (0..=u16::MAX).step_by(3).collect();
+    for _ in 0..100 {
+        let socket = bind_except([127, 0, 0, 1].into(), &replica_ports).await.unwrap();
+        assert!(!replica_ports.contains(&socket.local_addr().unwrap().port()));
+    }
+}
