@@ -195,6 +195,18 @@ impl Net<'_> {
         (output.status.success(), serde_json::from_slice(&output.stdout).unwrap_or_default())
     }
 
+    /// Prints the last lines of each replica's log, which may explain why a test failed.
+    fn print_ends_of_logs(&self) {
+        const LINES: usize = 6;
+        for node in 0.. {
+            let path = self.dir().join(format!("node{node}/node.log"));
+            let Ok(log) = std::fs::read_to_string(path) else { return };
+            for line in log.lines().skip(log.lines().count().saturating_sub(LINES)) {
+                eprintln!("node{node}: {line}");
+            }
+        }
+    }
+
     /// The current primary, according to the reachable replicas.
     pub(crate) fn primary(&self) -> usize {
         let (_, status) = self.status();
@@ -207,6 +219,9 @@ impl Net<'_> {
 
 impl Drop for Net<'_> {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.print_ends_of_logs();
+        }
         let _ = self.place.run(&["testnet", "down", "net"]);
     }
 }

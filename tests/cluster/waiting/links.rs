@@ -66,6 +66,9 @@ fn chaos_leaves_one_ledger_and_loses_no_transaction() {
     assert_eq!(document["checks"].as_array().unwrap().len(), 7, "{document}");
     let events = document["events"].as_array().unwrap();
     assert!(events.len() >= 3 && events.iter().any(|event| event["had_effect"] == true), "{document}");
+    net.succeed(&["testnet", "kill", "2"]);
+    let refused = net.fail(&["testnet", "chaos"], 7);
+    assert_eq!(refused["why"], "node2 is down (killed by SIGKILL)");
 }
 
 #[test]

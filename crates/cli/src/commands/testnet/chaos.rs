@@ -10,7 +10,7 @@ mod register;
 mod rounds;
 mod workload;
 
-use super::ready::ready;
+use super::ready::{all_answer, ready};
 use crate::clock::millis;
 use crate::context::{Context, read_genesis};
 use crate::failure::{Failure, Result};
@@ -107,6 +107,7 @@ async fn disturb(
     (seed, faults): (u64, usize),
 ) -> Result<(Vec<Event>, History, Vec<Read>)> {
     let client = ready(dir, READY_LIMIT).await?;
+    all_answer(dir, &client, READY_LIMIT).await?;
     let begin = Instant::now();
     let workers = Workers::start(&client, dir, plan.load, begin)?;
     let readers = Readers::start(dir, testnet, begin).await?;

@@ -53,10 +53,33 @@ pub(crate) async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
     }
 }
 
+/// Waits until every replica answers `client`. A quorum can commit before the last replica has
+/// started. Fails at once if a replica is down.
+pub(crate) async fn all_answer(dir: &Path, client: &Client, limit: Duration) -> Result {
+    let deadline = Instant::now() + limit;
+    loop {
+        let silent = client.status().await.into_iter().find_map(|(url, answer)| Some((url, answer.err()?)));
+        let Some((url, why)) = silent else { return Ok(()) };
+        let down = replicas_down(dir);
+        if down.is_some() || Instant::now() >= deadline {
+            return Err(Failure::new(ErrorCode::Unreachable)
+                .what("not all replicas of the testnet answer")
+                .why(down.unwrap_or_else(|| format!("{url}: {why}")))
+                .fix(format!("start the replica: quorate testnet start NUMBER --dir {}", dir.display())));
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
 fn not_ready(dir: &Path, testnet: &Testnet, limit: Duration, why: &str) -> Failure {
-    let failure = Failure::new(ErrorCode::NoQuorum)
+    Failure::new(ErrorCode::NoQuorum)
         .what(format!("{} committed nothing within {limit:?}", testnet.name))
-        .fix(format!("quorate testnet logs --dir {}", dir.display()));
+        .why(replicas_down(dir).unwrap_or_else(|| why.to_owned()))
+        .fix(format!("quorate testnet logs --dir {}", dir.display()))
+}
+
+/// Says which replicas are down, and how they ended.
+fn replicas_down(dir: &Path) -> Option<String> {
     let ended: Vec<String> = ask(dir, &Request::Status)
         .map(|reply| reply.nodes)
         .unwrap_or_default()
@@ -64,5 +87,5 @@ fn not_ready(dir: &Path, testnet: &Testnet, limit: Duration, why: &str) -> Failu
         .filter(|node| node.state == "down")
         .map(|node| format!("{} is down ({})", node.name, node.ended))
         .collect();
-    failure.why(if ended.is_empty() { why.to_owned() } else { ended.join(", ") })
+    (!ended.is_empty()).then(|| ended.join(", "))
 }
