@@ -41,7 +41,7 @@ struct Finding {
 pub(crate) async fn run(context: &Context) -> Result<u8> {
     let client = context.client_or_no_quorum().await?;
     let trust = client.trust();
-    let before = Snapshot::take(trust.members(), &client).await;
+    let before = links::snapshot_once_connected(trust.members(), &client).await;
     tokio::time::sleep(SNAPSHOT_INTERVAL).await;
     let asked = Instant::now();
     let mut now = Snapshot::take(trust.members(), &client).await;

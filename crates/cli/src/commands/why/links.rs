@@ -3,10 +3,42 @@
 use super::Finding;
 use super::members::finding;
 use super::snapshot::{Snapshot, index};
-use quorate_client::v1;
+use quorate_client::{Client, v1};
+use quorate_types::Members;
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// How long peers may need to connect to a replica that has just started. They dial less often the
+/// longer the replica was down.
+const CONNECT_LIMIT: Duration = Duration::from_secs(4);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Takes a snapshot. If a replica has just started, first gives its peers time to connect, so that
+/// the diagnosis does not blame a healthy network.
+pub(super) async fn snapshot_once_connected<'n>(members: &'n Members, client: &Client) -> Snapshot<'n> {
+    let start = Instant::now();
+    loop {
+        let snapshot = Snapshot::take(members, client).await;
+        if !snapshot.is_connecting() || start.elapsed() >= CONNECT_LIMIT {
+            return snapshot;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
 
 impl Snapshot<'_> {
+    /// Whether a replica has just started, and still lacks a link to another running replica.
+    pub(super) fn is_connecting(&self) -> bool {
+        let new = self.statuses().filter(|status| Duration::from_millis(status.uptime_ms) < CONNECT_LIMIT);
+        new.map(|status| index(status.member))
+            .any(|new| self.answered().any(|(other, _)| self.is_silent(new, other)))
+    }
+
+    /// Whether messages between `a` and `b` are missing in at least one direction.
+    fn is_silent(&self, a: usize, b: usize) -> bool {
+        self.hears(a, b) == Some(false) || self.hears(b, a) == Some(false)
+    }
+
     /// Reports running members that do not receive each other's messages. Each finding is about an
     /// isolated member or a single broken link.
     pub(super) fn of_links(&self) -> Vec<Finding> {
@@ -15,10 +47,8 @@ impl Snapshot<'_> {
         // network. Do not blame a link for that member's silence.
         let has_rivals = |a: usize| self.rivals().any(|(_, peer)| index(peer.member) == a);
         let contested: Vec<usize> = running.iter().copied().filter(|a| has_rivals(*a)).collect();
-        let broken = |a: usize, b: usize| {
-            let is_silent = self.hears(a, b) == Some(false) || self.hears(b, a) == Some(false);
-            is_silent && !contested.contains(&a) && !contested.contains(&b)
-        };
+        let broken =
+            |a: usize, b: usize| self.is_silent(a, b) && !contested.contains(&a) && !contested.contains(&b);
         let is_isolated = |a: &usize| running.len() > 2 && running.iter().all(|b| a == b || broken(*a, *b));
         let (isolated, connected): (Vec<usize>, Vec<usize>) = running.iter().copied().partition(is_isolated);
         let mut findings: Vec<Finding> = isolated.iter().map(|member| self.isolated(*member)).collect();

@@ -248,6 +248,20 @@ fn a_broken_link_differs_from_a_member_that_is_cut_off() {
 }
 
 #[test]
+fn only_a_replica_that_has_just_started_gets_time_to_connect() {
+    let mut snapshot = healthy();
+    assert!(!snapshot.is_connecting(), "all links work");
+    snapshot.kill(2);
+    assert!(!snapshot.is_connecting(), "a replica that is down will not connect");
+    snapshot.cut(0, 1);
+    for member in [0, 1] {
+        assert!(snapshot.is_connecting(), "node{member} has just started");
+        snapshot.of(member).status.as_mut().unwrap().uptime_ms = 4_000;
+    }
+    assert!(!snapshot.is_connecting(), "both ends of the link have had time");
+}
+
+#[test]
 fn a_lost_link_comes_with_the_reason_that_the_connecting_member_knows() {
     let mut snapshot = healthy();
     snapshot.cut(1, 3);
