@@ -38,7 +38,7 @@ fn at_rest(place: &Place) -> Net<'_> {
     load.stop();
     until("all replicas have executed the same blocks and stored the state of the last checkpoint", || {
         same_in_all(&net, "executed").is_some_and(|executed| {
-            same_in_all(&net, "stable") == Some(executed - executed % CHECKPOINT_EVERY)
+            same_in_all(&net, "local_checkpoint") == Some(executed - executed % CHECKPOINT_EVERY)
         })
     });
     net

@@ -180,6 +180,12 @@ async fn commits_survive_a_stop_of_all_nodes() {
     let again = commit(&mut cluster.api(3).await, first).await;
     assert_eq!(again.header, receipt.header, "the same bytes have the same outcome");
 
+    let status = cluster.api(3).await.get_status(v1::GetStatusRequest {}).await.unwrap().into_inner();
+    assert!(status.stable_checkpoint >= 16 && status.stable_checkpoint.is_multiple_of(8), "{status:?}");
+    #[expect(deprecated, reason = "older clients read the old fields")]
+    let old_fields = (status.base, status.stable, status.custody);
+    assert_eq!(old_fields, (status.stable_checkpoint, status.local_checkpoint, status.pool_requests));
+
     cluster.stop().await;
     cluster.start().await;
 

@@ -107,6 +107,7 @@ pub(crate) async fn run(context: &Context) -> Result<u8> {
     Ok(exit)
 }
 
+#[expect(deprecated, reason = "older nodes send only the old fields")]
 fn document(endpoint: &str, answer: &Result<v1::Status, String>) -> Value {
     match answer {
         Err(why) => json!({ "api": endpoint, "state": "unreachable", "why": why }),
@@ -122,13 +123,17 @@ fn document(endpoint: &str, answer: &Result<v1::Status, String>) -> Value {
             "view": status.view,
             "active": status.active,
             "primary": status.primary,
+            "stable_checkpoint": status.base,
+            "local_checkpoint": status.stable,
+            "pool_requests": status.custody,
+            // The old names of the three fields above.
             "base": status.base,
             "stable": status.stable,
+            "custody": status.custody,
             "proposed": status.proposed,
             "committed": status.committed,
             "executed": status.executed,
             "certified": status.certified,
-            "custody": status.custody,
             "pid": status.pid,
             "uptime_ms": status.uptime_ms,
             "alarms": status.alarms,
@@ -158,6 +163,7 @@ fn rules(status: &v1::Status) -> String {
 
 /// Builds the table row for one replica. `view` is the epoch and view in which most replicas vote.
 /// A replica that claims to be the primary of another view is shown as a backup.
+#[expect(deprecated, reason = "older nodes send only the old fields")]
 fn row(endpoint: &str, answer: &Result<v1::Status, String>, view: Option<(u64, u64)>) -> Vec<String> {
     let dash = || "-".to_owned();
     let leads = |status: &v1::Status| {

@@ -15,6 +15,7 @@ use tonic::Status;
 
 impl Service {
     /// The replica's progress, its links, and the limits of the ledger.
+    #[expect(deprecated, reason = "older clients read the old fields")]
     pub(crate) fn status(&self, published: &Published) -> v1::Status {
         let shared = &self.shared;
         let members = shared.trust.members();
@@ -87,6 +88,9 @@ impl Service {
             certificate_expires_ms: self.tls.as_ref().and_then(|tls| tls.expires_ms()),
             registry: registry.to_owned(),
             spare_operator_keys,
+            stable_checkpoint: status.stable_checkpoint.get(),
+            local_checkpoint: status.local_checkpoint.get(),
+            pool_requests: status.pool_requests as u64,
         }
     }
 

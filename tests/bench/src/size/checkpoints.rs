@@ -40,7 +40,7 @@ pub(super) fn store_state(ledger: &Ledger<'_>) -> Result<(), String> {
     let executed = ledger.height()?;
     ledger.until("the state is stored", || {
         ledger.advance()?;
-        Ok(ledger.net.status_of(0, "stable").is_ok_and(|stable| stable >= executed))
+        Ok(ledger.net.status_of(0, "local_checkpoint").is_ok_and(|stable| stable >= executed))
     })?;
     // The member stores the state in the background, so it may not have finished yet.
     store_next(ledger)
