@@ -4,7 +4,7 @@
 //! memory.
 
 use quorate_types::{
-    BaseProof, BlockCertificate, Members, Message, NewView, Notice, Parameters, PreparedCertificate,
+    BlockCertificate, CheckpointProof, Members, Message, NewView, Notice, Parameters, PreparedCertificate,
     StateSlice, Statement, ViewChange, limits,
 };
 
@@ -118,9 +118,9 @@ impl Caps {
     }
 
     fn view_change(&self, view_change: &ViewChange) -> bool {
-        let proof = match &view_change.base_proof {
-            BaseProof::Genesis | BaseProof::Opening(_) => true,
-            BaseProof::Checkpoint(certificate) => self.block_certificate(certificate),
+        let proof = match &view_change.checkpoint_proof {
+            CheckpointProof::Genesis | CheckpointProof::Opening(_) => true,
+            CheckpointProof::Checkpoint(certificate) => self.block_certificate(certificate),
         };
         proof
             && self.statement(&view_change.statement.statement)

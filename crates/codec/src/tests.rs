@@ -2,7 +2,7 @@ use super::*;
 use proptest::prelude::*;
 use quorate_types::limits;
 use quorate_types::{
-    BaseProof, Batch, Block, BlockCertificate, CertificateKind, CertifiedBlock, Digest, Epoch, Header,
+    Batch, Block, BlockCertificate, CertificateKind, CertifiedBlock, CheckpointProof, Digest, Epoch, Header,
     LedgerId, LedgerTime, Member, Members, NewView, Notice, Number, Parameters, PreparedCertificate,
     Proposal, PublicKey, ReplicaId, Seq, SessionId, Signature, SignedStatement, SignedTransaction, Statement,
     Transaction, View, ViewChange,
@@ -40,17 +40,17 @@ fn largest_view_change(members: &Members, parameters: &Parameters) -> ViewChange
             prepares: pairs(strong - 1),
         })
         .collect();
-    let base = Seq::new(128);
+    let stable_checkpoint = Seq::new(128);
     ViewChange {
         statement: signed(Statement::ViewChange {
             view: View::MAX,
-            base,
-            base_proof: digest,
+            stable_checkpoint,
+            checkpoint_proof: digest,
             prepared: digest,
         }),
-        base_proof: BaseProof::Checkpoint(BlockCertificate {
+        checkpoint_proof: CheckpointProof::Checkpoint(BlockCertificate {
             epoch: Epoch::MAX,
-            height: base,
+            height: stable_checkpoint,
             header: digest,
             kind: CertificateKind::Checkpoint,
             signatures: pairs(strong),

@@ -4,15 +4,15 @@
 use crate::checked::{CheckedBlock, CheckedMessage, CheckedRecord};
 use crate::claim::{Claim, Rule};
 use crate::digest::{
-    base_proof_digest, header_hash, last_linked, null_batch_digest, prepared_set_digest, sha256,
+    checkpoint_proof_digest, header_hash, last_linked, null_batch_digest, prepared_set_digest, sha256,
 };
 use crate::hashed::{HashedBatch, HashedTransaction};
 use crate::sparse::parts::root_of;
 use crate::verify::{Attested, Malformed};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
-    BaseProof, Batch, BlockCertificate, CertificateKind, CertifiedBlock, CommitCertificate, Digest, Epoch,
-    Governance, HelloReply, Members, Message, NewView, Notice, PreparedCertificate, Proposal, Record,
+    Batch, BlockCertificate, CertificateKind, CertifiedBlock, CheckpointProof, CommitCertificate, Digest,
+    Epoch, Governance, HelloReply, Members, Message, NewView, Notice, PreparedCertificate, Proposal, Record,
     ReplicaId, Signature, SignedStatement, SignedTransaction, StateParts, Statement, StatementKind,
     TransactionId, ViewChange, governance, limits,
 };
@@ -175,11 +175,11 @@ impl Claims<'_> {
         self.list(certificate.epoch, &certificate.prepare(), &certificate.prepares, count)
     }
 
-    fn base_proof(&mut self, proof: &BaseProof) -> Result<(), Malformed> {
+    fn checkpoint_proof(&mut self, proof: &CheckpointProof) -> Result<(), Malformed> {
         match proof {
-            BaseProof::Checkpoint(certificate) => self.checkpoint(certificate),
+            CheckpointProof::Checkpoint(certificate) => self.checkpoint(certificate),
             opening if *opening == self.members.opening() => Ok(()),
-            BaseProof::Genesis | BaseProof::Opening(_) => Err(Malformed::OtherEpoch),
+            CheckpointProof::Genesis | CheckpointProof::Opening(_) => Err(Malformed::OtherEpoch),
         }
     }
 
@@ -187,17 +187,18 @@ impl Claims<'_> {
     /// checks the other conditions of V3.
     fn view_change(&mut self, view_change: &ViewChange) -> Result<(), Malformed> {
         self.statement_of(&view_change.statement, &[StatementKind::ViewChange])?;
-        let Statement::ViewChange { base, base_proof, prepared, .. } = &view_change.statement.statement
+        let Statement::ViewChange { stable_checkpoint, checkpoint_proof, prepared, .. } =
+            &view_change.statement.statement
         else {
             return Err(Malformed::WrongKind);
         };
-        if *base_proof != base_proof_digest(&view_change.base_proof)
-            || *base != view_change.base_proof.base()
+        if *checkpoint_proof != checkpoint_proof_digest(&view_change.checkpoint_proof)
+            || *stable_checkpoint != view_change.checkpoint_proof.height()
             || *prepared != prepared_set_digest(&view_change.prepared)
         {
             return Err(Malformed::DigestMismatch);
         }
-        self.base_proof(&view_change.base_proof)?;
+        self.checkpoint_proof(&view_change.checkpoint_proof)?;
         view_change.prepared.iter().try_for_each(|certificate| self.prepared(certificate))
     }
 
@@ -368,8 +369,8 @@ impl Attested for Record {
         let mut claims = Claims { members, out };
         Ok(match self {
             Record::Anchor { epoch, view, active, stable_checkpoint, local_checkpoint } => {
-                claims.base_proof(&stable_checkpoint)?;
-                if let BaseProof::Checkpoint(certificate) = &local_checkpoint {
+                claims.checkpoint_proof(&stable_checkpoint)?;
+                if let CheckpointProof::Checkpoint(certificate) = &local_checkpoint {
                     // While a replica catches up, its local checkpoint can be any certified block.
                     // The height need not be a multiple of `checkpoint-every` (K2).
                     claims.block_certificate(certificate)?;

@@ -3,9 +3,9 @@
 use crate::hashed::{HashedBatch, HashedTransaction};
 use crate::verify::Verified;
 use quorate_types::{
-    BaseProof, Block, BlockCertificate, CertifiedBlock, CommitCertificate, Digest, Epoch, Header, Message,
-    NewView, Notice, PreparedCertificate, Proposal, Reservation, SignedStatement, StateLeaves, StateParts,
-    StateSlice, View, ViewChange,
+    Block, BlockCertificate, CertifiedBlock, CheckpointProof, CommitCertificate, Digest, Epoch, Header,
+    Message, NewView, Notice, PreparedCertificate, Proposal, Reservation, SignedStatement, StateLeaves,
+    StateParts, StateSlice, View, ViewChange,
 };
 use std::sync::Arc;
 
@@ -151,9 +151,9 @@ pub enum CheckedRecord {
         /// Whether the replica voted in `view`.
         active: bool,
         /// The proof of the stable checkpoint.
-        stable_checkpoint: BaseProof,
+        stable_checkpoint: CheckpointProof,
         /// The proof of the local checkpoint.
-        local_checkpoint: BaseProof,
+        local_checkpoint: CheckpointProof,
     },
     /// An accepted proposal with its batch.
     Proposal {

@@ -2,8 +2,8 @@
 
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
-    BaseProof, Batch, Digest, Genesis, Header, LedgerId, Members, PreparedCertificate, Seq, Transaction,
-    TransactionId, ViewChange, layout::Writer,
+    Batch, CheckpointProof, Digest, Genesis, Header, LedgerId, Members, PreparedCertificate, Seq,
+    Transaction, TransactionId, ViewChange, layout::Writer,
 };
 use sha2::block_api::compress256;
 use sha2::{Digest as _, Sha256};
@@ -97,7 +97,7 @@ pub fn null_batch_digest() -> Digest {
 }
 
 /// The digest of the proof of a stable checkpoint. A VIEW-CHANGE contains this digest as H(C) (V2).
-pub fn base_proof_digest(proof: &BaseProof) -> Digest {
+pub fn checkpoint_proof_digest(proof: &CheckpointProof) -> Digest {
     sha256(&proof.hashed_bytes())
 }
 

@@ -1,7 +1,7 @@
 //! The actions that a host requests from the node or the simulator, and the host's answers to
 //! clients.
 
-use crate::recent_blocks::Outcome;
+use crate::recent_blocks::CertifiedOutcome;
 use quorate_ledger::{StateProof, TransferRecord};
 use quorate_pbft::Effect;
 use quorate_types::{ErrorCode, Message};
@@ -40,9 +40,9 @@ pub enum Action {
 #[derive(Clone, Debug)]
 pub enum Answer {
     /// The transaction has a final outcome in a certified block.
-    Outcome(Outcome),
+    Outcome(CertifiedOutcome),
     /// Another transaction with the same sender, session and number has a final outcome (C3).
-    Superseded(Outcome),
+    Superseded(CertifiedOutcome),
     Refused(Refusal),
 }
 

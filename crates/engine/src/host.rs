@@ -6,7 +6,7 @@ mod state_transfer;
 
 use crate::action::Action;
 use crate::peer_health::PeerHealth;
-use crate::recent_blocks::{Outcome, RecentBlocks};
+use crate::recent_blocks::{CertifiedOutcome, RecentBlocks};
 use crate::transfer::{Taken, Transfer};
 use crate::waiting_clients::WaitingClients;
 use quorate_crypto::{CheckedMessage, HashedTransaction, Signer, Verified};
@@ -373,7 +373,7 @@ impl<S: Signer> Host<S> {
     }
 
     /// The outcome of the transaction `id`, if the transaction is in a recent, certified block.
-    pub fn recent_outcome(&self, id: &TransactionId) -> Option<Outcome> {
+    pub fn recent_outcome(&self, id: &TransactionId) -> Option<CertifiedOutcome> {
         self.recent.by_id(id).flatten()
     }
 }

@@ -17,4 +17,4 @@ mod waiting_clients;
 pub use action::{Action, Answer, Class, Refusal};
 pub use host::{Event, Host, HostConfig, Output, Recorder};
 pub use prefilter::is_useful;
-pub use recent_blocks::{Outcome, receipt};
+pub use recent_blocks::{CertifiedOutcome, receipt};

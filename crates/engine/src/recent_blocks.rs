@@ -13,7 +13,7 @@ type ById = std::collections::HashMap<TransactionId, (Seq, u32)>;
 /// The final outcome of a transaction, identified by the transaction's position in a certified
 /// block.
 #[derive(Clone, Debug)]
-pub struct Outcome {
+pub struct CertifiedOutcome {
     pub id: TransactionId,
     pub block: Arc<SealedBlock>,
     pub index: u32,
@@ -91,23 +91,23 @@ impl RecentBlocks {
 
     /// The outcome of a transaction that is in a recent block. The inner value is `None` until the
     /// block is certified.
-    pub(crate) fn by_id(&self, id: &TransactionId) -> Option<Option<Outcome>> {
+    pub(crate) fn by_id(&self, id: &TransactionId) -> Option<Option<CertifiedOutcome>> {
         let (height, index) = self.by_id.get(id).copied()?;
         Some(self.outcome(height, index, *id))
     }
 
     /// The outcome of the transaction that used up `number`. The inner value is `None` until the
     /// block is certified.
-    pub(crate) fn by_nonce(&self, number: &TransactionNonce) -> Option<Option<Outcome>> {
+    pub(crate) fn by_nonce(&self, number: &TransactionNonce) -> Option<Option<CertifiedOutcome>> {
         let (height, index, id) = self.by_nonce.get(number).copied()?;
         Some(self.outcome(height, index, id))
     }
 
     /// The outcome at `index` in the block at `height`, if the block is recent and certified.
-    pub(crate) fn outcome(&self, height: Seq, index: u32, id: TransactionId) -> Option<Outcome> {
+    pub(crate) fn outcome(&self, height: Seq, index: u32, id: TransactionId) -> Option<CertifiedOutcome> {
         let block = self.blocks.get(&height)?.clone();
         let (links, certificate) = self.proof(height)?;
-        Some(Outcome { id, block, index, links, certificate })
+        Some(CertifiedOutcome { id, block, index, links, certificate })
     }
 }
 
@@ -116,7 +116,7 @@ impl RecentBlocks {
 /// # Panics
 /// If the outcome's index is beyond the transactions of its block. A host never makes such an
 /// outcome.
-pub fn receipt(outcome: &Outcome) -> quorate_proof::Receipt {
+pub fn receipt(outcome: &CertifiedOutcome) -> quorate_proof::Receipt {
     let (block, index) = (&outcome.block, outcome.index);
     let batch = block.batch.as_ref().expect("a block with an outcome must have a batch").batch();
     let (transaction, result) = (&batch.transactions[index as usize], &block.results[index as usize]);

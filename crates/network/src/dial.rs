@@ -2,7 +2,7 @@
 //! reports the reason.
 
 use crate::link::{HANDSHAKE_TIMEOUT, serve};
-use crate::network::{Event, Shared, transport};
+use crate::network::{NetworkEvent, Shared, transport};
 use quinn::{Connection, Endpoint};
 use quorate_types::ReplicaId;
 use std::net::SocketAddr;
@@ -41,7 +41,7 @@ pub(crate) async fn dial(endpoint: Endpoint, shared: Arc<Shared>, peer: ReplicaI
             Ok(_) => failures = Failures::default(),
             Err(why) => {
                 if let Some(reason) = failures.add(why, start, Instant::now()) {
-                    let _ = shared.events.send(Event::Unreachable { peer, reason }).await;
+                    let _ = shared.events.send(NetworkEvent::Unreachable { peer, reason }).await;
                 }
             }
         }

@@ -8,7 +8,7 @@
 
 use crate::dial::connect;
 use crate::link::HANDSHAKE_TIMEOUT;
-use crate::network::{Event, Shared, is_replaced};
+use crate::network::{NetworkEvent, Shared, is_replaced};
 use quinn::Endpoint;
 use quorate_types::ReplicaId;
 use std::net::SocketAddr;
@@ -49,7 +49,7 @@ pub(crate) async fn knock(endpoint: Endpoint, shared: Arc<Shared>, peer: Replica
             _ = closing.wait_for(|closing| *closing) => return,
         };
         if answer.is_some_and(|closed| is_replaced(&closed)) {
-            let _ = shared.events.send(Event::Replaced { peer }).await;
+            let _ = shared.events.send(NetworkEvent::Replaced { peer }).await;
         }
     }
 }

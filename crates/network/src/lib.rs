@@ -16,5 +16,7 @@ mod rivals;
 mod socket;
 
 pub use identity::IdentityError;
-pub use network::{Addresses, Config, Event, Network, NetworkError, PeerStats, Refuses, Statistics, Stream};
+pub use network::{
+    Addresses, Config, Network, NetworkError, NetworkEvent, PeerStats, Refuses, Statistics, Stream,
+};
 pub use preface::Preface;

@@ -1,7 +1,7 @@
 //! Serves one connection to a peer. Both ends first exchange prefaces, then each end opens three
 //! streams.
 
-use crate::network::{Event, Shared, Stream, is_replaced};
+use crate::network::{NetworkEvent, Shared, Stream, is_replaced};
 use crate::preface::{MAX_BYTES, Preface};
 use bytes::Bytes;
 use quinn::{Connection, ConnectionError, RecvStream, SendStream};
@@ -32,7 +32,7 @@ pub(crate) async fn serve(
         Ok(Err(PrefaceError::Refused(reason))) => {
             connection.close(1u8.into(), reason.as_bytes());
             let address = connection.remote_address();
-            let _ = shared.events.send(Event::Refused { address, reason: reason.clone() }).await;
+            let _ = shared.events.send(NetworkEvent::Refused { address, reason: reason.clone() }).await;
             return Err(reason);
         }
         Ok(Err(PrefaceError::Broken(why))) => {
@@ -45,16 +45,16 @@ pub(crate) async fn serve(
         }
     };
     let (generation, competing) = shared.replace_connection(peer, connection.clone());
-    let up = Event::PeerUp { peer, name: preface.name, version: preface.version };
+    let up = NetworkEvent::PeerUp { peer, name: preface.name, version: preface.version };
     if shared.events.send(up).await.is_err() {
         return Ok("stopping".to_owned());
     }
     if let Some(addresses) = competing {
-        let _ = shared.events.send(Event::Rivals { peer, addresses }).await;
+        let _ = shared.events.send(NetworkEvent::Rivals { peer, addresses }).await;
     }
     let why = run_streams(&shared, peer, &connection).await;
     if connection.close_reason().is_some_and(|closed| is_replaced(&closed)) {
-        let _ = shared.events.send(Event::Replaced { peer }).await;
+        let _ = shared.events.send(NetworkEvent::Replaced { peer }).await;
     }
     let closed = connection.close_reason();
     let stopped = matches!(&closed, Some(ConnectionError::ApplicationClosed(end)) if end.reason == STOPPING);
@@ -63,7 +63,7 @@ pub(crate) async fn serve(
     let why = closed.map_or(why, |reason| reason.to_string());
     connection.close(0u8.into(), if shared.events.is_closed() { STOPPING } else { b"" });
     if shared.remove_connection(peer, generation) {
-        let _ = shared.events.send(Event::PeerDown { peer, reason: why.clone(), stopped }).await;
+        let _ = shared.events.send(NetworkEvent::PeerDown { peer, reason: why.clone(), stopped }).await;
     }
     Ok(why)
 }
@@ -184,7 +184,7 @@ async fn read(shared: &Shared, peer: ReplicaId, mut receive: RecvStream) -> Stri
         let Ok(permit) = counts.frame_permits.clone().acquire_owned().await else {
             return "stopping".to_owned();
         };
-        let event = Event::Frame { peer, stream, bytes: Bytes::from(frame), permit };
+        let event = NetworkEvent::Frame { peer, stream, bytes: Bytes::from(frame), permit };
         if shared.events.send(event).await.is_err() {
             return "stopping".to_owned();
         }

@@ -88,7 +88,7 @@ pub enum NetworkError {
 
 /// What the endpoint reports to the node.
 #[derive(Debug)]
-pub enum Event {
+pub enum NetworkEvent {
     PeerUp {
         peer: ReplicaId,
         name: String,
@@ -199,7 +199,7 @@ pub(crate) struct Shared {
     pub(crate) refuses: Refuses,
     pub(crate) caps: [usize; 3],
     pub(crate) peers: Vec<Peer>,
-    pub(crate) events: mpsc::Sender<Event>,
+    pub(crate) events: mpsc::Sender<NetworkEvent>,
     pub(crate) identity: Identity,
     pub(crate) me: ReplicaId,
     members: Arc<Members>,
@@ -283,7 +283,7 @@ impl Network {
     ///
     /// # Errors
     /// If the address cannot be bound or the transport key is not usable.
-    pub fn start(config: Config) -> Result<(Self, mpsc::Receiver<Event>), NetworkError> {
+    pub fn start(config: Config) -> Result<(Self, mpsc::Receiver<NetworkEvent>), NetworkError> {
         Self::start_on(&Self::bind(config.listen)?, config)
     }
 
@@ -303,7 +303,7 @@ impl Network {
     pub fn start_on(
         socket: &UdpSocket,
         config: Config,
-    ) -> Result<(Self, mpsc::Receiver<Event>), NetworkError> {
+    ) -> Result<(Self, mpsc::Receiver<NetworkEvent>), NetworkError> {
         let identity = Identity::new(&config.transport, config.members.clone(), config.me)?;
         let mut server = quinn::ServerConfig::with_crypto(Arc::new(identity.server()?));
         server.transport_config(transport(&config.caps));
@@ -502,7 +502,7 @@ async fn accept(endpoint: Endpoint, shared: Arc<Shared>) {
                     Some(peer) => {
                         if let Some(old) = shared.rival_of(peer, address) {
                             connection.close(REPLACED.into(), b"another node has the same keys");
-                            let event = Event::Rivals { peer, addresses: [old, address] };
+                            let event = NetworkEvent::Rivals { peer, addresses: [old, address] };
                             let _ = shared.events.send(event).await;
                         } else {
                             let why = b"the member with the lower index must open the connection";
@@ -518,7 +518,7 @@ async fn accept(endpoint: Endpoint, shared: Arc<Shared>) {
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => "it did not complete the handshake in time".to_owned(),
             };
-            let _ = shared.events.send(Event::Refused { address, reason }).await;
+            let _ = shared.events.send(NetworkEvent::Refused { address, reason }).await;
         });
     }
 }

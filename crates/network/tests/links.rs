@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use quorate_crypto::{Ed25519Signer, Signer};
-use quorate_network::{Addresses, Config, Event, Network, Stream};
+use quorate_network::{Addresses, Config, Network, NetworkEvent, Stream};
 use quorate_types::{Epoch, LedgerId, Member, Members, ReplicaId};
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex};
@@ -81,7 +81,12 @@ impl World {
         }
     }
 
-    async fn start(&self, me: u16, ledger: u8, transport: Ed25519Signer) -> (Network, Receiver<Event>) {
+    async fn start(
+        &self,
+        me: u16,
+        ledger: u8,
+        transport: Ed25519Signer,
+    ) -> (Network, Receiver<NetworkEvent>) {
         // A closed endpoint releases its socket only when its last task has ended. A new endpoint
         // at the same address must wait until the socket is free.
         let started = async {
@@ -95,7 +100,7 @@ impl World {
         tokio::time::timeout(TIMEOUT, started).await.expect("the address becomes free")
     }
 
-    async fn honest(&self, me: u16) -> (Network, Receiver<Event>) {
+    async fn honest(&self, me: u16) -> (Network, Receiver<NetworkEvent>) {
         self.start(me, 7, self.keys[usize::from(me)].clone()).await
     }
 }
@@ -104,7 +109,7 @@ async fn stop(network: Network) {
     network.close().await;
 }
 
-async fn next<T>(events: &mut Receiver<Event>, wanted: impl Fn(&Event) -> Option<T>) -> T {
+async fn next<T>(events: &mut Receiver<NetworkEvent>, wanted: impl Fn(&NetworkEvent) -> Option<T>) -> T {
     let found = async {
         loop {
             let event = events.recv().await.expect("the endpoint runs");
@@ -116,22 +121,22 @@ async fn next<T>(events: &mut Receiver<Event>, wanted: impl Fn(&Event) -> Option
     tokio::time::timeout(TIMEOUT, found).await.expect("the event comes in time")
 }
 
-fn up(of: u16) -> impl Fn(&Event) -> Option<()> {
-    move |event| matches!(event, Event::PeerUp { peer, .. } if peer.get() == of).then_some(())
+fn up(of: u16) -> impl Fn(&NetworkEvent) -> Option<()> {
+    move |event| matches!(event, NetworkEvent::PeerUp { peer, .. } if peer.get() == of).then_some(())
 }
 
 /// Returns a matcher for the `PeerDown` event of member `of`. The matcher yields the event's
 /// `stopped` flag.
-fn down(of: u16) -> impl Fn(&Event) -> Option<bool> {
+fn down(of: u16) -> impl Fn(&NetworkEvent) -> Option<bool> {
     move |event| match event {
-        Event::PeerDown { peer, stopped, .. } if peer.get() == of => Some(*stopped),
+        NetworkEvent::PeerDown { peer, stopped, .. } if peer.get() == of => Some(*stopped),
         _ => None,
     }
 }
 
-fn frame(event: &Event) -> Option<(u16, Stream, Bytes)> {
+fn frame(event: &NetworkEvent) -> Option<(u16, Stream, Bytes)> {
     match event {
-        Event::Frame { peer, stream, bytes, .. } => Some((peer.get(), *stream, bytes.clone())),
+        NetworkEvent::Frame { peer, stream, bytes, .. } => Some((peer.get(), *stream, bytes.clone())),
         _ => None,
     }
 }
@@ -202,7 +207,7 @@ async fn a_flood_of_one_member_does_not_hold_the_others_up() {
     let vote = async {
         loop {
             let event = at_two.recv().await.expect("the endpoint runs");
-            if matches!(&event, Event::Frame { peer, .. } if peer.get() == 1) {
+            if matches!(&event, NetworkEvent::Frame { peer, .. } if peer.get() == 1) {
                 return;
             }
             unread.push(event);
@@ -250,7 +255,7 @@ async fn the_reason_why_a_member_cannot_be_reached_is_reported() {
     let world = World { unnamed: Some(1), ..World::new() };
     let (zero, mut at_zero) = world.honest(0).await;
     let reason = next(&mut at_zero, |event| match event {
-        Event::Unreachable { peer, reason } if peer.get() == 1 => Some(reason.clone()),
+        NetworkEvent::Unreachable { peer, reason } if peer.get() == 1 => Some(reason.clone()),
         _ => None,
     })
     .await;
@@ -267,7 +272,7 @@ async fn two_nodes_with_the_same_keys_are_noticed_by_their_peer_and_by_themselve
     next(&mut at_one, up(0)).await;
     let (other, _at_other) = copy.honest(0).await;
     let mut found = next(&mut at_one, |event| match event {
-        Event::Rivals { peer, addresses } if peer.get() == 0 => Some(*addresses),
+        NetworkEvent::Rivals { peer, addresses } if peer.get() == 0 => Some(*addresses),
         _ => None,
     })
     .await;
@@ -275,8 +280,10 @@ async fn two_nodes_with_the_same_keys_are_noticed_by_their_peer_and_by_themselve
     found.sort();
     expected.sort();
     assert_eq!(found, expected);
-    next(&mut at_zero, |event| matches!(event, Event::Replaced { peer } if peer.get() == 1).then_some(()))
-        .await;
+    next(&mut at_zero, |event| {
+        matches!(event, NetworkEvent::Replaced { peer } if peer.get() == 1).then_some(())
+    })
+    .await;
     for network in [zero, one, other] {
         stop(network).await;
     }
@@ -290,8 +297,8 @@ async fn a_member_with_an_outdated_program_is_refused_on_both_sides() {
         let (one, mut at_one) = world.honest(1).await;
         let at_current = if outdated == 0 { &mut at_one } else { &mut at_zero };
         next(at_current, |event| match event {
-            Event::Refused { reason, .. } => reason.contains("too old").then_some(()),
-            Event::PeerUp { .. } => panic!("the outdated member became a peer"),
+            NetworkEvent::Refused { reason, .. } => reason.contains("too old").then_some(()),
+            NetworkEvent::PeerUp { .. } => panic!("the outdated member became a peer"),
             _ => None,
         })
         .await;
@@ -307,8 +314,8 @@ async fn strangers_and_members_of_another_ledger_are_refused() {
     // A stranger claims to be member 0. Then member 0 of another ledger connects.
     let (stranger, _s) = world.start(0, 7, Ed25519Signer::from_seed(&[77; 32])).await;
     next(&mut at_one, |event| match event {
-        Event::Refused { .. } => Some(()),
-        Event::PeerUp { peer, .. } => panic!("a stranger became peer {peer}"),
+        NetworkEvent::Refused { .. } => Some(()),
+        NetworkEvent::PeerUp { peer, .. } => panic!("a stranger became peer {peer}"),
         _ => None,
     })
     .await;

@@ -38,6 +38,6 @@ pub use pipeline::dispatch::Outgoing;
 pub use quorate_storage::directory::{StoreAt, store_at};
 pub use signals::stop_signal;
 pub use startup::epochs::gateways;
-pub use startup::identity::{Keys, Member, load_member, make_next_keys};
+pub use startup::identity::{Keys, LocalMember, load_member, make_next_keys};
 pub use startup::init::{init, init_from_backup, init_recovered, is_initialised};
 pub use startup::migration::{Downgrade, downgrade};

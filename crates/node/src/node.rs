@@ -14,7 +14,7 @@ use crate::pipeline::inputs::{CoreInput, ExecutionInput, StateInput};
 use crate::pipeline::shared::Shared;
 use crate::pipeline::{disk_space, rules};
 use crate::signals::notify_started;
-use crate::startup::identity::{Keys, Member};
+use crate::startup::identity::{Keys, LocalMember};
 use crate::startup::load::{Loaded, Previous, load};
 use crate::startup::threads::{self, Handles, PeerNetwork, Threads};
 use crate::startup::{epochs, peer_names};
@@ -273,7 +273,7 @@ fn network_config(config: &FileConfig, loaded: &Loaded) -> quorate_network::Conf
 /// no address is configured, the node tries three sources in order: the ledger's current state, the
 /// latest handover and the genesis. Operators can change the address in the state (A9). A wrong
 /// address is harmless, since peers prove their identity with their keys.
-fn addresses(config: &FileConfig, member: &Member, state: SharedState) -> Addresses {
+fn addresses(config: &FileConfig, member: &LocalMember, state: SharedState) -> Addresses {
     let overrides: &BTreeMap<String, String> = &config.peer.addresses;
     let genesis = &member.trust.genesis().members;
     let addresses = |seat: &Seat| {

@@ -7,7 +7,7 @@ use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
-    BaseProof, BlockCertificate, CertificateKind, Digest, Message, ReplicaId, Seq, Signature,
+    BlockCertificate, CertificateKind, CheckpointProof, Digest, Message, ReplicaId, Seq, Signature,
     SignedStatement, Statement, StatementKind, limits,
 };
 use std::collections::BTreeMap;
@@ -139,7 +139,7 @@ impl<S: Signer> Replica<S> {
 
     /// M8: re-attests the uncertified blocks that were executed before a restart.
     pub(crate) fn attest_recovered(&mut self, out: &mut Outbox) {
-        if let BaseProof::Checkpoint(certificate) = self.progress.local_proof() {
+        if let CheckpointProof::Checkpoint(certificate) = self.progress.local_proof() {
             // An earlier run may have stopped after logging the certificate, but before adding it
             // to the block store. So ask the host to store it again.
             out.push(Effect::StoreCertificate(certificate.clone()));

@@ -11,7 +11,7 @@ use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
-    BaseProof, BlockCertificate, CertificateKind, Digest, Message, Proposal, Record, ReplicaId, Seq,
+    BlockCertificate, CertificateKind, CheckpointProof, Digest, Message, Proposal, Record, ReplicaId, Seq,
     Signature, SignedStatement, Statement,
 };
 use std::collections::BTreeMap;
@@ -209,19 +209,19 @@ impl<S: Signer> Replica<S> {
     /// durable. Records the certificate before the replica forgets anything.
     pub(crate) fn update_local_checkpoint(&mut self, out: &mut Outbox) {
         let Some(proof) = self.next_local_checkpoint() else { return };
-        let seq = proof.base();
+        let seq = proof.height();
         if seq < self.progress.stable_checkpoint() {
             hit("a checkpoint on the way of a transfer is stable");
         }
         // The checkpoint that opens an epoch needs no record of its own. The log's first record,
         // the anchor, already says how the previous epoch ended.
         let certificate = match &proof {
-            BaseProof::Checkpoint(certificate) => {
+            CheckpointProof::Checkpoint(certificate) => {
                 out.record(Record::LocalCheckpoint(certificate.clone()));
                 self.keep_certificate(certificate.clone(), out);
                 Some(certificate)
             }
-            BaseProof::Genesis | BaseProof::Opening(_) => self.config.members.closing(),
+            CheckpointProof::Genesis | CheckpointProof::Opening(_) => self.config.members.closing(),
         };
         out.push(Effect::StoreState { seq, certificate: certificate.cloned() });
         self.attestations.prove_by_links(seq);
@@ -236,7 +236,7 @@ impl<S: Signer> Replica<S> {
     /// of this epoch, since no member votes below the stable checkpoint. If the replica waited for
     /// the stable checkpoint, a long catch-up would keep all fetched blocks in memory and in the
     /// log (T1).
-    fn next_local_checkpoint(&self) -> Option<BaseProof> {
+    fn next_local_checkpoint(&self) -> Option<CheckpointProof> {
         if self.halted {
             return None;
         }
@@ -246,21 +246,22 @@ impl<S: Signer> Replica<S> {
             self.progress.durable().min(self.progress.executed())
         };
         let proof = match self.progress.stable_proof() {
-            base if base.base() <= self.progress.executed() => base.clone(),
-            base if mutant(Mutant::LocalCheckpointBeforeExecution)
-                && base.base() > self.progress.local_checkpoint() =>
+            stable if stable.height() <= self.progress.executed() => stable.clone(),
+            stable
+                if mutant(Mutant::LocalCheckpointBeforeExecution)
+                    && stable.height() > self.progress.local_checkpoint() =>
             {
-                return Some(base.clone());
+                return Some(stable.clone());
             }
             _ => {
                 // The certificate must belong to this epoch, because a restart verifies the log
                 // with this epoch's keys.
                 let mut known = self.attestations.certificates.range(..=reached).rev();
                 let (_, certificate) = known.find(|(_, known)| known.epoch == self.epoch())?;
-                BaseProof::Checkpoint(certificate.clone())
+                CheckpointProof::Checkpoint(certificate.clone())
             }
         };
-        let seq = proof.base();
+        let seq = proof.height();
         let held = self.headers.get(&seq).copied() == self.header_of(&proof);
         (held
             && seq > self.progress.local_checkpoint()
@@ -271,10 +272,10 @@ impl<S: Signer> Replica<S> {
 
     /// The header hash of the block that `proof` proves, if this replica knows the hash. The
     /// genesis has no header hash, since no block comes before it.
-    pub(crate) fn header_of(&self, proof: &BaseProof) -> Option<Digest> {
+    pub(crate) fn header_of(&self, proof: &CheckpointProof) -> Option<Digest> {
         match proof {
-            BaseProof::Checkpoint(certificate) => Some(certificate.header),
-            BaseProof::Genesis | BaseProof::Opening(_) => self.config.members.after_header(),
+            CheckpointProof::Checkpoint(certificate) => Some(certificate.header),
+            CheckpointProof::Genesis | CheckpointProof::Opening(_) => self.config.members.after_header(),
         }
     }
 

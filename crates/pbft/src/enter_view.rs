@@ -12,7 +12,7 @@ use quorate_crypto::{Signer, null_batch_digest, view_change_digest};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
-    BaseProof, Digest, Fetch, Message, NewView, Notice, Now, Record, ReplicaId, Seq, Statement,
+    CheckpointProof, Digest, Fetch, Message, NewView, Notice, Now, Record, ReplicaId, Seq, Statement,
     StatementKind, ViewChange,
 };
 use std::sync::Arc;
@@ -76,7 +76,7 @@ impl<S: Signer> Replica<S> {
             .map(|view_change| (view_change.statement.signer, view_change_digest(view_change, &ledger)))
             .collect();
         let proposals = reproposals.proposals.clone();
-        let min = reproposals.min.base();
+        let min = reproposals.min.height();
         let statement = self.safety.sign(Statement::NewView { view, chosen: named, min, proposals }, out);
         self.safety.open(view);
         let signatures = reproposals
@@ -185,7 +185,7 @@ impl<S: Signer> Replica<S> {
         if !mutant(Mutant::ForgetNewView) {
             out.record(Record::NewView(new_view.clone()));
         }
-        if let BaseProof::Checkpoint(certificate) = &reproposals.min {
+        if let CheckpointProof::Checkpoint(certificate) = &reproposals.min {
             self.adopt_checkpoint(certificate.clone(), out);
         }
         self.adopt_proposals(&new_view, reproposals);
@@ -212,10 +212,10 @@ impl<S: Signer> Replica<S> {
         if reproposals.proposals.contains(&null_batch_digest()) {
             hit("a NEW-VIEW has a null slot");
         }
-        if reproposals.min.base() > self.progress.executed() {
+        if reproposals.min.height() > self.progress.executed() {
             hit("a NEW-VIEW is adopted while behind");
         }
-        if reproposals.min.base() < self.progress.executed() {
+        if reproposals.min.height() < self.progress.executed() {
             hit("a NEW-VIEW is adopted while ahead");
         }
         if self.catching_up {

@@ -39,9 +39,9 @@ impl<S: Signer> Replica<S> {
             is_equivocation(&pair.0, &pair.1),
             "the statements must contradict each other: {pair:?}"
         );
-        let evidence = Evidence::Contradiction(Box::new(pair.clone()));
+        let evidence = Evidence::Equivocation(Box::new(pair.clone()));
         let offender = evidence.offender();
-        if !matches!(self.evidence.get(&offender), Some(Evidence::Contradiction(_))) {
+        if !matches!(self.evidence.get(&offender), Some(Evidence::Equivocation(_))) {
             self.evidence.insert(offender, evidence.clone());
             hit("two statements contradict each other");
             out.report(Report::EvidenceFound(evidence.clone()));

@@ -1,7 +1,7 @@
 //! What a replica does after its host has executed a block, and when a peer sends a certified block
 //! (N9, T1).
 
-use crate::input::Execution;
+use crate::input::ExecutedSlot;
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};
@@ -15,8 +15,8 @@ impl<S: Signer> Replica<S> {
     ///
     /// # Panics
     /// If the block is not the next one (N9).
-    pub(crate) fn on_executed(&mut self, now: Now, execution: Execution, out: &mut Outbox) -> Verdict {
-        let Execution { seq, header_hash, time, consumed, pending_work } = execution;
+    pub(crate) fn on_executed(&mut self, now: Now, execution: ExecutedSlot, out: &mut Outbox) -> Verdict {
+        let ExecutedSlot { seq, header_hash, time, consumed, pending_work } = execution;
         let oldest = self.pool.oldest().map(|(id, _)| id);
         self.progress.execute(seq, time);
         self.headers.insert(seq, header_hash);

@@ -24,7 +24,7 @@ pub enum Input {
     /// A peer connected. The replica sends its STATUS to the peer.
     PeerConnected { peer: ReplicaId },
     /// The result of [`crate::Effect::Execute`].
-    Executed(Execution),
+    Executed(ExecutedSlot),
     /// The last executed block revoked the listed senders' right to send transactions (A). Their
     /// pending requests would be void if they were ordered.
     SendersRemoved(Vec<PublicKey>),
@@ -43,7 +43,7 @@ pub enum Input {
 
 /// What the host reports about an executed block.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Execution {
+pub struct ExecutedSlot {
     pub seq: Seq,
     pub header_hash: Digest,
     /// The block's time (N11).

@@ -113,7 +113,7 @@ mod view_state;
 mod why;
 
 pub use config::{Config, Tuning};
-pub use input::{Execution, Input, Recovered};
+pub use input::{ExecutedSlot, Input, Recovered};
 pub use outbox::{Effect, Log, Outbox, Released, Report, ViewChangeReason, release};
 pub use replica::Replica;
 pub use status::{Phase, ReplicaStatus};

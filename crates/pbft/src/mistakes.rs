@@ -15,7 +15,7 @@ impl<S: Signer> Replica<S> {
     /// checkpoint has moved.
     pub(crate) fn rebuild_view_change(&mut self, out: &mut Outbox) {
         let (view, checkpoint) = (self.view.number(), self.progress.stable_checkpoint());
-        let older = |own: &Arc<ViewChange>| own.view() == view && own.base_proof.base() < checkpoint;
+        let older = |own: &Arc<ViewChange>| own.view() == view && own.checkpoint_proof.height() < checkpoint;
         let outdated = !self.view.is_active() && self.view.own_view_change().is_some_and(older);
         if !outdated || !mutant(Mutant::RebuildViewChange) {
             return;
@@ -40,7 +40,7 @@ impl<S: Signer> Replica<S> {
             }
         }
         if mutant(Mutant::RollBackInNewView) {
-            let min = reproposals.min.base();
+            let min = reproposals.min.height();
             self.progress.roll_back(executed.min(min).max(self.progress.local_checkpoint()));
         }
     }

@@ -1,14 +1,14 @@
 //! A replica's progress: its checkpoints, and the counters on which its safety depends.
 
-use quorate_types::{BaseProof, BlockCertificate, LedgerTime, Seq};
+use quorate_types::{BlockCertificate, CheckpointProof, LedgerTime, Seq};
 
 /// Invariant: `local checkpoint ≤ executed ≤ committed ≤ stable checkpoint + window`. None of these
 /// numbers ever decreases. The stable checkpoint is above `executed` only while the replica catches
 /// up (S, F12).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Progress {
-    stable: BaseProof,
-    local: BaseProof,
+    stable: CheckpointProof,
+    local: CheckpointProof,
     durable: Seq,
     committed: Seq,
     executed: Seq,
@@ -18,28 +18,28 @@ pub(crate) struct Progress {
 impl Progress {
     /// The progress of a replica that has just started. It has executed all blocks up to
     /// `executed`. Its latest known checkpoint is `opening`, the start of the epoch.
-    pub(crate) fn new(opening: BaseProof, executed: Seq, ledger_time: LedgerTime) -> Self {
-        let durable = opening.base();
+    pub(crate) fn new(opening: CheckpointProof, executed: Seq, ledger_time: LedgerTime) -> Self {
+        let durable = opening.height();
         Self { stable: opening.clone(), local: opening, durable, committed: executed, executed, ledger_time }
     }
 
     /// The highest checkpoint with a certificate (K2). Replicas vote in the slots of the window
     /// above it.
     pub(crate) fn stable_checkpoint(&self) -> Seq {
-        self.stable.base()
+        self.stable.height()
     }
 
-    pub(crate) fn stable_proof(&self) -> &BaseProof {
+    pub(crate) fn stable_proof(&self) -> &CheckpointProof {
         &self.stable
     }
 
     /// The highest checkpoint whose state this replica can restore from its disk. The replica has
     /// forgotten the slots up to this checkpoint (K3).
     pub(crate) fn local_checkpoint(&self) -> Seq {
-        self.local.base()
+        self.local.height()
     }
 
-    pub(crate) fn local_proof(&self) -> &BaseProof {
+    pub(crate) fn local_proof(&self) -> &CheckpointProof {
         &self.local
     }
 
@@ -70,14 +70,14 @@ impl Progress {
             certificate.height > self.stable_checkpoint(),
             "K2: a new stable checkpoint must be above the last one"
         );
-        self.stable = BaseProof::Checkpoint(certificate);
+        self.stable = CheckpointProof::Checkpoint(certificate);
     }
 
     /// K3: advances the local checkpoint to the one that `proof` proves. This replica must be able
     /// to restore that checkpoint's state from disk.
-    pub(crate) fn reach_checkpoint(&mut self, proof: BaseProof) {
+    pub(crate) fn reach_checkpoint(&mut self, proof: CheckpointProof) {
         assert!(
-            proof.base() > self.local_checkpoint(),
+            proof.height() > self.local_checkpoint(),
             "K3: a new local checkpoint must be above the last one"
         );
         self.local = proof;
@@ -109,19 +109,19 @@ impl Progress {
     }
 
     /// D2: restores the checkpoints that the first record of the log names.
-    pub(crate) fn restore(&mut self, stable: BaseProof, local: BaseProof) {
-        self.durable = local.base();
+    pub(crate) fn restore(&mut self, stable: CheckpointProof, local: CheckpointProof) {
+        self.durable = local.height();
         (self.stable, self.local) = (stable, local);
     }
 
     /// D2: restores the stable checkpoint from a `certificate` found in the log.
     pub(crate) fn restore_stable(&mut self, certificate: BlockCertificate) {
-        self.stable = BaseProof::Checkpoint(certificate);
+        self.stable = CheckpointProof::Checkpoint(certificate);
     }
 
     /// D2: restores the local checkpoint from a `proof` found in the log.
-    pub(crate) fn restore_local(&mut self, proof: BaseProof) {
-        self.durable = proof.base();
+    pub(crate) fn restore_local(&mut self, proof: CheckpointProof) {
+        self.durable = proof.height();
         self.local = proof;
     }
 

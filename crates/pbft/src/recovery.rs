@@ -8,7 +8,7 @@ use crate::reproposals;
 use crate::slot::PrePrepare;
 use quorate_crypto::{CheckedRecord, HashedBatch, Signer};
 use quorate_types::{
-    BaseProof, BlockCertificate, CertificateKind, Digest, NewView, Now, Record, Seq, SignedStatement,
+    BlockCertificate, CertificateKind, CheckpointProof, Digest, NewView, Now, Record, Seq, SignedStatement,
     Statement,
 };
 use std::collections::BTreeMap;
@@ -178,7 +178,7 @@ impl<S: Signer> Replica<S> {
         if certificate.kind == CertificateKind::Checkpoint && seq > self.progress.stable_checkpoint() {
             self.progress.restore_stable(certificate.clone());
         }
-        self.progress.restore_local(BaseProof::Checkpoint(certificate));
+        self.progress.restore_local(CheckpointProof::Checkpoint(certificate));
         self.slots.retain(|other, _| *other > seq);
         self.safety.truncate(seq, seq);
     }

@@ -9,7 +9,7 @@ use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
-    BaseProof, Digest, Message, Notice, Now, Proposal, ReplicaId, Seq, Signature, SignedStatement,
+    CheckpointProof, Digest, Message, Notice, Now, Proposal, ReplicaId, Seq, Signature, SignedStatement,
     SlotStatus, Statement, StatementKind, Status, View, limits,
 };
 use std::collections::BTreeMap;
@@ -201,7 +201,7 @@ impl<S: Signer> Replica<S> {
 
     fn repair_checkpoint(&self, to: ReplicaId, status: &Status, out: &mut Outbox) {
         if status.stable_checkpoint < self.progress.stable_checkpoint()
-            && let BaseProof::Checkpoint(certificate) = self.progress.stable_proof()
+            && let CheckpointProof::Checkpoint(certificate) = self.progress.stable_proof()
         {
             out.send(to, Message::BlockCertificate(certificate.clone()));
             return;

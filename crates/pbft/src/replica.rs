@@ -21,8 +21,8 @@ use crate::view_state::ViewState;
 use quorate_crypto::{CheckedMessage, Signer};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
-    BaseProof, Digest, Epoch, LedgerTime, Monotonic, Now, Parameters, PublicKey, Quorums, ReplicaId, Seq,
-    StatementKind, View, limits,
+    CheckpointProof, Digest, Epoch, LedgerTime, Monotonic, Now, Parameters, PublicKey, Quorums, ReplicaId,
+    Seq, StatementKind, View, limits,
 };
 use std::collections::BTreeMap;
 
@@ -124,7 +124,7 @@ impl<S: Signer> Replica<S> {
         Self {
             safety: SafetyRules::new(signer, config.me, *config.members.ledger(), epoch),
             view: ViewState::new(timeout),
-            progress: Progress::new(BaseProof::Genesis, Seq::ZERO, LedgerTime::default()),
+            progress: Progress::new(CheckpointProof::Genesis, Seq::ZERO, LedgerTime::default()),
             slots: BTreeMap::new(),
             headers: BTreeMap::new(),
             obligation: None,

@@ -5,8 +5,8 @@ use quorate_crypto::null_batch_digest;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
-    BaseProof, CertificateKind, Digest, Members, Parameters, PreparedCertificate, ReplicaId, Seq, Statement,
-    View, ViewChange,
+    CertificateKind, CheckpointProof, Digest, Members, Parameters, PreparedCertificate, ReplicaId, Seq,
+    Statement, View, ViewChange,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,20 +15,20 @@ use std::sync::Arc;
 /// checkpoint. The PBFT paper calls these proposals O.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Reproposals {
-    pub(crate) min: BaseProof,
+    pub(crate) min: CheckpointProof,
     pub(crate) proposals: Vec<Digest>,
 }
 
 impl Reproposals {
     /// Each re-proposed slot with its digest.
     pub(crate) fn slots(&self) -> impl Iterator<Item = (Seq, Digest)> + '_ {
-        let first = self.min.base();
+        let first = self.min.height();
         self.proposals.iter().zip(1u64..).map(move |(digest, offset)| (first.plus(offset), *digest))
     }
 
     /// The last re-proposed slot, or the checkpoint `min` if there is none.
     pub(crate) fn last(&self) -> Seq {
-        self.min.base().plus(self.proposals.len() as u64)
+        self.min.height().plus(self.proposals.len() as u64)
     }
 }
 
@@ -37,24 +37,25 @@ impl Reproposals {
 pub(crate) fn is_valid(view_change: &ViewChange, members: &Members, parameters: &Parameters) -> bool {
     let epoch = members.epoch();
     let signed = &view_change.statement;
-    let Statement::ViewChange { view, base, .. } = signed.statement else { return false };
-    let proven = match &view_change.base_proof {
-        BaseProof::Genesis | BaseProof::Opening(_) => {
-            view_change.base_proof == members.opening() && base == members.after()
+    let Statement::ViewChange { view, stable_checkpoint, .. } = signed.statement else { return false };
+    let proven = match &view_change.checkpoint_proof {
+        CheckpointProof::Genesis | CheckpointProof::Opening(_) => {
+            view_change.checkpoint_proof == members.opening() && stable_checkpoint == members.after()
         }
-        BaseProof::Checkpoint(certificate) => {
+        CheckpointProof::Checkpoint(certificate) => {
             certificate.kind == CertificateKind::Checkpoint
                 && certificate.epoch == epoch
-                && certificate.height == base
-                && base.is_checkpoint(parameters.checkpoint_every)
+                && certificate.height == stable_checkpoint
+                && stable_checkpoint.is_checkpoint(parameters.checkpoint_every)
         }
     };
     let increasing = view_change.prepared.windows(2).all(|pair| pair[0].seq < pair[1].seq);
     let entry = |entry: &PreparedCertificate| {
         entry.epoch == epoch
             && entry.view < view
-            && entry.seq > base
-            && (entry.seq <= base.plus(parameters.window) || mutant(Mutant::PreparedBeyondWindow))
+            && entry.seq > stable_checkpoint
+            && (entry.seq <= stable_checkpoint.plus(parameters.window)
+                || mutant(Mutant::PreparedBeyondWindow))
     };
     signed.epoch == epoch && proven && increasing && view_change.prepared.iter().all(entry)
 }
@@ -68,13 +69,13 @@ pub(crate) fn is_valid(view_change: &ViewChange, members: &Members, parameters: 
 pub(crate) fn compute_reproposals(view_changes: &[Arc<ViewChange>]) -> Reproposals {
     let min = view_changes
         .iter()
-        .map(|view_change| &view_change.base_proof)
-        .max_by_key(|proof| proof.base())
+        .map(|view_change| &view_change.checkpoint_proof)
+        .max_by_key(|proof| proof.height())
         .expect("there must be at least one VIEW-CHANGE")
         .clone();
     let mut highest: BTreeMap<Seq, (View, Digest)> = BTreeMap::new();
     for entry in view_changes.iter().flat_map(|view_change| &view_change.prepared) {
-        if entry.seq > min.base() {
+        if entry.seq > min.height() {
             let best = highest.entry(entry.seq).or_insert((entry.view, entry.digest));
             if (entry.view > best.0) != mutant(Mutant::ReproposeLowestView) {
                 if entry.digest != best.1 {
@@ -84,10 +85,10 @@ pub(crate) fn compute_reproposals(view_changes: &[Arc<ViewChange>]) -> Reproposa
             }
         }
     }
-    let last = highest.keys().next_back().copied().unwrap_or(min.base());
-    let proposals = (1..=last.above(min.base()))
+    let last = highest.keys().next_back().copied().unwrap_or(min.height());
+    let proposals = (1..=last.above(min.height()))
         .map(|offset| {
-            highest.get(&min.base().plus(offset)).map_or_else(null_batch_digest, |(_, digest)| *digest)
+            highest.get(&min.height().plus(offset)).map_or_else(null_batch_digest, |(_, digest)| *digest)
         })
         .collect();
     Reproposals { min, proposals }
@@ -154,7 +155,7 @@ pub(crate) fn verify_new_view(
         return None;
     }
     let reproposals = compute_reproposals(named);
-    if mutant(Mutant::AcceptPartialReproposals) && reproposals.min.base() == *min {
+    if mutant(Mutant::AcceptPartialReproposals) && reproposals.min.height() == *min {
         // Injected bug m28, which the tests must catch: accept a NEW-VIEW that omits prepared
         // slots.
         let subset = proposals
@@ -162,7 +163,7 @@ pub(crate) fn verify_new_view(
             .all(|digest| *digest == null_batch_digest() || reproposals.proposals.contains(digest));
         return subset.then(|| Reproposals { proposals: proposals.clone(), ..reproposals });
     }
-    (reproposals.min.base() == *min && reproposals.proposals == *proposals).then_some(reproposals)
+    (reproposals.min.height() == *min && reproposals.proposals == *proposals).then_some(reproposals)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! chain.
 
 use crate::{
-    Config, Effect, Execution, Input, Log, Outbox, Recovered, Replica, Report, Tuning, Verdict, release,
+    Config, Effect, ExecutedSlot, Input, Log, Outbox, Recovered, Replica, Report, Tuning, Verdict, release,
 };
 use quorate_crypto::{
     Cache, CheckedMessage, HashedTransaction, Signer, Verified, null_batch_digest, sha256, verify_all,
@@ -325,7 +325,7 @@ impl Cluster {
             .collect();
         node.blocks.push((header, header_hash, batch));
         let pending_work = PendingWork { obligation: None, closes: closes(self.change, seq) };
-        let execution = Execution { seq, header_hash, time, consumed, pending_work };
+        let execution = ExecutedSlot { seq, header_hash, time, consumed, pending_work };
         let _ = self.input(member, Input::Executed(execution));
     }
 

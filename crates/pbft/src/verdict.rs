@@ -46,7 +46,7 @@ pub enum Ignored {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Evidence {
     /// Equivocation: one member signed two contradictory statements.
-    Contradiction(Box<(SignedStatement, SignedStatement)>),
+    Equivocation(Box<(SignedStatement, SignedStatement)>),
     /// A signed NEW-VIEW or VIEW-CHANGE whose content breaks the rules.
     InvalidViewStatement(SignedStatement),
 }
@@ -55,7 +55,7 @@ impl Evidence {
     /// The faulty member.
     pub fn offender(&self) -> ReplicaId {
         match self {
-            Self::Contradiction(pair) => pair.0.signer,
+            Self::Equivocation(pair) => pair.0.signer,
             Self::InvalidViewStatement(signed) => signed.signer,
         }
     }

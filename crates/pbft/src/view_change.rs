@@ -6,11 +6,12 @@ use crate::reproposals;
 use crate::slot::bitmap;
 use crate::timers::Timer;
 use crate::verdict::{Evidence, Ignored, Verdict};
-use quorate_crypto::{Signer, base_proof_digest, prepared_set_digest};
+use quorate_crypto::{Signer, checkpoint_proof_digest, prepared_set_digest};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
-    BaseProof, Message, Now, Record, ReplicaId, Seq, SignedStatement, Statement, Suspicion, View, ViewChange,
+    CheckpointProof, Message, Now, Record, ReplicaId, Seq, SignedStatement, Statement, Suspicion, View,
+    ViewChange,
 };
 use std::sync::Arc;
 
@@ -116,17 +117,17 @@ impl<S: Signer> Replica<S> {
 
     /// V2: signs a VIEW-CHANGE with the stable checkpoint and all prepared certificates above it.
     pub(crate) fn build_view_change(&mut self, out: &mut Outbox) -> ViewChange {
-        let base = self.progress.stable_checkpoint();
-        let above = self.slots.range(base.next()..);
+        let stable_checkpoint = self.progress.stable_checkpoint();
+        let above = self.slots.range(stable_checkpoint.next()..);
         let prepared: Vec<_> = above.filter_map(|(_, slot)| slot.prepared.clone()).collect();
         let statement = Statement::ViewChange {
             view: self.view.number(),
-            base,
-            base_proof: base_proof_digest(self.progress.stable_proof()),
+            stable_checkpoint,
+            checkpoint_proof: checkpoint_proof_digest(self.progress.stable_proof()),
             prepared: prepared_set_digest(&prepared),
         };
         let statement = self.safety.sign(statement, out);
-        ViewChange { statement, base_proof: self.progress.stable_proof().clone(), prepared }
+        ViewChange { statement, checkpoint_proof: self.progress.stable_proof().clone(), prepared }
     }
 
     /// V3, V4: checks and keeps the VIEW-CHANGE of a member.
@@ -159,7 +160,7 @@ impl<S: Signer> Replica<S> {
         // K2: adopts the checkpoint that the VIEW-CHANGE proves. If this replica became primary
         // without that checkpoint, it might need older batches that other members have already
         // dropped.
-        if let BaseProof::Checkpoint(certificate) = &view_change.base_proof {
+        if let CheckpointProof::Checkpoint(certificate) = &view_change.checkpoint_proof {
             self.adopt_checkpoint(certificate.clone(), out);
         }
         self.try_new_view(now, out);

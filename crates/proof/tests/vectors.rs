@@ -7,16 +7,16 @@ mod kept;
 
 use kept::compare;
 use quorate_crypto::{
-    Ed25519Signer, MerkleTree, Signer, base_proof_digest, genesis_ledger_id, header_hash, members_hash,
+    Ed25519Signer, MerkleTree, Signer, checkpoint_proof_digest, genesis_ledger_id, header_hash, members_hash,
     null_batch_digest, prepared_set_digest, sha256, sparse, transaction_id, view_change_digest,
 };
 use quorate_proof::genesis_file;
 use quorate_types::operation::StoredValue;
 use quorate_types::{
-    BaseProof, Batch, BlockCertificate, CertificateKind, Digest, Epoch, FailReason, Genesis, GenesisMember,
-    Header, Lease, LedgerId, LedgerTime, NamedKey, Number, Operation, OperationOutput, Operations,
-    Parameters, PreparedCertificate, PublicKey, RegistryMode, ReplicaId, Seq, SessionId, SessionLeaf,
-    Signature, SignedStatement, SignedTransaction, StateKey, Statement, TopicLeaf, Transaction,
+    Batch, BlockCertificate, CertificateKind, CheckpointProof, Digest, Epoch, FailReason, Genesis,
+    GenesisMember, Header, Lease, LedgerId, LedgerTime, NamedKey, Number, Operation, OperationOutput,
+    Operations, Parameters, PreparedCertificate, PublicKey, RegistryMode, ReplicaId, Seq, SessionId,
+    SessionLeaf, Signature, SignedStatement, SignedTransaction, StateKey, Statement, TopicLeaf, Transaction,
     TransactionId, TransactionResult, View, ViewChange, VoidReason,
 };
 use serde_json::{Value, json};
@@ -44,7 +44,12 @@ fn statements() -> Vec<Statement> {
         Statement::Commit { view, seq, digest: digest(0xa1) },
         Statement::Attest { seq, header: digest(0xa2) },
         Statement::Checkpoint { seq: Seq::new(256), header: digest(0xa3) },
-        Statement::ViewChange { view, base: Seq::new(256), base_proof: digest(0xa4), prepared: digest(0xa5) },
+        Statement::ViewChange {
+            view,
+            stable_checkpoint: Seq::new(256),
+            checkpoint_proof: digest(0xa4),
+            prepared: digest(0xa5),
+        },
         Statement::NewView {
             view,
             chosen: vec![(ReplicaId::new(0), digest(0xa6)), (ReplicaId::new(2), digest(0xa7))],
@@ -253,7 +258,7 @@ fn signatures(count: u8) -> Vec<(ReplicaId, Signature)> {
 
 #[test]
 fn v2_view_changes() {
-    let base_proof = BaseProof::Checkpoint(BlockCertificate {
+    let checkpoint_proof = CheckpointProof::Checkpoint(BlockCertificate {
         epoch: Epoch::ZERO,
         height: Seq::new(256),
         header: digest(0xd8),
@@ -270,19 +275,20 @@ fn v2_view_changes() {
     }];
     let statement = Statement::ViewChange {
         view: View::new(2),
-        base: Seq::new(256),
-        base_proof: base_proof_digest(&base_proof),
+        stable_checkpoint: Seq::new(256),
+        checkpoint_proof: checkpoint_proof_digest(&checkpoint_proof),
         prepared: prepared_set_digest(&prepared),
     };
     let signature = key(1).sign(&statement.signed_bytes(&LEDGER, Epoch::ZERO));
     let signer = ReplicaId::new(1);
     let statement = SignedStatement { epoch: Epoch::ZERO, signer, statement, signature };
-    let view_change = ViewChange { statement, base_proof: base_proof.clone(), prepared: prepared.clone() };
+    let view_change =
+        ViewChange { statement, checkpoint_proof: checkpoint_proof.clone(), prepared: prepared.clone() };
     compare(
         "view-changes.json",
         &json!({
-            "genesis_base_proof": bytes("H(C) before the first checkpoint", &BaseProof::Genesis.hashed_bytes()),
-            "base_proof": bytes("H(C): a checkpoint with three signatures", &base_proof.hashed_bytes()),
+            "genesis_base_proof": bytes("H(C) before the first checkpoint", &CheckpointProof::Genesis.hashed_bytes()),
+            "base_proof": bytes("H(C): a checkpoint with three signatures", &checkpoint_proof.hashed_bytes()),
             "no_prepared": bytes("H(P) of nothing", &ViewChange::prepared_bytes(&[])),
             "prepared": bytes("H(P) of one certificate", &ViewChange::prepared_bytes(&prepared)),
             "name": bytes("what a NEW-VIEW names it by", &view_change.digest_bytes(&LEDGER)),

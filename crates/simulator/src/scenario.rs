@@ -430,7 +430,7 @@ impl Runner {
             }
             Statement::Attest { seq, .. } => format!("{from} sends ATTEST {seq}"),
             Statement::Checkpoint { seq, .. } => format!("{from} sends CHECKPOINT {seq}"),
-            Statement::ViewChange { view, base, .. } => {
+            Statement::ViewChange { view, stable_checkpoint, .. } => {
                 let prepared = match message {
                     Message::ViewChange(view_change) => view_change
                         .prepared
@@ -439,7 +439,7 @@ impl Runner {
                         .collect(),
                     _ => String::new(),
                 };
-                format!("{from} sends VIEW-CHANGE {view} base {base} P{prepared}")
+                format!("{from} sends VIEW-CHANGE {view} stable {stable_checkpoint} P{prepared}")
             }
             Statement::NewView { view, chosen, min, proposals } => {
                 let from_whom: Vec<String> = chosen.iter().map(|(sender, _)| sender.to_string()).collect();

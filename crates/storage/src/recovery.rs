@@ -337,7 +337,7 @@ pub fn recover<D: Disk>(
 /// The highest local checkpoint in the log.
 pub fn local_checkpoint_in(records: &[Record]) -> Seq {
     records.iter().fold(Seq::ZERO, |local, record| match record {
-        Record::Anchor { local_checkpoint: proof, .. } => local.max(proof.base()),
+        Record::Anchor { local_checkpoint: proof, .. } => local.max(proof.height()),
         Record::LocalCheckpoint(certificate) => local.max(certificate.height),
         _ => local,
     })
@@ -360,7 +360,7 @@ fn not_cut_short(records: &[Record], executed: Seq, window: u64) -> Result<(), R
 /// The highest stable checkpoint in the log.
 fn stable_checkpoint_in(records: &[Record]) -> Seq {
     records.iter().fold(local_checkpoint_in(records), |stable, record| match record {
-        Record::Anchor { stable_checkpoint: proof, .. } => stable.max(proof.base()),
+        Record::Anchor { stable_checkpoint: proof, .. } => stable.max(proof.height()),
         Record::StableCheckpoint(certificate) => stable.max(certificate.height),
         _ => stable,
     })

@@ -19,6 +19,8 @@
 //! - **handover**: a proof that identifies an epoch's last block and the next epoch's members.
 //! - **quorum**: a set of at least q members, where q is large enough that any two quorums share a
 //!   correct member.
+//! - **core**: the code of the protocol, which does no IO. The **host** is the layer around the
+//!   core: it admits transactions, answers clients and transfers states.
 //!
 //! Agreement:
 //! - **transaction**: a client's signed request, which the ledger executes.
@@ -44,7 +46,7 @@
 //! - **checkpoint**: a block whose height is a multiple of K, the genesis parameter
 //!   `checkpoint-every`. A member signs the block's header once the member can restore that block's
 //!   state from disk.
-//! - **stable checkpoint**, or **base**: the highest checkpoint with a certificate.
+//! - **stable checkpoint**: the highest checkpoint with a certificate.
 //! - **local checkpoint**: the highest certified block whose state this replica can restore from
 //!   its disk.
 //! - **ledger time**: the time of the last executed block.
@@ -98,8 +100,8 @@ pub use ids::{Epoch, Number, ReplicaId, Seq, SessionId, View};
 pub use lease::Lease;
 pub use members::{Member, Members};
 pub use message::{
-    BaseProof, CommitCertificate, Message, NewView, PreparedCertificate, Proposal, StateLeaves, StateParts,
-    StateSlice, ViewChange,
+    CheckpointProof, CommitCertificate, Message, NewView, PreparedCertificate, Proposal, StateLeaves,
+    StateParts, StateSlice, ViewChange,
 };
 pub use notice::{Fetch, Hello, HelloReply, Notice, SlotStatus, Status, Suspicion};
 pub use operation::{Operation, OperationOutput, Operations};

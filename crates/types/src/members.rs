@@ -4,7 +4,7 @@ use crate::bytes::{Digest, LedgerId, PublicKey, StoreId};
 use crate::header::BlockCertificate;
 use crate::ids::{Epoch, ReplicaId, Seq, View};
 use crate::layout::Writer;
-use crate::message::BaseProof;
+use crate::message::CheckpointProof;
 use crate::quorum::{QuorumError, Quorums};
 use bincode::{Decode, Encode};
 
@@ -101,8 +101,12 @@ impl Members {
 
     /// The proof of the epoch's first stable checkpoint. That checkpoint is the last block before
     /// the epoch.
-    pub fn opening(&self) -> BaseProof {
-        if self.epoch == Epoch::ZERO { BaseProof::Genesis } else { BaseProof::Opening(self.after) }
+    pub fn opening(&self) -> CheckpointProof {
+        if self.epoch == Epoch::ZERO {
+            CheckpointProof::Genesis
+        } else {
+            CheckpointProof::Opening(self.after)
+        }
     }
 
     /// The quorum sizes of the epoch.

@@ -56,17 +56,17 @@ pub struct CommitCertificate {
     pub commits: Vec<(ReplicaId, Signature)>,
 }
 
-/// Proves the base of a VIEW-CHANGE, that is, the sender's stable checkpoint. `docs/protocol.md`
-/// calls this proof C (V2).
+/// Proves a checkpoint. A VIEW-CHANGE has this proof for its sender's stable checkpoint, and
+/// `docs/protocol.md` calls it C (V2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
-pub enum BaseProof {
-    /// The base is block 0, which needs no proof.
+pub enum CheckpointProof {
+    /// The checkpoint is block 0, which needs no proof.
     Genesis,
-    /// The base is a checkpoint, for which q members have signed a CHECKPOINT (K2).
+    /// A quorum has signed a CHECKPOINT for the block (K2).
     Checkpoint(BlockCertificate),
-    /// The base is the previous epoch's last block, and the field is that block's height. Every
-    /// member of the current epoch got the block's certificate with the handover, so the proof
-    /// omits it (G2).
+    /// The checkpoint is the previous epoch's last block, and the field is that block's height.
+    /// Every member of the current epoch got the block's certificate with the handover, so the
+    /// proof omits it (G2).
     Opening(Seq),
 }
 
@@ -76,11 +76,11 @@ pub enum BaseProof {
 pub struct ViewChange {
     /// The signed statement, which contains the hashes of the other two fields.
     pub statement: SignedStatement,
-    /// C: the proof of the base.
-    pub base_proof: BaseProof,
-    /// P: the sender's prepared certificates for slots above the base, one per slot and sorted by
-    /// slot. If a slot was prepared in several views, the list has the certificate of the highest
-    /// view.
+    /// C: the proof of the stable checkpoint.
+    pub checkpoint_proof: CheckpointProof,
+    /// P: the sender's prepared certificates for slots above the stable checkpoint, one per slot
+    /// and sorted by slot. If a slot was prepared in several views, the list has the certificate of
+    /// the highest view.
     pub prepared: Vec<PreparedCertificate>,
 }
 
@@ -238,7 +238,7 @@ fn of_members(signatures: &[(ReplicaId, Signature)], visit: &mut impl FnMut(&Sig
 impl ViewChange {
     fn for_each_signature(&self, visit: &mut impl FnMut(&Signature)) {
         visit(&self.statement.signature);
-        if let BaseProof::Checkpoint(certificate) = &self.base_proof {
+        if let CheckpointProof::Checkpoint(certificate) = &self.checkpoint_proof {
             of_members(&certificate.signatures, visit);
         }
         for certificate in &self.prepared {
@@ -280,8 +280,8 @@ fn write_signatures(writer: &mut Writer, signatures: &[(ReplicaId, Signature)]) 
     }
 }
 
-impl BaseProof {
-    /// The domain tag for H(C), the hash of the base proof in a VIEW-CHANGE (V2).
+impl CheckpointProof {
+    /// The domain tag for H(C), the hash of this proof in a VIEW-CHANGE (V2).
     pub const TAG: &'static str = "quorate/base-proof/v1";
 
     /// The encoding of this proof. A VIEW-CHANGE contains the hash of these bytes as H(C).
@@ -306,8 +306,8 @@ impl BaseProof {
         writer.finish()
     }
 
-    /// The height of the base.
-    pub fn base(&self) -> Seq {
+    /// The height of the checkpoint.
+    pub fn height(&self) -> Seq {
         match self {
             Self::Genesis => Seq::ZERO,
             Self::Checkpoint(certificate) => certificate.height,
@@ -333,7 +333,7 @@ impl ViewChange {
     }
 
     /// The bytes that are hashed to identify this VIEW-CHANGE in a NEW-VIEW. The bytes include the
-    /// signed statement, which contains the hashes of `base_proof` and `prepared`.
+    /// signed statement, which contains the hashes of `checkpoint_proof` and `prepared`.
     pub fn digest_bytes(&self, ledger: &LedgerId) -> Vec<u8> {
         Writer::tagged(Self::DIGEST_TAG)
             .u16(self.statement.signer.get())

@@ -3,7 +3,9 @@
 
 use crate::header::{BlockCertificate, CertifiedBlock};
 use crate::ids::{Epoch, Seq, View};
-use crate::message::{BaseProof, CommitCertificate, NewView, PreparedCertificate, Proposal, ViewChange};
+use crate::message::{
+    CheckpointProof, CommitCertificate, NewView, PreparedCertificate, Proposal, ViewChange,
+};
 use crate::statement::{SignedStatement, Statement};
 use crate::transaction::Batch;
 use bincode::{Decode, Encode};
@@ -57,9 +59,9 @@ pub enum Record {
         /// NEW-VIEW.
         active: bool,
         /// The proof of the stable checkpoint.
-        stable_checkpoint: BaseProof,
+        stable_checkpoint: CheckpointProof,
         /// The proof of the local checkpoint.
-        local_checkpoint: BaseProof,
+        local_checkpoint: CheckpointProof,
     },
     /// A proposal that the replica has accepted or made itself, including the batch (table D:
     /// PRE-PREPARE, PREPARE).

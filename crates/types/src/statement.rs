@@ -65,10 +65,10 @@ pub enum Statement {
         /// The view that the member wants to move to.
         view: View,
         /// The member's stable checkpoint.
-        base: Seq,
-        /// H(C): the hash of the proof of `base`.
-        base_proof: Digest,
-        /// H(P): the hash of the prepared certificates above `base`.
+        stable_checkpoint: Seq,
+        /// H(C): the hash of the proof of `stable_checkpoint`.
+        checkpoint_proof: Digest,
+        /// H(P): the hash of the prepared certificates above `stable_checkpoint`.
         prepared: Digest,
     },
     /// The new primary begins its view (V7).
@@ -186,8 +186,12 @@ impl Statement {
             Self::Attest { seq, header } | Self::Checkpoint { seq, header } => {
                 writer.u64(seq.get()).fixed(&header.0);
             }
-            Self::ViewChange { view, base, base_proof, prepared } => {
-                writer.u64(view.get()).u64(base.get()).fixed(&base_proof.0).fixed(&prepared.0);
+            Self::ViewChange { view, stable_checkpoint, checkpoint_proof, prepared } => {
+                writer
+                    .u64(view.get())
+                    .u64(stable_checkpoint.get())
+                    .fixed(&checkpoint_proof.0)
+                    .fixed(&prepared.0);
             }
             Self::NewView { view, chosen, min, proposals } => {
                 writer.u64(view.get()).count(chosen.len());

@@ -9,7 +9,7 @@ use quorate_crypto::sha256;
 use quorate_pbft::Log;
 use quorate_storage::{SegmentedLog, SimulatedDisk};
 use quorate_types::{
-    BaseProof, Batch, Digest, Epoch, LedgerId, LedgerTime, Record, ReplicaId, Seq, Signature,
+    Batch, CheckpointProof, Digest, Epoch, LedgerId, LedgerTime, Record, ReplicaId, Seq, Signature,
     SignedStatement, Statement, View,
 };
 use std::sync::{Arc, OnceLock};
@@ -88,8 +88,8 @@ fn disks() -> [SimulatedDisk; 7] {
         epoch: Epoch::ZERO,
         view: View::ZERO,
         active: true,
-        stable_checkpoint: BaseProof::Genesis,
-        local_checkpoint: BaseProof::Genesis,
+        stable_checkpoint: CheckpointProof::Genesis,
+        local_checkpoint: CheckpointProof::Genesis,
     }])
     .expect("the disk must work");
     write(&mut log, 41..60, 2);

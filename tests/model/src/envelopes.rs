@@ -109,7 +109,9 @@ fn describe(statement: &Statement) -> String {
         Statement::Commit { view, seq, digest } => slot("COMMIT", view, seq, digest),
         Statement::Attest { seq, .. } => format!("ATTEST s{seq}"),
         Statement::Checkpoint { seq, .. } => format!("CHECKPOINT s{seq}"),
-        Statement::ViewChange { view, base, .. } => format!("VIEW-CHANGE v{view} base {base}"),
+        Statement::ViewChange { view, stable_checkpoint, .. } => {
+            format!("VIEW-CHANGE v{view} stable {stable_checkpoint}")
+        }
         Statement::NewView { view, chosen, min, .. } => {
             let senders: Vec<String> = chosen.iter().map(|(sender, _)| sender.to_string()).collect();
             format!("NEW-VIEW v{view} of {} min {min}", senders.join("+"))

@@ -7,10 +7,10 @@ use crate::envelopes::EnvelopeId;
 use crate::fixtures::{N, sign};
 use crate::node::Context;
 use quorate_crypto::{
-    HashedBatch, base_proof_digest, null_batch_digest, prepared_set_digest, view_change_digest,
+    HashedBatch, checkpoint_proof_digest, null_batch_digest, prepared_set_digest, view_change_digest,
 };
 use quorate_types::{
-    BaseProof, Batch, Digest, Epoch, Message, NewView, PreparedCertificate, Proposal, ReplicaId, Seq,
+    Batch, CheckpointProof, Digest, Epoch, Message, NewView, PreparedCertificate, Proposal, ReplicaId, Seq,
     Signature, Statement, View, ViewChange,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -210,11 +210,15 @@ fn view_changes(
     let whole = |prepared: Vec<PreparedCertificate>| {
         let statement = Statement::ViewChange {
             view,
-            base: Seq::ZERO,
-            base_proof: base_proof_digest(&BaseProof::Genesis),
+            stable_checkpoint: Seq::ZERO,
+            checkpoint_proof: checkpoint_proof_digest(&CheckpointProof::Genesis),
             prepared: prepared_set_digest(&prepared),
         };
-        Arc::new(ViewChange { statement: sign(liar, statement), base_proof: BaseProof::Genesis, prepared })
+        Arc::new(ViewChange {
+            statement: sign(liar, statement),
+            checkpoint_proof: CheckpointProof::Genesis,
+            prepared,
+        })
     };
     choices.into_iter().map(whole).collect()
 }

@@ -12,7 +12,9 @@ use disk::{Disk, RecordingLog};
 use quorate_crypto::{
     Cache, CheckedMessage, HashedBatch, Verified, header_hash, null_batch_digest, verify_one,
 };
-use quorate_pbft::{Config, Effect, Execution, Input, Outbox, Recovered, Replica, Report, Tuning, release};
+use quorate_pbft::{
+    Config, Effect, ExecutedSlot, Input, Outbox, Recovered, Replica, Report, Tuning, release,
+};
 use quorate_test_signer::{TestSigner, TestVerifier};
 use quorate_types::{
     Batch, Digest, Epoch, Header, LedgerTime, Members, Message, Monotonic, NewView, Notice, Now, Parameters,
@@ -462,7 +464,7 @@ impl Node {
         let transactions = batch.iter().flat_map(|batch| &batch.batch().transactions);
         let consumed = transactions.map(|signed| signed.transaction.nonce()).collect();
         let execution =
-            Execution { seq, header_hash: hash, time, consumed, pending_work: PendingWork::default() };
+            ExecutedSlot { seq, header_hash: hash, time, consumed, pending_work: PendingWork::default() };
         self.turn(context, Input::Executed(execution));
     }
 

@@ -52,15 +52,15 @@ fn committed() -> CommitCertificate {
 }
 
 fn view_change() -> Arc<ViewChange> {
-    let (base, digest) = (Seq::ZERO, Digest([5; 32]));
+    let (stable_checkpoint, digest) = (Seq::ZERO, Digest([5; 32]));
     Arc::new(ViewChange {
         statement: signed(Statement::ViewChange {
             view: View::new(2),
-            base,
-            base_proof: digest,
+            stable_checkpoint,
+            checkpoint_proof: digest,
             prepared: digest,
         }),
-        base_proof: BaseProof::Genesis,
+        checkpoint_proof: CheckpointProof::Genesis,
         prepared: vec![prepared()],
     })
 }
@@ -188,13 +188,13 @@ fn messages() -> Vec<(&'static str, Message)> {
 }
 
 fn records() -> Vec<(&'static str, Record)> {
-    let checkpoint = BaseProof::Checkpoint(block_certificate(3));
+    let checkpoint = CheckpointProof::Checkpoint(block_certificate(3));
     let anchor = Record::Anchor {
         epoch: Epoch::ZERO,
         view: View::new(1),
         active: true,
         stable_checkpoint: checkpoint,
-        local_checkpoint: BaseProof::Genesis,
+        local_checkpoint: CheckpointProof::Genesis,
     };
     vec![
         ("record-anchor", anchor),

@@ -179,21 +179,21 @@ fn prepared() -> PreparedCertificate {
     }
 }
 
-fn view_change(base_proof: BaseProof, prepared: Vec<PreparedCertificate>) -> ViewChange {
+fn view_change(checkpoint_proof: CheckpointProof, prepared: Vec<PreparedCertificate>) -> ViewChange {
     let statement = Statement::ViewChange {
         view: View::new(2),
-        base: base_proof.base(),
-        base_proof: base_proof_digest(&base_proof),
+        stable_checkpoint: checkpoint_proof.height(),
+        checkpoint_proof: checkpoint_proof_digest(&checkpoint_proof),
         prepared: prepared_set_digest(&prepared),
     };
-    ViewChange { statement: signed_by(3, statement), base_proof, prepared }
+    ViewChange { statement: signed_by(3, statement), checkpoint_proof, prepared }
 }
 
 #[test]
 fn n5_a_prepared_certificate_of_votes_that_differ_proves_nothing() {
     type Change = fn(&mut PreparedCertificate);
     let is_accepted = |entry: PreparedCertificate| {
-        accepted(Message::ViewChange(Arc::new(view_change(BaseProof::Genesis, vec![entry]))))
+        accepted(Message::ViewChange(Arc::new(view_change(CheckpointProof::Genesis, vec![entry]))))
     };
     assert!(is_accepted(prepared()));
     let changes: [(&str, Change); 10] = [
@@ -218,13 +218,13 @@ fn n5_a_prepared_certificate_of_votes_that_differ_proves_nothing() {
 /// M3: the receiver recomputes the digests in a statement.
 #[test]
 fn m3_digests_in_statements_are_recomputed() {
-    let proof = BaseProof::Checkpoint(certificate(&header(4, Digest([9; 32]))));
+    let proof = CheckpointProof::Checkpoint(certificate(&header(4, Digest([9; 32]))));
     let honest = view_change(proof.clone(), vec![prepared()]);
     assert!(accepted(Message::ViewChange(Arc::new(honest.clone()))));
     let others = [
         ("P without its entry", ViewChange { prepared: Vec::new(), ..honest.clone() }),
         ("P with an entry twice", ViewChange { prepared: vec![prepared(), prepared()], ..honest.clone() }),
-        ("C of the genesis", ViewChange { base_proof: BaseProof::Genesis, ..honest.clone() }),
+        ("C of the genesis", ViewChange { checkpoint_proof: CheckpointProof::Genesis, ..honest.clone() }),
         ("another view", {
             let mut other = honest.clone();
             if let Statement::ViewChange { view, .. } = &mut other.statement.statement {
@@ -232,10 +232,10 @@ fn m3_digests_in_statements_are_recomputed() {
             }
             other
         }),
-        ("a base above its proof", {
+        ("a stable checkpoint above its proof", {
             let mut statement = honest.statement.statement.clone();
-            if let Statement::ViewChange { base, .. } = &mut statement {
-                *base = Seq::new(8);
+            if let Statement::ViewChange { stable_checkpoint, .. } = &mut statement {
+                *stable_checkpoint = Seq::new(8);
             }
             ViewChange { statement: signed_by(3, statement), ..honest }
         }),
@@ -279,7 +279,7 @@ fn m3_a_new_view_with_any_field_changed_is_refused() {
                 chosen[2] = chosen[1];
             }
         }),
-        ("its base", |statement| {
+        ("its stable checkpoint", |statement| {
             if let Statement::NewView { min, .. } = statement {
                 *min = Seq::new(3);
             }

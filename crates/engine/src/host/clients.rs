@@ -5,7 +5,7 @@ use super::{Host, Output};
 use crate::action::{Action, Answer, Refusal};
 use quorate_crypto::{HashedTransaction, Signer, Verified};
 use quorate_ledger::{AdmissionControl, ExecutedBlock};
-use quorate_pbft::{Execution, Input, Phase, Verdict};
+use quorate_pbft::{ExecutedSlot, Input, Phase, Verdict};
 use quorate_types::probes::hit;
 use quorate_types::{
     BlockCertificate, ErrorCode, Now, PublicKey, Seq, TransactionId, TransactionResult, VoidReason, limits,
@@ -123,7 +123,7 @@ impl<S: Signer> Host<S> {
                 self.answer(&id, &Answer::Refused(refusal), output);
             }
         }
-        let execution = Execution {
+        let execution = ExecutedSlot {
             seq: block.header.height,
             header_hash: block.header_hash,
             time: block.header.time,

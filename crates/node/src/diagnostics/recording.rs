@@ -14,7 +14,7 @@ use quorate_crypto::{
     Cache, Claim, Ed25519Verifier, Rule, Signer, Verified, Verifier, sha256, verify_all, verify_one,
 };
 use quorate_engine::Recorder;
-use quorate_pbft::{Config, Execution, Input, Installed, Outbox, Recovered, Replica, Tuning, Verdict};
+use quorate_pbft::{Config, ExecutedSlot, Input, Installed, Outbox, Recovered, Replica, Tuning, Verdict};
 use quorate_proof::TrustRoot;
 use quorate_proof::genesis_file;
 use quorate_types::{
@@ -194,7 +194,7 @@ fn input_frame(now: Now, input: &Input) -> InputFrame {
         Input::PrimaryHeard => (PRIMARY_HEARD, Vec::new()),
         Input::PeerConnected { peer } => (PEER_CONNECTED, encode(peer)),
         Input::Executed(execution) => {
-            let Execution { seq, header_hash, time, consumed, pending_work } = execution;
+            let ExecutedSlot { seq, header_hash, time, consumed, pending_work } = execution;
             let executed: Executed = (*seq, *header_hash, *time, consumed.clone(), *pending_work);
             (EXECUTED, encode(&executed))
         }
@@ -428,7 +428,7 @@ impl Replayer {
                     decode(payload).map_err(text)?;
                 (
                     "an execution",
-                    Input::Executed(Execution { seq, header_hash, time, consumed, pending_work }),
+                    Input::Executed(ExecutedSlot { seq, header_hash, time, consumed, pending_work }),
                 )
             }
             SENDERS_REMOVED => ("removed senders", Input::SendersRemoved(decode(payload).map_err(text)?)),

@@ -7,7 +7,7 @@ use crate::pipeline::shared::Shared;
 use crate::pipeline::verify::VerifyQueue;
 use quorate_codec::{Caps, decode_message};
 use quorate_engine::{Event, is_useful};
-use quorate_network::Event as NetworkEvent;
+use quorate_network::NetworkEvent;
 use quorate_types::{Message, Notice, ReplicaId};
 use std::net::SocketAddr;
 use std::sync::Arc;

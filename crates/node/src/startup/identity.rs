@@ -17,7 +17,7 @@ const VOTE: [&str; 2] = ["vote.pem", "vote.next.pem"];
 const TRANSPORT: [&str; 2] = ["transport.pem", "transport.next.pem"];
 
 /// A member of an epoch, with its private keys.
-pub struct Member {
+pub struct LocalMember {
     pub trust: TrustRoot,
     pub genesis_text: Arc<str>,
     pub me: ReplicaId,
@@ -25,7 +25,7 @@ pub struct Member {
     pub(crate) transport: Ed25519Signer,
 }
 
-impl Member {
+impl LocalMember {
     pub(crate) fn identity(&self) -> Identity {
         identity(self.trust.ledger(), &self.vote, &self.transport)
     }
@@ -117,7 +117,7 @@ impl Keys {
     ///
     /// # Errors
     /// If the keys belong to no member.
-    pub fn seat(&self, trust: TrustRoot) -> Result<Member, NodeError> {
+    pub fn seat(&self, trust: TrustRoot) -> Result<LocalMember, NodeError> {
         let refused = |which| NodeError::NotAMember { which, directory: self.directory.clone() };
         let members = trust.members();
         let seated = |key: &PublicKey| members.by_vote_key(key);
@@ -127,7 +127,7 @@ impl Keys {
         let own = |transport: &&Ed25519Signer| members.by_transport_key(&transport.public_key()) == Some(me);
         let transport = self.transport.iter().find(own).ok_or_else(|| refused("transport"))?.clone();
         let genesis_text = self.genesis_text.clone();
-        Ok(Member { trust, genesis_text, me, vote, transport })
+        Ok(LocalMember { trust, genesis_text, me, vote, transport })
     }
 
     /// G4: if the member set names the next keys, replaces the current key files with the files of
@@ -135,7 +135,7 @@ impl Keys {
     ///
     /// # Errors
     /// If a file cannot be replaced.
-    pub(crate) fn promote(&self, member: &Member) -> Result<(), NodeError> {
+    pub(crate) fn promote(&self, member: &LocalMember) -> Result<(), NodeError> {
         let used = [(VOTE, &self.vote, &member.vote), (TRANSPORT, &self.transport, &member.transport)];
         for ([current, next], keys, used) in used {
             if keys[0].public_key() != used.public_key() {
@@ -206,7 +206,7 @@ pub fn make_next_keys(config: &FileConfig) -> Result<(Ed25519Signer, Ed25519Sign
 ///
 /// # Errors
 /// If a file is unusable, or the keys belong to no member.
-pub fn load_member(config: &FileConfig) -> Result<Member, NodeError> {
+pub fn load_member(config: &FileConfig) -> Result<LocalMember, NodeError> {
     let keys = Keys::load(config)?;
     keys.seat(keys.trust.clone())
 }

@@ -5,7 +5,7 @@ use crate::diagnostics::faults::LogDisk;
 use crate::diagnostics::metrics::Metrics;
 use crate::error::NodeError;
 use crate::pipeline::execution::Stores;
-use crate::startup::identity::{Keys, Member};
+use crate::startup::identity::{Keys, LocalMember};
 use crate::startup::stores;
 use quorate_codec::Caps;
 use quorate_crypto::Ed25519Verifier;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 /// An open data directory, and this node's identity as a member. The directory's log determines the
 /// epoch.
 pub(crate) struct Loaded {
-    pub(crate) member: Member,
+    pub(crate) member: LocalMember,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) directory: DataDirectory,
     pub(crate) log: SegmentedLog<LogDisk>,
@@ -116,7 +116,11 @@ pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) ->
 
 /// Finds the member that has this node's keys. `members` is the member set of the log's epoch. The
 /// function follows the stored handovers from the genesis to that epoch.
-fn find_seat(keys: &Keys, handovers: &Handovers<RealDisk>, members: &Members) -> Result<Member, NodeError> {
+fn find_seat(
+    keys: &Keys,
+    handovers: &Handovers<RealDisk>,
+    members: &Members,
+) -> Result<LocalMember, NodeError> {
     let mut trust = keys.trust().clone();
     let damaged = |why: String| NodeError::Recovery(RecoveryError::Corrupt(why));
     while trust.members().epoch() < members.epoch() {

@@ -13,7 +13,7 @@ use crate::pipeline::quota::ClientQuota;
 use crate::pipeline::shared::{Published, Shared, SharedParts};
 use crate::pipeline::verify::{self, VerifyQueue};
 use crate::pipeline::{execution, inbound, log_thread, state_server};
-use crate::startup::identity::Member;
+use crate::startup::identity::LocalMember;
 use crate::startup::load::{Loaded, Resume};
 use quorate_codec::Caps;
 use quorate_crypto::Ed25519Signer;
@@ -37,7 +37,7 @@ const LOG_QUEUE_LEN: usize = 1_024;
 /// The links to the other members.
 pub(crate) struct PeerNetwork {
     pub(crate) network: Network,
-    pub(crate) events: mpsc::Receiver<quorate_network::Event>,
+    pub(crate) events: mpsc::Receiver<quorate_network::NetworkEvent>,
     pub(crate) outgoing: Option<Arc<dyn Outgoing>>,
 }
 
@@ -130,7 +130,7 @@ pub(crate) fn start(
 /// L2: whether this node may vote with its store. If the member set names a store for this member,
 /// only the named store may vote. If the set names none, a store may vote unless it was made to
 /// replace a lost one.
-fn may_vote(member: &Member, directory: &DataDirectory) -> bool {
+fn may_vote(member: &LocalMember, directory: &DataDirectory) -> bool {
     let named_store = member.trust.members().get(member.me).and_then(|own| own.store);
     let may_vote = directory.may_vote(named_store);
     if !may_vote {
@@ -148,7 +148,7 @@ fn may_vote(member: &Member, directory: &DataDirectory) -> bool {
 /// startup.
 fn start_host(
     config: &FileConfig,
-    member: &Member,
+    member: &LocalMember,
     machine: &Machine,
     resume: Resume,
     (may_vote, now): (bool, Now),
@@ -234,7 +234,7 @@ fn spawn_state_server(
 /// wait for anything that the task holds.
 fn spawn_inbound(
     handles: &Handles,
-    events: mpsc::Receiver<quorate_network::Event>,
+    events: mpsc::Receiver<quorate_network::NetworkEvent>,
     links: PeerLinks,
     caps: Caps,
 ) -> tokio::task::JoinHandle<()> {

@@ -3,8 +3,8 @@ use crate::verdict::{Ignored, Verdict};
 use crate::{Input, Installed};
 use quorate_crypto::Signer;
 use quorate_types::{
-    BaseProof, BlockCertificate, CertificateKind, Digest, Epoch, HelloReply, LedgerTime, Message, Notice,
-    PendingWork, Record, ReplicaId, Seq, SignedStatement, Statement, StatementKind, View,
+    BlockCertificate, CertificateKind, CheckpointProof, Digest, Epoch, HelloReply, LedgerTime, Message,
+    Notice, PendingWork, Record, ReplicaId, Seq, SignedStatement, Statement, StatementKind, View,
 };
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -280,7 +280,7 @@ fn t3_the_state_that_opens_an_epoch_needs_no_certificate_of_it() {
         local_checkpoint,
     };
     cluster.crash(3);
-    cluster.nodes[3].log.durable = vec![anchor(BaseProof::Genesis)];
+    cluster.nodes[3].log.durable = vec![anchor(CheckpointProof::Genesis)];
     cluster.nodes[3].blank = true;
     cluster.start(3);
     assert_eq!((cluster.executed(3), cluster.status(3).stable_checkpoint), (0, LAST));
@@ -306,7 +306,7 @@ fn t3_the_state_that_opens_an_epoch_needs_no_certificate_of_it() {
     );
     // K4: the fetched state does not match the last block of the previous epoch, so the replica
     // halts.
-    cluster.nodes[3].log.durable = vec![anchor(BaseProof::Genesis)];
+    cluster.nodes[3].log.durable = vec![anchor(CheckpointProof::Genesis)];
     cluster.start(3);
     let _ = cluster.input(3, Input::StateFetched { seq: LAST });
     let _ = cluster.input(3, Input::Installed(Box::new(state(Digest([6; 32])))));
@@ -333,7 +333,7 @@ fn t1_the_state_that_opens_an_epoch_is_stored() {
         view: View::ZERO,
         active: true,
         stable_checkpoint: cluster.members.opening(),
-        local_checkpoint: BaseProof::Genesis,
+        local_checkpoint: CheckpointProof::Genesis,
     };
     (cluster.nodes[3].blank, cluster.nodes[3].log.durable) = (true, vec![anchor]);
     cluster.nodes[3].blocks.clear();

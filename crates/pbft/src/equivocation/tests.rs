@@ -26,7 +26,7 @@ fn v1_proof_of_equivocation_by_the_primary_changes_the_view() {
         |digest| Statement::PrePrepare { view: View::ZERO, seq: Seq::new(1), digest: Digest([digest; 32]) };
     let pair = Box::new((signed(0, proposed(1)), signed(0, proposed(2))));
     let verdict = cluster.hand(3, 1, Message::Evidence(pair));
-    assert!(matches!(verdict, Verdict::Misbehaviour(Evidence::Contradiction(_))), "{verdict:?}");
+    assert!(matches!(verdict, Verdict::Misbehaviour(Evidence::Equivocation(_))), "{verdict:?}");
     let moved = cluster.run_until(Duration::from_secs(3), |cluster| {
         (1..4).all(|member| cluster.status(member).view == View::new(1) && cluster.status(member).active)
     });

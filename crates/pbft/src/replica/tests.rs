@@ -372,18 +372,22 @@ fn n9_a_second_new_view_for_the_view_of_a_commit_halts_nobody() {
             .map(|member| (id(member), by(member, Statement::Prepare { view, seq, digest })))
             .into(),
     };
-    let base_proof = quorate_types::BaseProof::Genesis;
+    let checkpoint_proof = quorate_types::CheckpointProof::Genesis;
     let view_changes: Vec<_> = [(0, Vec::new()), (1, Vec::new()), (2, vec![prepared])]
         .into_iter()
         .map(|(member, prepared)| {
             let statement = Statement::ViewChange {
                 view: View::new(1),
-                base: Seq::ZERO,
-                base_proof: quorate_crypto::base_proof_digest(&base_proof),
+                stable_checkpoint: Seq::ZERO,
+                checkpoint_proof: quorate_crypto::checkpoint_proof_digest(&checkpoint_proof),
                 prepared: quorate_crypto::prepared_set_digest(&prepared),
             };
             let statement = signed(member, statement);
-            Arc::new(quorate_types::ViewChange { statement, base_proof: base_proof.clone(), prepared })
+            Arc::new(quorate_types::ViewChange {
+                statement,
+                checkpoint_proof: checkpoint_proof.clone(),
+                prepared,
+            })
         })
         .collect();
     let ledger = *crate::testing::members(4).ledger();

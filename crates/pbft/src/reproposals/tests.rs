@@ -2,7 +2,7 @@ use super::{compute_reproposals, is_valid, select_view_changes, verify_new_view}
 use crate::testing::{id, members, parameters, signed};
 use quorate_crypto::null_batch_digest;
 use quorate_types::{
-    BaseProof, BlockCertificate, CertificateKind, Digest, Epoch, PreparedCertificate, ReplicaId, Seq,
+    BlockCertificate, CertificateKind, CheckpointProof, Digest, Epoch, PreparedCertificate, ReplicaId, Seq,
     Signature, Statement, View, ViewChange,
 };
 use std::sync::Arc;
@@ -26,11 +26,11 @@ fn entry(view: u64, seq: u64, byte: u8) -> PreparedCertificate {
     }
 }
 
-fn base(height: u64) -> BaseProof {
+fn stable_checkpoint(height: u64) -> CheckpointProof {
     if height == 0 {
-        return BaseProof::Genesis;
+        return CheckpointProof::Genesis;
     }
-    BaseProof::Checkpoint(BlockCertificate {
+    CheckpointProof::Checkpoint(BlockCertificate {
         epoch: Epoch::ZERO,
         height: Seq::new(height),
         header: digest(99),
@@ -42,20 +42,20 @@ fn base(height: u64) -> BaseProof {
 fn change_to(
     view: u64,
     sender: u16,
-    base_proof: BaseProof,
+    checkpoint_proof: CheckpointProof,
     prepared: Vec<PreparedCertificate>,
 ) -> Arc<ViewChange> {
     let statement = Statement::ViewChange {
         view: View::new(view),
-        base: base_proof.base(),
-        base_proof: digest(0),
+        stable_checkpoint: checkpoint_proof.height(),
+        checkpoint_proof: digest(0),
         prepared: digest(0),
     };
-    Arc::new(ViewChange { statement: signed(sender, statement), base_proof, prepared })
+    Arc::new(ViewChange { statement: signed(sender, statement), checkpoint_proof, prepared })
 }
 
 fn change(sender: u16, height: u64, prepared: Vec<PreparedCertificate>) -> Arc<ViewChange> {
-    change_to(VIEW, sender, base(height), prepared)
+    change_to(VIEW, sender, stable_checkpoint(height), prepared)
 }
 
 /// Computes the NEW-VIEW for the VIEW-CHANGEs in `named`, and applies `alter` to it. Returns
@@ -65,7 +65,7 @@ fn taken(signer: u16, named: &[Arc<ViewChange>], alter: impl FnOnce(&mut Stateme
     let mut statement = Statement::NewView {
         view: View::new(VIEW),
         chosen: named.iter().map(|named| (named.statement.signer, digest(0))).collect(),
-        min: reproposals.min.base(),
+        min: reproposals.min.height(),
         proposals: reproposals.proposals,
     };
     alter(&mut statement);
@@ -83,7 +83,7 @@ fn three() -> Vec<Arc<ViewChange>> {
 #[test]
 fn v7_the_highest_view_wins_and_gaps_get_the_null_batch() {
     let reproposals = compute_reproposals(&three());
-    assert_eq!(reproposals.min.base(), Seq::ZERO);
+    assert_eq!(reproposals.min.height(), Seq::ZERO);
     assert_eq!(reproposals.proposals, [digest(1), digest(3), null_batch_digest(), digest(4)]);
     // The VIEW-CHANGEs name different checkpoints. The reproposals (O) begin above the highest
     // checkpoint, even if certificates name lower slots.
@@ -93,7 +93,7 @@ fn v7_the_highest_view_wins_and_gaps_get_the_null_batch() {
         change(3, 0, Vec::new()),
     ];
     let reproposals = compute_reproposals(&apart);
-    assert_eq!(reproposals.min.base(), Seq::new(4));
+    assert_eq!(reproposals.min.height(), Seq::new(4));
     assert_eq!(reproposals.proposals, [null_batch_digest(), digest(6)]);
     assert_eq!(reproposals.last(), Seq::new(6));
 }
@@ -121,7 +121,7 @@ fn v8_a_new_view_names_exactly_q_distinct_senders() {
 fn v8_a_new_view_needs_view_changes_of_its_view_and_epoch() {
     let all = three();
     for view in [0, VIEW - 1, VIEW + 1, u64::MAX] {
-        let stale = change_to(view, 3, base(0), Vec::new());
+        let stale = change_to(view, 3, stable_checkpoint(0), Vec::new());
         assert!(!taken(PRIMARY, &[all[0].clone(), all[1].clone(), stale], |_| {}), "of view {view}");
     }
     let mut other = (*change(3, 0, Vec::new())).clone();
@@ -140,7 +140,7 @@ fn v8_replicas_recompute_o_and_min() {
         ("a slot more", |_, _, proposals| proposals.push(null_batch_digest())),
         ("the null batch for a prepared slot", |null, _, proposals| proposals[0] = *null),
         ("a batch for an unprepared slot", |_, _, proposals| proposals[2] = digest(7)),
-        ("another base", |_, min, _| *min = Seq::new(4)),
+        ("another stable checkpoint", |_, min, _| *min = Seq::new(4)),
     ];
     for (what, alter) in alterations {
         let altered = taken(PRIMARY, &three(), |statement| {
@@ -158,15 +158,18 @@ fn v3_a_view_change_keeps_its_bounds() {
     let window = parameters().window;
     assert!(valid(&change(0, 4, vec![entry(0, 5, 1), entry(5, 4 + window, 2)])));
     for (what, wrong) in [
-        ("at its base", change(0, 4, vec![entry(0, 4, 1)])),
+        ("at its stable checkpoint", change(0, 4, vec![entry(0, 4, 1)])),
         ("beyond the window", change(0, 4, vec![entry(0, 5 + window, 1)])),
         ("of its own view", change(0, 4, vec![entry(VIEW, 5, 1)])),
         ("of a later view", change(0, 4, vec![entry(u64::MAX, 5, 1)])),
         ("at the highest slot number", change(0, 4, vec![entry(0, u64::MAX, 1)])),
         ("twice", change(0, 4, vec![entry(0, 5, 1), entry(1, 5, 1)])),
         ("out of order", change(0, 4, vec![entry(0, 6, 1), entry(0, 5, 1)])),
-        ("above a base between checkpoints", change(0, 6, Vec::new())),
-        ("above a base with the highest slot number", change(0, u64::MAX, vec![entry(0, u64::MAX, 1)])),
+        ("above a stable checkpoint between checkpoints", change(0, 6, Vec::new())),
+        (
+            "above a stable checkpoint with the highest slot number",
+            change(0, u64::MAX, vec![entry(0, u64::MAX, 1)]),
+        ),
     ] {
         assert!(!valid(&wrong), "an entry {what}");
     }

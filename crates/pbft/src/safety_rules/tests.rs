@@ -17,7 +17,12 @@ fn attest(seq: u64, header: u8) -> Statement {
 
 fn view_change(view: u64) -> Statement {
     let digest = Digest::ZERO;
-    Statement::ViewChange { view: View::new(view), base: Seq::ZERO, base_proof: digest, prepared: digest }
+    Statement::ViewChange {
+        view: View::new(view),
+        stable_checkpoint: Seq::ZERO,
+        checkpoint_proof: digest,
+        prepared: digest,
+    }
 }
 
 #[test]
@@ -80,9 +85,13 @@ fn v2_one_view_change_for_each_view() {
     let (mut rules, mut out) = (rules(), Outbox::new());
     rules.leave_for(View::new(1));
     rules.sign(view_change(1), &mut out);
-    let base = Seq::new(4);
-    let other =
-        Statement::ViewChange { view: View::new(1), base, base_proof: Digest::ZERO, prepared: Digest::ZERO };
+    let stable_checkpoint = Seq::new(4);
+    let other = Statement::ViewChange {
+        view: View::new(1),
+        stable_checkpoint,
+        checkpoint_proof: Digest::ZERO,
+        prepared: Digest::ZERO,
+    };
     rules.sign(other, &mut out);
 }
 

@@ -85,19 +85,26 @@ fn t1_peers_without_the_blocks_are_not_asked_again() {
 #[test]
 fn t3_a_state_at_the_stable_checkpoint_is_installed() {
     let mut cluster = behind(12);
-    let base = cluster.status(3).stable_checkpoint.get();
-    assert!(base >= 8, "member 3 knows of the others' checkpoints: {base}");
+    let stable_checkpoint = cluster.status(3).stable_checkpoint.get();
+    assert!(stable_checkpoint >= 8, "member 3 knows of the others' checkpoints: {stable_checkpoint}");
     let proposed = |cluster: &mut Cluster, seq| cluster.input(3, Input::StateFetched { seq: Seq::new(seq) });
-    assert_eq!(proposed(&mut cluster, base + 4), Verdict::Ignored(Ignored::TooFarAhead));
+    assert_eq!(proposed(&mut cluster, stable_checkpoint + 4), Verdict::Ignored(Ignored::TooFarAhead));
     assert_eq!(proposed(&mut cluster, 0), Verdict::Ignored(Ignored::Stale));
-    assert_eq!(proposed(&mut cluster, base), Verdict::Accepted);
-    assert_eq!(proposed(&mut cluster, base), Verdict::Ignored(Ignored::NotVoting), "one state at a time");
-    let state = installed(&cluster, base);
+    assert_eq!(proposed(&mut cluster, stable_checkpoint), Verdict::Accepted);
+    assert_eq!(
+        proposed(&mut cluster, stable_checkpoint),
+        Verdict::Ignored(Ignored::NotVoting),
+        "one state at a time"
+    );
+    let state = installed(&cluster, stable_checkpoint);
     assert_eq!(cluster.input(3, Input::Installed(Box::new(state))), Verdict::Accepted);
     let status = cluster.status(3);
-    assert_eq!((status.executed.get(), status.local_checkpoint.get(), status.pool_requests), (base, base, 0));
+    assert_eq!(
+        (status.executed.get(), status.local_checkpoint.get(), status.pool_requests),
+        (stable_checkpoint, stable_checkpoint, 0)
+    );
     // Member 3 gets the later blocks and votes again.
-    let before = cluster.nodes[0].blocks[..usize::try_from(base).unwrap()].to_vec();
+    let before = cluster.nodes[0].blocks[..usize::try_from(stable_checkpoint).unwrap()].to_vec();
     cluster.nodes[3].blocks = before;
     for number in 12..16 {
         cluster.request(1, transaction(1, number));
@@ -119,7 +126,7 @@ fn t3_a_state_at_the_stable_checkpoint_is_installed() {
 #[test]
 fn t3_a_state_below_the_stable_checkpoint_becomes_the_local_one() {
     let mut cluster = behind(12);
-    let (base, seq) =
+    let (stable_checkpoint, seq) =
         (cluster.status(3).stable_checkpoint.get(), cluster.status(3).stable_checkpoint.get() - 4);
     assert_eq!(cluster.input(3, Input::StateFetched { seq: Seq::new(seq) }), Verdict::Accepted);
     let state = installed(&cluster, seq);
@@ -131,7 +138,7 @@ fn t3_a_state_below_the_stable_checkpoint_becomes_the_local_one() {
         status.local_checkpoint.get(),
         status.certified.get(),
     );
-    assert_eq!(found, (base, seq, seq, seq));
+    assert_eq!(found, (stable_checkpoint, seq, seq, seq));
 }
 
 #[test]
@@ -146,8 +153,8 @@ fn t3_an_unrequested_state_is_not_installed() {
 #[test]
 fn t3_blocks_wait_for_the_state_that_is_being_installed() {
     let mut cluster = behind(12);
-    let base = cluster.status(3).stable_checkpoint;
-    assert_eq!(cluster.input(3, Input::StateFetched { seq: base }), Verdict::Accepted);
+    let stable_checkpoint = cluster.status(3).stable_checkpoint;
+    assert_eq!(cluster.input(3, Input::StateFetched { seq: stable_checkpoint }), Verdict::Accepted);
     for _ in 0..10 {
         cluster.advance(Duration::from_millis(500));
         cluster.deliver_all();
@@ -159,9 +166,9 @@ fn t3_blocks_wait_for_the_state_that_is_being_installed() {
 #[test]
 fn k4_a_state_that_contradicts_the_stable_checkpoint_halts() {
     let mut cluster = behind(12);
-    let base = cluster.status(3).stable_checkpoint;
-    let _ = cluster.input(3, Input::StateFetched { seq: base });
-    let mut state = installed(&cluster, base.get());
+    let stable_checkpoint = cluster.status(3).stable_checkpoint;
+    let _ = cluster.input(3, Input::StateFetched { seq: stable_checkpoint });
+    let mut state = installed(&cluster, stable_checkpoint.get());
     state.header_hash.0[0] ^= 1;
     let _ = cluster.input(3, Input::Installed(Box::new(state)));
     assert_eq!((cluster.status(3).phase, cluster.executed(3)), (Phase::Halted, 0));
@@ -172,9 +179,9 @@ fn t4_an_installed_state_empties_the_request_pool() {
     let mut cluster = behind(12);
     cluster.request(3, transaction(9, 0));
     assert_eq!(cluster.status(3).pool_requests, 1);
-    let base = cluster.status(3).stable_checkpoint;
-    let _ = cluster.input(3, Input::StateFetched { seq: base });
-    let state = installed(&cluster, base.get());
+    let stable_checkpoint = cluster.status(3).stable_checkpoint;
+    let _ = cluster.input(3, Input::StateFetched { seq: stable_checkpoint });
+    let state = installed(&cluster, stable_checkpoint.get());
     let _ = cluster.input(3, Input::Installed(Box::new(state)));
     assert_eq!(cluster.status(3).pool_requests, 0);
 }

@@ -14,13 +14,16 @@ pub(crate) fn with_prepared(
     view_change: &ViewChange,
     prepared: Vec<PreparedCertificate>,
 ) -> Message {
-    let Statement::ViewChange { view, base, base_proof, .. } = view_change.statement.statement else {
+    let Statement::ViewChange { view, stable_checkpoint, checkpoint_proof, .. } =
+        view_change.statement.statement
+    else {
         return Message::ViewChange(Arc::new(view_change.clone()));
     };
     let digest = prepared_set_digest(&prepared);
-    let statement = liar.sign(Statement::ViewChange { view, base, base_proof, prepared: digest });
-    let base_proof = view_change.base_proof.clone();
-    Message::ViewChange(Arc::new(ViewChange { statement, base_proof, prepared }))
+    let statement =
+        liar.sign(Statement::ViewChange { view, stable_checkpoint, checkpoint_proof, prepared: digest });
+    let checkpoint_proof = view_change.checkpoint_proof.clone();
+    Message::ViewChange(Arc::new(ViewChange { statement, checkpoint_proof, prepared }))
 }
 
 impl Behaviour for EmptyPrepared {

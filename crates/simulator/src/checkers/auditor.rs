@@ -120,10 +120,11 @@ impl Auditor {
     /// V2: a VIEW-CHANGE names every prepared slot above the stable checkpoint. A slot is certainly
     /// prepared if the sender sent a COMMIT for it in a lower view.
     fn forgotten_commit(&self, from: ReplicaId, view_change: &ViewChange) -> Result<(), Violation> {
-        let Statement::ViewChange { view: to, base, .. } = view_change.statement.statement else {
+        let Statement::ViewChange { view: to, stable_checkpoint, .. } = view_change.statement.statement
+        else {
             return Ok(());
         };
-        let above = self.commits.range((from, base.next())..=(from, Seq::new(u64::MAX)));
+        let above = self.commits.range((from, stable_checkpoint.next())..=(from, Seq::new(u64::MAX)));
         for ((_, seq), (view, digest)) in above.filter(|(_, (view, _))| *view < to) {
             let entry = view_change.prepared.iter().find(|entry| entry.seq == *seq);
             let kept = entry

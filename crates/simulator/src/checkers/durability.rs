@@ -147,8 +147,13 @@ fn contradiction(statement: &Statement) -> Option<Statement> {
             Some(Statement::Commit { view, seq, digest: other(digest) })
         }
         Statement::Checkpoint { seq, header } => Some(Statement::Checkpoint { seq, header: other(header) }),
-        Statement::ViewChange { view, base, base_proof, prepared } => {
-            Some(Statement::ViewChange { view, base, base_proof, prepared: other(prepared) })
+        Statement::ViewChange { view, stable_checkpoint, checkpoint_proof, prepared } => {
+            Some(Statement::ViewChange {
+                view,
+                stable_checkpoint,
+                checkpoint_proof,
+                prepared: other(prepared),
+            })
         }
         // Two kinds are not checked. Execution determines an ATTEST (table D), and the listed
         // VIEW-CHANGEs determine a NEW-VIEW.
@@ -183,7 +188,7 @@ pub(crate) fn not_restarted(from: ReplicaId, why: &str) -> Result<(), Violation>
 fn kind(record: &Record) -> String {
     match record {
         Record::Anchor { view, local_checkpoint, .. } => {
-            format!("anchor(view {view}, local checkpoint {})", local_checkpoint.base())
+            format!("anchor(view {view}, local checkpoint {})", local_checkpoint.height())
         }
         Record::Proposal(proposal) => format!("{:?}", proposal.pre_prepare.statement),
         Record::Batch(_) => "batch".to_owned(),
@@ -253,7 +258,7 @@ fn view_of(record: &Record) -> Option<View> {
 
 fn stable_checkpoint(record: &Record) -> Option<u64> {
     match record {
-        Record::Anchor { stable_checkpoint, .. } => Some(stable_checkpoint.base().get()),
+        Record::Anchor { stable_checkpoint, .. } => Some(stable_checkpoint.height().get()),
         Record::StableCheckpoint(certificate) => Some(certificate.height.get()),
         _ => None,
     }
@@ -261,7 +266,7 @@ fn stable_checkpoint(record: &Record) -> Option<u64> {
 
 fn local_checkpoint(record: &Record) -> Option<u64> {
     match record {
-        Record::Anchor { local_checkpoint, .. } => Some(local_checkpoint.base().get()),
+        Record::Anchor { local_checkpoint, .. } => Some(local_checkpoint.height().get()),
         Record::LocalCheckpoint(certificate) => Some(certificate.height.get()),
         _ => None,
     }

@@ -54,14 +54,16 @@ impl NewViews {
 /// V3: checks that the prepared certificates in `view_change` are sorted by slot, lie within its
 /// window, and come from earlier views.
 fn in_order(view_change: &ViewChange, parameters: &Parameters) -> Result<(), Violation> {
-    let Statement::ViewChange { view, base, .. } = view_change.statement.statement else { return Ok(()) };
-    let mut last = base;
+    let Statement::ViewChange { view, stable_checkpoint, .. } = view_change.statement.statement else {
+        return Ok(());
+    };
+    let mut last = stable_checkpoint;
     for entry in &view_change.prepared {
-        let (seq, end) = (entry.seq, base.plus(parameters.window));
+        let (seq, end) = (entry.seq, stable_checkpoint.plus(parameters.window));
         if seq <= last || seq > end || entry.view >= view {
             let of = view_change.statement.signer;
             let what = format!(
-                "the VIEW-CHANGE of {of} for view {view} with base {base} has slot {seq} of view {}",
+                "the VIEW-CHANGE of {of} for view {view} with stable checkpoint {stable_checkpoint} has slot {seq} of view {}",
                 entry.view
             );
             return Err(Violation { property: "V3 valid VIEW-CHANGE", what });

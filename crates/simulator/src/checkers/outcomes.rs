@@ -3,7 +3,7 @@
 
 use super::Violation;
 use quorate_crypto::{Claim, Rule, Verifier, last_linked, transaction_id};
-use quorate_engine::{Answer, Outcome};
+use quorate_engine::{Answer, CertifiedOutcome};
 use quorate_ledger::ExecutedBlock;
 use quorate_test_signer::TestVerifier;
 use quorate_types::{
@@ -68,7 +68,7 @@ impl Outcomes {
 
 /// M8: whether the certificate in `outcome` covers the outcome's block. It may certify that block
 /// directly, or certify a later block that links back to it.
-fn proves(outcome: &Outcome) -> bool {
+fn proves(outcome: &CertifiedOutcome) -> bool {
     let certificate = &outcome.certificate;
     last_linked(&outcome.block.header, &outcome.links) == Some((certificate.height, certificate.header))
 }

@@ -9,11 +9,11 @@ use super::*;
 use crate::cluster::{Cluster, Network, Setup};
 use crate::replica::EPOCH_MS;
 use quorate_crypto::HashedBatch;
-use quorate_engine::Outcome;
+use quorate_engine::CertifiedOutcome;
 use quorate_ledger::Machine;
 use quorate_pbft::TwoResults;
 use quorate_types::{
-    BaseProof, Batch, CertificateKind, Digest, Epoch, Governance, LedgerTime, MemberSet, Operation,
+    Batch, CertificateKind, CheckpointProof, Digest, Epoch, Governance, LedgerTime, MemberSet, Operation,
     Operations, PreparedCertificate, PublicKey, Statement, View, ViewChange,
 };
 use std::collections::VecDeque;
@@ -73,15 +73,15 @@ fn sent(checkers: &mut Checkers, from: ReplicaId, message: &Message) {
 }
 
 fn view_change(cluster: &Cluster, from: ReplicaId, to: u64, prepared: Vec<PreparedCertificate>) -> Message {
-    let base_proof = BaseProof::Genesis;
+    let checkpoint_proof = CheckpointProof::Genesis;
     let statement = Statement::ViewChange {
         view: View::new(to),
-        base: Seq::ZERO,
-        base_proof: quorate_crypto::base_proof_digest(&base_proof),
+        stable_checkpoint: Seq::ZERO,
+        checkpoint_proof: quorate_crypto::checkpoint_proof_digest(&checkpoint_proof),
         prepared: quorate_crypto::prepared_set_digest(&prepared),
     };
     let statement = cluster.signed_by(from, statement);
-    Message::ViewChange(Arc::new(ViewChange { statement, base_proof, prepared }))
+    Message::ViewChange(Arc::new(ViewChange { statement, checkpoint_proof, prepared }))
 }
 
 fn machine(cluster: &Cluster) -> Machine {
@@ -195,7 +195,7 @@ fn s14_an_answer_that_the_ledger_does_not_have() {
     let mut checkers = checkers(&cluster);
     let transaction = put(&cluster, 0, b"a");
     let block = execute(&mut machine(&cluster), vec![transaction.clone()]);
-    let outcome = Outcome {
+    let outcome = CertifiedOutcome {
         id: transaction_id(&transaction.transaction),
         index: 0,
         block: block.sealed.clone(),
@@ -204,7 +204,7 @@ fn s14_an_answer_that_the_ledger_does_not_have() {
     };
     checkers.answered(&transaction, &Answer::Outcome(outcome.clone()));
     assert_eq!(flagged(&checkers), ["S14 outcome"]);
-    let of_another = Outcome { links: vec![block.header.clone()], ..outcome };
+    let of_another = CertifiedOutcome { links: vec![block.header.clone()], ..outcome };
     checkers.answered(&transaction, &Answer::Outcome(of_another));
     assert_eq!(flagged(&checkers), ["S14 outcome"; 2], "a header cannot follow itself");
 }

@@ -1,9 +1,9 @@
 //! Builds the messages that a scenario sends on behalf of a Byzantine replica (command `lie`).
 
 use super::{Runner, after, members, number, option};
-use quorate_crypto::{HashedBatch, base_proof_digest, prepared_set_digest, transaction_id};
+use quorate_crypto::{HashedBatch, checkpoint_proof_digest, prepared_set_digest, transaction_id};
 use quorate_types::{
-    BaseProof, Batch, Digest, LedgerTime, Message, Notice, Operation, Operations, PreparedCertificate,
+    Batch, CheckpointProof, Digest, LedgerTime, Message, Notice, Operation, Operations, PreparedCertificate,
     Proposal, ReplicaId, Seq, SignedTransaction, Statement, Status, Suspicion, View, ViewChange,
 };
 use std::sync::Arc;
@@ -100,15 +100,15 @@ impl Runner {
             let entry_view = View::new(option(words, "in").map_or(Ok(0), number)?);
             prepared.push(self.certificate(entry_view, Seq::new(number(seq)?), digest, &by));
         }
-        let base_proof = BaseProof::Genesis;
+        let checkpoint_proof = CheckpointProof::Genesis;
         let statement = Statement::ViewChange {
             view,
-            base: Seq::ZERO,
-            base_proof: base_proof_digest(&base_proof),
+            stable_checkpoint: Seq::ZERO,
+            checkpoint_proof: checkpoint_proof_digest(&checkpoint_proof),
             prepared: prepared_set_digest(&prepared),
         };
         let statement = self.cluster.signed_by(from, statement);
-        Ok(Message::ViewChange(Arc::new(ViewChange { statement, base_proof, prepared })))
+        Ok(Message::ViewChange(Arc::new(ViewChange { statement, checkpoint_proof, prepared })))
     }
 
     /// Builds the STATUS of a replica that suspects the primary and has executed nothing.

@@ -10,7 +10,7 @@ use crate::log::SegmentedLog;
 use crate::state::{OpenedState, open_state};
 use quorate_ledger::StateProof;
 use quorate_pbft::Log;
-use quorate_types::{BaseProof, BlockCertificate, CertificateKind, Epoch, LedgerId, Record, Seq, View};
+use quorate_types::{BlockCertificate, CertificateKind, CheckpointProof, Epoch, LedgerId, Record, Seq, View};
 use std::fs::File;
 use std::path::Path;
 
@@ -42,16 +42,16 @@ pub fn restore(backup: &Path, data: &Path, (ledger, window): (LedgerId, u64)) ->
     let blocks = backup.join("blocks");
     let source = at(&blocks, RealDisk::open(&blocks))?;
     let newest = at(&blocks, newest_certificate(&source, ledger))?;
-    let (epoch, base) = log_begin(checkpoint, newest.as_ref(), &data.join("handovers"), ledger)?;
+    let (epoch, proof) = log_begin(checkpoint, newest.as_ref(), &data.join("handovers"), ledger)?;
     let newest = newest.map_or(Seq::ZERO, |newest| newest.height);
-    let upto = newest.min(base.base().plus(window)).max(base.base());
+    let upto = newest.min(proof.height().plus(window)).max(proof.height());
     copy_blocks_upto(&blocks, &data.join("blocks"), ledger, upto)?;
     // The new log has only the checkpoint, and none of the member's earlier votes. So the member
     // may not vote until the ledger's members have admitted this data directory (L2).
-    if base != BaseProof::Genesis {
+    if proof != CheckpointProof::Genesis {
         let (view, active) = (View::ZERO, true);
         let anchor =
-            Record::Anchor { epoch, view, active, stable_checkpoint: base.clone(), local_checkpoint: base };
+            Record::Anchor { epoch, view, active, stable_checkpoint: proof.clone(), local_checkpoint: proof };
         let directory = data.join("wal");
         let (mut log, _) = SegmentedLog::open(at(&directory, RealDisk::open(&directory))?, ledger)?;
         log.compact(&[anchor])?;
@@ -67,15 +67,15 @@ fn log_begin(
     newest: Option<&BlockCertificate>,
     handovers: &Path,
     ledger: LedgerId,
-) -> Result<(Epoch, BaseProof), BackupError> {
+) -> Result<(Epoch, CheckpointProof), BackupError> {
     let of_state = checkpoint.as_ref().map_or(Epoch::ZERO, |certificate| certificate.epoch);
     if let Some(epoch) = newest.map(|newest| newest.epoch).filter(|epoch| *epoch > of_state) {
         let known = Handovers::new(at(handovers, RealDisk::open(handovers))?, ledger);
         if let Some(handover) = at(handovers, known.get(epoch.previous()))? {
-            return Ok((epoch, BaseProof::Opening(handover.header.height)));
+            return Ok((epoch, CheckpointProof::Opening(handover.header.height)));
         }
     }
-    Ok((of_state, checkpoint.map_or(BaseProof::Genesis, BaseProof::Checkpoint)))
+    Ok((of_state, checkpoint.map_or(CheckpointProof::Genesis, CheckpointProof::Checkpoint)))
 }
 
 /// Copies the blocks up to `upto`, with their certificates.

@@ -8,7 +8,7 @@ use quorate_crypto::{Ed25519Signer, Signer, genesis_ledger_id};
 use quorate_ledger::tree::{Tree, TreeSizes};
 use quorate_ledger::{StoredState, applications};
 use quorate_types::{
-    BaseProof, Block, Epoch, Genesis, GenesisMember, LedgerTime, MemberSet, PublicKey, Record,
+    Block, CheckpointProof, Epoch, Genesis, GenesisMember, LedgerTime, MemberSet, PublicKey, Record,
 };
 use std::sync::Arc;
 
@@ -104,7 +104,10 @@ fn a_backup_adds_new_blocks_and_can_be_restored() {
     let [Record::Anchor { stable_checkpoint: stable, local_checkpoint: local, .. }] = &records[..] else {
         panic!("{records:?}")
     };
-    assert_eq!((stable, local), (&BaseProof::Checkpoint(proof.clone()), &BaseProof::Checkpoint(proof)));
+    assert_eq!(
+        (stable, local),
+        (&CheckpointProof::Checkpoint(proof.clone()), &CheckpointProof::Checkpoint(proof))
+    );
 }
 
 /// The newest blocks can belong to a later epoch than the state. The restored log must then begin
@@ -138,7 +141,7 @@ fn a_backup_made_after_a_change_of_members_continues_in_the_new_epoch() {
     let (height, opened) = restored(&path, &place.path().join("data"), LEDGER, 8);
     assert_eq!(height, Seq::new(12));
     let records = log_of(&opened, LEDGER);
-    let opening = BaseProof::Opening(Seq::new(10));
+    let opening = CheckpointProof::Opening(Seq::new(10));
     assert!(
         matches!(
             &records[..],

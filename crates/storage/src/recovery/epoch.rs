@@ -8,7 +8,9 @@ use crate::log::LogError;
 use quorate_crypto::{Cache, Verifier, header_hash, verify_one};
 use quorate_ledger::Machine;
 use quorate_pbft::Log;
-use quorate_types::{BaseProof, BlockCertificate, CertificateKind, Epoch, Handover, Members, Record, View};
+use quorate_types::{
+    BlockCertificate, CertificateKind, CheckpointProof, Epoch, Handover, Members, Record, View,
+};
 
 /// The epoch that a replica is about to run in.
 #[derive(Debug)]
@@ -130,7 +132,7 @@ fn begin(members: &Members, machine: &Machine) -> Result<Record, RecoveryError> 
         );
         return Err(RecoveryError::Corrupt(why));
     }
-    let local = if executed == after { members.opening() } else { BaseProof::Genesis };
+    let local = if executed == after { members.opening() } else { CheckpointProof::Genesis };
     Ok(Record::Anchor {
         epoch: members.epoch(),
         view: View::ZERO,
@@ -143,7 +145,7 @@ fn begin(members: &Members, machine: &Machine) -> Result<Record, RecoveryError> 
 /// The certificate of the highest local checkpoint in the log.
 pub(super) fn local_certificate(records: &[Record]) -> Option<&BlockCertificate> {
     let certificates = records.iter().filter_map(|record| match record {
-        Record::Anchor { local_checkpoint: BaseProof::Checkpoint(certificate), .. }
+        Record::Anchor { local_checkpoint: CheckpointProof::Checkpoint(certificate), .. }
         | Record::LocalCheckpoint(certificate) => Some(certificate),
         _ => None,
     });

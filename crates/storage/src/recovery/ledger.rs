@@ -16,7 +16,9 @@ use quorate_ledger::tree::TreeSizes;
 use quorate_ledger::{Machine, Program};
 use quorate_pbft::Log;
 use quorate_types::probes::hit;
-use quorate_types::{BaseProof, BlockCertificate, CertificateKind, Epoch, Genesis, LedgerId, Record, Seq};
+use quorate_types::{
+    BlockCertificate, CertificateKind, CheckpointProof, Epoch, Genesis, LedgerId, Record, Seq,
+};
 use std::io;
 use std::sync::Arc;
 
@@ -198,7 +200,7 @@ impl<D: Disk> LedgerSource<'_, D> {
 /// them.
 fn without_local_checkpoint(mut record: Record, stable: Seq) -> Option<Record> {
     if let Record::Anchor { local_checkpoint, .. } = &mut record {
-        *local_checkpoint = BaseProof::Genesis;
+        *local_checkpoint = CheckpointProof::Genesis;
     }
     let Record::LocalCheckpoint(certificate) = record else { return Some(record) };
     (certificate.kind == CertificateKind::Checkpoint && certificate.height == stable)

@@ -8,7 +8,7 @@ fn one_of_each() -> Vec<Statement> {
         Statement::Commit { view, seq, digest },
         Statement::Attest { seq, header: digest },
         Statement::Checkpoint { seq, header: digest },
-        Statement::ViewChange { view, base: seq, base_proof: digest, prepared: digest },
+        Statement::ViewChange { view, stable_checkpoint: seq, checkpoint_proof: digest, prepared: digest },
         Statement::NewView {
             view,
             chosen: vec![(ReplicaId::new(1), digest)],

@@ -6,15 +6,15 @@ use super::statements::SentStatements;
 use crate::cursor::Cursor;
 use crate::member::{START_MS, ledger, transaction, vote_key};
 use quorate_crypto::{
-    HashedBatch, Signer, base_proof_digest, null_batch_digest, prepared_set_digest, view_change_digest,
+    HashedBatch, Signer, checkpoint_proof_digest, null_batch_digest, prepared_set_digest, view_change_digest,
 };
 use quorate_ledger::{Machine, built_in_applications};
 use quorate_pbft::ReplicaStatus;
 use quorate_types::{
-    BaseProof, Batch, Block, BlockCertificate, CertificateKind, CertifiedBlock, CommitCertificate, Digest,
-    Epoch, Fetch, Header, Hello, HelloReply, LedgerTime, Message, NewView, Notice, PreparedCertificate,
-    Proposal, ReplicaId, Seq, Signature, SignedStatement, SlotStatus, Statement, StatementKind, Status,
-    Suspicion, View, ViewChange,
+    Batch, Block, BlockCertificate, CertificateKind, CertifiedBlock, CheckpointProof, CommitCertificate,
+    Digest, Epoch, Fetch, Header, Hello, HelloReply, LedgerTime, Message, NewView, Notice,
+    PreparedCertificate, Proposal, ReplicaId, Seq, Signature, SignedStatement, SlotStatus, Statement,
+    StatementKind, Status, Suspicion, View, ViewChange,
 };
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -137,14 +137,20 @@ impl LiarContext<'_> {
     }
 
     fn seq(&self, cursor: &mut Cursor<'_>) -> Seq {
-        let ReplicaStatus { executed, stable_checkpoint: base, .. } = self.status;
+        let ReplicaStatus { executed, stable_checkpoint: stable_checkpoint, .. } = self.status;
         let next_checkpoint = Seq::new((executed.get() / 4).saturating_add(1).saturating_mul(4));
         match cursor.u8() {
             other @ 0..=199 => executed.plus(u64::from(other % 10)),
             200..=219 => next_checkpoint,
             220..=229 => executed.minus(cursor.u8().into()),
-            230..=239 => base.plus(8 + u64::from(cursor.u8() % 12)),
-            _ => cursor.one_of(&[Seq::ZERO, Seq::MAX, Seq::MAX.previous(), Seq::new(1 << 40), base]),
+            230..=239 => stable_checkpoint.plus(8 + u64::from(cursor.u8() % 12)),
+            _ => cursor.one_of(&[
+                Seq::ZERO,
+                Seq::MAX,
+                Seq::MAX.previous(),
+                Seq::new(1 << 40),
+                stable_checkpoint,
+            ]),
         }
     }
 
@@ -355,8 +361,8 @@ impl LiarContext<'_> {
         if signer == self.sent.me {
             return self.sent.view_changes.get(&view).cloned();
         }
-        let base_proof = match cursor.u8() {
-            0..=79 => BaseProof::Genesis,
+        let checkpoint_proof = match cursor.u8() {
+            0..=79 => CheckpointProof::Genesis,
             other => {
                 let certificate = match other {
                     80..=199 => self.checkpoint(self.status.stable_checkpoint, cursor),
@@ -364,13 +370,13 @@ impl LiarContext<'_> {
                     _ => self.block_certificate(self.seq(cursor), cursor),
                 };
                 if certificate.height == Seq::ZERO {
-                    BaseProof::Genesis
+                    CheckpointProof::Genesis
                 } else {
-                    BaseProof::Checkpoint(certificate)
+                    CheckpointProof::Checkpoint(certificate)
                 }
             }
         };
-        let mut seq = base_proof.base();
+        let mut seq = checkpoint_proof.height();
         let mut prepared = Vec::new();
         for _ in 0..cursor.u8() % 5 {
             seq = seq.plus(cursor.one_of(&[1, 1, 1, 2, 5, 0, u64::MAX]));
@@ -378,12 +384,12 @@ impl LiarContext<'_> {
         }
         let statement = Statement::ViewChange {
             view,
-            base: base_proof.base(),
-            base_proof: base_proof_digest(&base_proof),
+            stable_checkpoint: checkpoint_proof.height(),
+            checkpoint_proof: checkpoint_proof_digest(&checkpoint_proof),
             prepared: prepared_set_digest(&prepared),
         };
         let statement = self.signed(signer, statement)?;
-        Some(Arc::new(ViewChange { statement, base_proof, prepared }))
+        Some(Arc::new(ViewChange { statement, checkpoint_proof, prepared }))
     }
 
     fn checkpoint(&self, height: Seq, cursor: &mut Cursor<'_>) -> BlockCertificate {
@@ -405,7 +411,7 @@ impl LiarContext<'_> {
         if view_changes.len() > 3 {
             view_changes.remove(cursor.below(4));
         }
-        let mut min = view_changes.iter().map(|view_change| view_change.base_proof.base()).max()?;
+        let mut min = view_changes.iter().map(|view_change| view_change.checkpoint_proof.height()).max()?;
         let mut highest: BTreeMap<Seq, (View, Digest)> = BTreeMap::new();
         for entry in view_changes.iter().flat_map(|view_change| &view_change.prepared) {
             let known = highest.get(&entry.seq).is_some_and(|(view, _)| *view >= entry.view);

@@ -3,7 +3,7 @@
 
 use crate::Verdict;
 use crate::testing::{Cluster, id, signed, transaction};
-use quorate_types::{BaseProof, Digest, Message, Record, Seq, Statement, StatementKind, View};
+use quorate_types::{CheckpointProof, Digest, Message, Record, Seq, Statement, StatementKind, View};
 use std::time::Duration;
 
 /// Whether `message` is an ATTEST for block `height` or contains that block's certificate.
@@ -98,12 +98,12 @@ fn k2_a_restart_forgets_checkpoints_that_were_proven() {
     // CHECKPOINT and its certificate.
     let checkpoint = signed(3, Statement::Checkpoint { seq: Seq::new(4), header: Digest([9; 32]) });
     let log = &mut cluster.nodes[3].log.durable;
-    let Record::Anchor { epoch, view, active, stable_checkpoint: BaseProof::Checkpoint(proof), .. } =
+    let Record::Anchor { epoch, view, active, stable_checkpoint: CheckpointProof::Checkpoint(proof), .. } =
         log[0].clone()
     else {
         panic!("checkpoint 4 is stable: {log:?}")
     };
-    let (stable_checkpoint, local_checkpoint) = (BaseProof::Genesis, BaseProof::Genesis);
+    let (stable_checkpoint, local_checkpoint) = (CheckpointProof::Genesis, CheckpointProof::Genesis);
     let uncut = [
         Record::Anchor { epoch, view, active, stable_checkpoint, local_checkpoint },
         Record::Vote(checkpoint),

@@ -28,8 +28,8 @@ fn d_a_message_that_is_not_durable() {
             epoch: Epoch::ZERO,
             view: View::new(view),
             active: true,
-            stable_checkpoint: BaseProof::Genesis,
-            local_checkpoint: BaseProof::Genesis,
+            stable_checkpoint: CheckpointProof::Genesis,
+            local_checkpoint: CheckpointProof::Genesis,
         };
         assert_eq!(durability::holds(ONE, &message, &[anchor]).is_ok(), fine, "view {view}");
     }

@@ -48,13 +48,13 @@ impl Replica {
         blocks.sync().unwrap();
         let [earlier, last] =
             [Seq::new(8), CHECKPOINT].map(|height| blocks.certificate(height).unwrap().unwrap());
-        let base = BaseProof::Checkpoint(earlier);
+        let proof = CheckpointProof::Checkpoint(earlier);
         let anchor = Record::Anchor {
             epoch,
             view: View::ZERO,
             active: true,
-            stable_checkpoint: base.clone(),
-            local_checkpoint: base,
+            stable_checkpoint: proof.clone(),
+            local_checkpoint: proof,
         };
         replica
             .log()
