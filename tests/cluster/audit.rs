@@ -31,8 +31,8 @@ const CHECKPOINT_EVERY: u64 = 16;
 /// some time after it has executed the blocks.
 fn at_rest(place: &Place) -> Net<'_> {
     let net = place.testnet(&["--checkpoint-every", &CHECKPOINT_EVERY.to_string()]);
-    // Wait for a fixed transaction count. In a fixed time, a slow machine might produce too few
-    // blocks.
+    // Wait for a number of transactions rather than for a fixed time, in which a slow machine might
+    // produce too few blocks.
     let load = Load::start(&net, 4);
     load.progress(400);
     load.stop();
@@ -95,8 +95,8 @@ fn equal_ledgers_compare_as_equal() {
     assert!(same["state"].as_str().unwrap().starts_with("equal after block "), "{same}");
 }
 
-/// A ledger's only replica restarts from the same genesis with an empty data directory, so the
-/// replica signs two different histories.
+/// A ledger has only one replica. That replica restarts from the same genesis with an empty data
+/// directory, and so signs a second, different history.
 #[test]
 fn two_signed_histories_are_named() {
     let place = Place::beside_others(40);

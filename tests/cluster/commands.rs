@@ -36,8 +36,8 @@ fn commands(place: &Place) -> BTreeSet<String> {
     leaves
 }
 
-/// Runs every command that `--help` lists against a testnet. A new command fails this test until
-/// one of the lists below contains it.
+/// Runs every command that `--help` lists against a testnet. If you add a command, this test fails
+/// until you add the command to one of the lists below.
 #[test]
 fn every_command_runs_against_a_live_testnet() {
     let place = Place::beside_others(25);

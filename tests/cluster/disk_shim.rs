@@ -108,9 +108,10 @@ impl DiskShim {
             }
             std::fs::remove_file(journal).unwrap();
         }
-        // For each directory, the folder `names` contains a list of the unsynced changes to its
-        // entries. The folder also contains links to the files that those changes removed or
-        // replaced. In sorted order, each list comes before its links.
+        // The folder `names` contains one list for each simulated directory. The list records the
+        // directory's unsynced creations, renames and removals. `names` also contains links to the
+        // files that those changes removed or replaced. In sorted order, each list comes before its
+        // links.
         let mut entries: Vec<PathBuf> =
             std::fs::read_dir(&self.names).unwrap().map(|entry| entry.unwrap().path()).collect();
         entries.sort();

@@ -29,8 +29,8 @@ enum Fate {
 type Damage = fn(&Path, usize);
 
 /// How many leading bytes of `bytes` form complete frames. `file` is the number in the file's name
-/// (docs/formats.md). Log files are preallocated, so they may end with stale frames from an earlier
-/// file.
+/// (docs/formats.md). Log files are preallocated and reused, so a file may end with stale frames
+/// from its earlier use.
 fn framed(bytes: &[u8], ledger: LedgerId, file: u64) -> usize {
     let mut end = 0;
     while let Some(head) = bytes.get(end..end + 12) {
@@ -161,9 +161,9 @@ fn every_damaged_file_is_repaired_or_named() {
     net.succeed(&["testnet", "kill", "2"]);
     let (data, image) = (net.dir().join("node2/data"), net.place.path("image"));
     copy(&data, &image);
-    // Start with the files that the replica cannot repair. After a successful repair, the replica
-    // casts new votes. From then on, the test must not restore the older image, which lacks those
-    // votes.
+    // Start with the files that the replica cannot repair. The order matters: after a successful
+    // repair, the replica casts new votes. The older image lacks those votes, so the test must not
+    // restore that image again.
     let files: [(&str, &dyn Fn() -> PathBuf); 6] = [
         ("META.toml", &|| data.join("META.toml")),
         ("a handover", &|| newest(&data.join("handovers"))),

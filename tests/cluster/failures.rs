@@ -145,8 +145,8 @@ fn a_replica_whose_log_does_not_sync_stops_with_74() {
 }
 
 /// Node2 is not the primary, but every quorum needs it because node3 is down. Before each vote,
-/// node2 waits 200 ms for its log to sync, so no write can commit in less time. A write may commit
-/// after a single sync, because one sync can cover both the PREPARE and the COMMIT.
+/// node2 waits 200 ms for its log to sync, so no write can commit in less time. The test expects
+/// only one such wait per write, because one sync can cover both the PREPARE and the COMMIT.
 #[test]
 fn commits_wait_for_log_syncs() {
     const SLOW: Duration = Duration::from_millis(200);

@@ -170,8 +170,8 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
     assert!(asked >= 15, "{asked}");
 }
 
-/// Checks the HTTP responses of the replica at `address`. The replica must lack block 1. In the
-/// topic `log`, it must lack the first entry but have the second.
+/// Checks the HTTP responses of the replica at `address`. The caller must have arranged that the
+/// replica lacks block 1 and the first entry of the topic `log`, but has that topic's second entry.
 pub(crate) fn old_blocks_are_missing(address: &str) {
     for path in ["/v1/topics/log", "/v1/blocks/1", "/v1/events?from=1"] {
         let answer = ask(address, &format!("GET {path}"), "");
@@ -382,8 +382,8 @@ fn events_say_what_changed() {
     assert!(has_expired(&events(expiry).next().unwrap()));
 }
 
-/// Each subscriber takes memory, so a replica serves at most 256 at a time. It accepts another
-/// subscriber when one of them leaves.
+/// Each subscriber takes memory, so a replica serves at most 256 at a time. When a subscriber
+/// leaves, the replica accepts a new one.
 #[test]
 fn readers_are_limited() {
     let place = Place::beside_others(100);

@@ -18,10 +18,10 @@ read -r pid rest < /proc/self/stat
 echo \"$pid\"
 exec cat > /dev/null";
 
-/// A script that starts a machine. $1 is the machine's name, $2 the mount point of its root
-/// directory, and $3 its home directory. The machine can run the host's programs. The script also
-/// makes the program $4 available in /usr/local/bin. The script prints its process id. When the
-/// script's standard input is closed, the machine stops as in a power failure.
+/// A script that starts a machine. $1 is the machine's name, $2 is the mount point of the machine's
+/// root directory, and $3 is the machine's home directory. The machine can run the host's programs.
+/// The script also makes the program $4 available in /usr/local/bin. The script prints its process
+/// id. When the script's standard input is closed, the machine stops as in a power failure.
 const MACHINE: &str = r#"
 name=$1 root=$2 home=$3 program=$4
 hostname "$name"

@@ -42,8 +42,7 @@ fn change_at(net: &crate::harness::Net<'_>, gateways: &[&str], arguments: &[&str
 /// Runs a command that changes the membership. Meanwhile, pauses node0 for a few seconds to
 /// simulate an overloaded machine.
 fn change_with_busy_node(net: &crate::harness::Net<'_>, arguments: &[&str]) -> Value {
-    /// How long the node is unresponsive. The command's timeout for a single request is half as
-    /// long.
+    /// How long the node is unresponsive. This is twice the command's timeout for a single request.
     const BUSY: Duration = Duration::from_secs(4);
     net.succeed(&["testnet", "pause", "0"]);
     let arguments = [&["-o", "json", "--timeout", "60s"], arguments].concat();
@@ -102,7 +101,7 @@ fn all_keys_rotate_under_load_and_receipts_verify_with_the_genesis() {
             .collect();
         assert!(
             left.is_empty(),
-            "G4: the next keys have replaced the old ones, so no file of a next key is left: {left:?}"
+            "G4: the new keys must have replaced the old ones, but these files are left: {left:?}"
         );
     }
     let receipts = load.stop();
@@ -117,7 +116,7 @@ fn all_keys_rotate_under_load_and_receipts_verify_with_the_genesis() {
         receipts.iter().map(|receipt: &Receipt| receipt.certificate.epoch.get()).collect();
     assert_eq!(epochs.into_iter().collect::<Vec<_>>(), [0, 1, 2, 3, 4], "load went on in every epoch");
     for receipt in &receipts {
-        receipt.verify(&trust).expect("the receipt proves its member set from the genesis on");
+        receipt.verify(&trust).expect("the receipt must verify against the genesis");
     }
     // Verify the receipts of the first and the last epoch offline, on the command line.
     let last = net.place.path("last.json");

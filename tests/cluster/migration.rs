@@ -1,5 +1,6 @@
-//! Migrates the stored format 1 ledgers, killing the node at each write in turn. Then downgrades
-//! the ledgers again. The top of `upgrades.rs` says how to build the old program.
+//! Migrates the stored ledgers that have format 1, killing the node at each write in turn. Then
+//! downgrades the ledgers to format 1 again. The top of `upgrades.rs` says how to build the old
+//! program.
 
 use crate::disk_shim::DiskShim;
 use crate::harness::{Net, Place, copy, until};
@@ -11,8 +12,9 @@ use std::process::Command;
 
 const SIGKILL: i32 = 9;
 
-/// Runs node0 until it has removed its state file. The disk shim kills the node if it reaches disk
-/// change number `kill_at` first. Returns whether the shim killed the node.
+/// Runs node0 until it has migrated its state and removed the old state file. The disk shim counts
+/// the node's changes to the disk, and kills the node at change number `kill_at`. Returns whether
+/// that kill interrupted the migration.
 fn migrate(net: &Net<'_>, kill_at: u32) -> bool {
     let log = net.place.path("migration.log");
     let mut command = net.command(&["node", "run", "--dir", "node0"]);
@@ -46,7 +48,7 @@ fn survives_kills_and_goes_back(mut place: Place, name: &str) {
         let mut command = net.command(&["node", "downgrade", "--dir", "node0"]);
         let ended = command.env("QUORATE_SHIM_KILL_AT", kill_at.to_string()).output().unwrap();
         assert!(ended.status.success() || ended.status.signal() == Some(SIGKILL), "{ended:?}");
-        assert!(is_unchanged(), "after a kill at change {kill_at} of the way back");
+        assert!(is_unchanged(), "after a kill at change {kill_at} of the downgrade");
         ended.status.success()
     };
     assert!((1..1_000).find(downgrade) > Some(5));

@@ -66,7 +66,7 @@ fn copied(from: &Path, to: &Path, names: &[&str]) {
 }
 
 /// This command succeeds only if the ledger can tolerate the failure of one more replica. With four
-/// members, all four must therefore vote.
+/// members, that means that all four vote.
 pub(crate) const ALL_VOTE: &str = "quorate -q status";
 
 /// Sets up four members with TLS, each on its own machine, as a single organisation would. Before

@@ -83,8 +83,8 @@ fn d4_a_power_cut_soon_after_a_restart_loses_no_acknowledged_transaction() {
     assert!(lost > 20, "only {lost} writes were lost, too few for this test");
     load.progress(CLIENTS as u64);
     stop_and_verify(&net, load);
-    // Check that no replica has set its old block files aside. A file that was set aside would have
-    // another extension.
+    // Check that no replica has set its old block files aside. Such a file would have an extension
+    // other than `.blk`.
     for node in 0..4 {
         let blocks = std::fs::read_dir(net.dir().join(format!("node{node}/data/blocks"))).unwrap();
         let names: Vec<String> =
@@ -114,7 +114,7 @@ fn d3_a_full_or_failing_disk_ends_a_replica_until_it_is_mended() {
         disks.inject(fault, path);
         if (fault, path) == ("full", "node2/data/wal/") {
             // The log allocates a whole segment at once, so only a new segment needs space. Restart
-            // the replica to make it begin one.
+            // the replica to make it begin a new segment.
             net.succeed(&["testnet", "kill", "2"]);
             net.run(&["testnet", "start", "2"]);
         }

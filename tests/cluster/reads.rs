@@ -51,8 +51,8 @@ fn a_proven_read_needs_no_transaction() {
     assert_eq!(newer["value"].as_str(), Some("2"));
 }
 
-/// A primary that is cut off does not know of the later view, and still answers from its old state.
-/// It must not answer reads that ask for current data.
+/// A primary that is cut off does not know of the later view. It still answers proven reads from
+/// its old state, but it must not answer reads that ask for current data.
 #[test]
 fn x1_a_current_read_has_what_was_acknowledged_across_a_partition() {
     let place = Place::beside_others(73);

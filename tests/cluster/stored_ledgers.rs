@@ -27,7 +27,7 @@ fn runs_with_rules(net: &Net<'_>, version: u64) {
 }
 
 /// Backs up a ledger and raises its rules version. Then tests restoring a replica, both from the
-/// earlier backup and from a backup made after the raise.
+/// earlier backup and from a backup made under the new rules.
 fn commits_new_transactions(net: &Net<'_>) {
     net.succeed(&["backup", "create", "before", "--dir", "node0"]);
     net.succeed(&["backup", "verify", "before"]);

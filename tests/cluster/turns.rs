@@ -9,7 +9,7 @@ pub(crate) enum Kind {
     Alone,
     /// The test keeps the cores busy, and its result does not depend on timing.
     Busy,
-    /// The test mostly waits for timeouts, which busy tests would disturb.
+    /// The test mostly waits for timeouts. Busy tests would disturb its timing.
     Waiting,
 }
 
@@ -20,8 +20,8 @@ struct Tests {
 
 impl Tests {
     /// Whether a test of `kind` may start. It may join running tests of the same kind, unless the
-    /// kind is `Alone`. If no test is running, the queued tests take priority in the order of the
-    /// variants of `Kind`.
+    /// kind is `Alone`. If no test is running, queued `Alone` tests go first, then `Busy` tests,
+    /// then `Waiting` tests.
     fn allow(&self, kind: Kind) -> bool {
         match self.running.first() {
             Some(running) => *running == kind && kind != Kind::Alone,

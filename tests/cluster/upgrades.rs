@@ -189,9 +189,9 @@ async fn an_early_raise_does_not_fork_the_ledger() {
 }
 
 /// Before, during and after the upgrade, a client sends an operation and a key that only the next
-/// rules version allows. Replicas that do not know the operation still put these transactions into
-/// blocks, as a Byzantine primary could. All versions must compute the same results for the
-/// transactions.
+/// rules version allows. These transactions reach blocks even while some replicas do not know the
+/// operation. A Byzantine primary could cause the same situation. All versions must compute the
+/// same results for the transactions.
 #[test]
 #[ignore = "needs the program of a newer version: see the top of this file"]
 fn operations_of_the_next_rules_fail_until_the_raise() {
@@ -230,7 +230,8 @@ fn operations_of_the_next_rules_fail_until_the_raise() {
 }
 
 /// The old program can open a member's store until the member declares itself ready to raise the
-/// rules version. Once the raise has expired, the old program can open the store again.
+/// rules version. If that attempt to raise the version expires, the old program can open the store
+/// again.
 #[test]
 #[ignore = "needs the program of an older version: see the top of this file"]
 fn a_member_can_downgrade_until_it_has_declared_itself_ready() {
@@ -248,7 +249,7 @@ fn a_member_can_downgrade_until_it_has_declared_itself_ready() {
     assert_eq!(mixed.ends(0, OLD).code(), Some(9));
     assert_eq!(std::fs::read_to_string(&meta).unwrap(), before);
     mixed.run(0, THIS);
-    until("the data directories have no marks", || {
+    until("no data directory records readiness for new rules", || {
         (0..3).all(|node| {
             let meta = mixed.net.dir().join(format!("node{node}/data/META.toml"));
             !std::fs::read_to_string(meta).unwrap().contains("[[rules]]")

@@ -35,7 +35,9 @@ pub(crate) fn read(net: &Path, member: usize, trust: &TrustRoot) -> Verdict<Vec<
         if let Some(certificate) = store.certificate(height).unwrap() {
             trust.check_certificate(&certificate).map_err(|why| format!("member {member}: {why}"))?;
             let hash = header_hash(&block.block.header);
-            ensure(certificate.header == hash, || format!("member {member}: certificate of {height}"))?;
+            ensure(certificate.header == hash, || {
+                format!("member {member}: the certificate of block {height} is for another header")
+            })?;
         }
         blocks.push(block);
         height = height.next();

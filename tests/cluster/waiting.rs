@@ -1,5 +1,6 @@
-//! These tests mostly wait for timeouts, so they use little CPU. The test runner starts tests in
-//! alphabetical order, so the tests in this module wait concurrently.
+//! These tests mostly wait for timeouts, so they use little CPU. The test runner starts several
+//! tests at once, in alphabetical order. So the tests of this module run together, and their waits
+//! overlap.
 
 mod at_rest;
 mod causes;

@@ -19,8 +19,8 @@ const LOAD: Load = Load { clients: 64, size: 128, keys: 1, appends: None, reads:
 const MEMBERS: u16 = 4;
 /// The maximum number of clients that send transactions in the admission benchmark.
 const MAX_SENDERS: usize = 100;
-/// How many times a run alternates between the two ledgers, so that other programs slow them down
-/// equally.
+/// How many times a run alternates between the two ledgers, so that other programs slow both
+/// ledgers down equally.
 const TURNS: usize = 20;
 /// How long the operator may take to register all clients.
 const REGISTRATION_LIMIT: &str = "120s";

@@ -10,7 +10,8 @@ use tokio::task::JoinSet;
 pub(crate) const PREFIX: &str = "size/";
 /// How long one transaction may take while a ledger fills.
 const COMMIT_LIMIT: Duration = Duration::from_secs(1_200);
-/// A large ledger fills with at least this many transactions, so that checkpoints occur meanwhile.
+/// Filling a large ledger takes at least this many transactions, so that checkpoints occur during
+/// the filling.
 const TRANSACTIONS: u64 = 1_000;
 const IN_FLIGHT: usize = 4;
 
@@ -30,14 +31,14 @@ impl Contents {
     }
 
     /// The key and the value with this `number`. The value depends on the key and the generation,
-    /// so a reader notices an old value or that of another key.
+    /// so a reader notices if it gets an old value or the value of another key.
     pub(crate) fn entry(self, number: u64) -> (Vec<u8>, Vec<u8>) {
         let mut value = (scatter(number) ^ self.generation).to_le_bytes().repeat(self.size.div_ceil(8));
         value.truncate(self.size);
         (format!("{PREFIX}{:016x}", scatter(number)).into_bytes(), value)
     }
 
-    /// Chooses an entry evenly at random.
+    /// Chooses an entry uniformly at random.
     pub(crate) fn random_entry(self) -> (Vec<u8>, Vec<u8>) {
         self.entry(random_below(self.keys))
     }
@@ -56,7 +57,7 @@ impl Contents {
     }
 
     /// Writes all entries, in the order of their keys, as an import would. The Merkle tree orders
-    /// keys by hash, so each write still changes a random part of it.
+    /// keys by hash, so the writes still land in random parts of the tree.
     pub(crate) async fn fill(self, client: &Client) -> Result<(), String> {
         let in_one = usize::try_from(self.keys / TRANSACTIONS)
             .unwrap_or(usize::MAX)
@@ -79,8 +80,8 @@ impl Contents {
     }
 }
 
-/// Maps neighbouring numbers to numbers that are far apart. The factor is odd, so no two results
-/// are equal.
+/// Maps neighbouring numbers to numbers that are far apart. Multiplying by an odd factor is
+/// invertible modulo 2^64, so different numbers give different results.
 fn scatter(number: u64) -> u64 {
     number.wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }

@@ -33,7 +33,7 @@ pub(crate) struct Plan {
     clients: usize,
 }
 
-/// A filled testnet and its figures.
+/// A testnet that has been filled with keys, and its measurements.
 struct Case<'p> {
     name: String,
     net: Net<'p>,
@@ -60,7 +60,8 @@ impl<'p> Case<'p> {
             put(self.signers[client % self.signers.len()].clone(), key, value)
         };
         let sample = load(plan.clients, Duration::from_secs(plan.seconds), &pids, write).await?;
-        // A member that lags would take CPU time from the next testnet.
+        // Wait for lagging members. Otherwise they would use CPU time while the next testnet is
+        // measured.
         self.net.settle(&[0, 1, 2, 3])?;
         Ok(sample)
     }
@@ -70,7 +71,8 @@ impl<'p> Case<'p> {
     }
 }
 
-/// Fills the testnets, and loads them in turn. Each round reverses their order.
+/// Fills the testnets, and puts a load on each in turn. The order of the testnets flips with every
+/// round.
 ///
 /// # Errors
 /// If a command or a write fails, or two members' ledgers differ.

@@ -46,7 +46,7 @@ struct Options {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Measure the standard set of cases: clients, value sizes, keys and members. Each run also
-    /// measures its floor: the cost of the signatures and of the disk alone
+    /// measures a lower bound (the floor): what the signatures and the disk alone cost
     Standard {
         #[command(flatten)]
         runs: Runs,
@@ -71,8 +71,8 @@ enum Command {
         #[arg(long, default_value_t = 32)]
         clients: u32,
     },
-    /// End the process elected by `quorate elect` repeatedly and measure the time until a standby
-    /// runs the program
+    /// Repeatedly end the process that `quorate elect` has elected, and measure the time until a
+    /// standby runs the program
     Elect {
         /// How many SIGKILLs to send, and then as many SIGTERMs
         #[arg(long, default_value_t = 20)]
@@ -92,8 +92,8 @@ enum Command {
     },
     /// Predict the cost of more members in the simulator, with an estimated CPU cost for each step
     Scale,
-    /// Compare a ledger that has few registered clients with one that has many: admission of
-    /// transactions, throughput, and the start and memory of a replica
+    /// Compare two ledgers, one with few registered clients and one with many. Measures the
+    /// admission of transactions, the throughput, and a replica's startup time and memory
     Clients {
         /// Registered clients of the first ledger
         #[arg(long, default_value_t = 100, value_parser = at_least_one)]
@@ -111,10 +111,10 @@ enum Command {
         #[arg(long)]
         in_genesis: bool,
     },
-    /// Compare writes with those of etcd, under the same load; needs `etcd` and `etcdctl`
+    /// Compare write performance with etcd under the same load; needs `etcd` and `etcdctl`
     Peers(peers::Plan),
-    /// Fill ledgers with keys, and measure what may grow with their number: memory, starts, changes
-    /// of members, checkpoints, backups, lists and transfers of the state
+    /// Fill ledgers with keys, and measure the costs that may grow with the number of keys: memory,
+    /// startup, membership changes, checkpoints, backups, key listings and state transfer
     Size(size::Plan),
     /// Compare the throughput of writes to random keys in ledgers with few and with many keys
     Keys(keys::Plan),

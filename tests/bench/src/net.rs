@@ -128,7 +128,8 @@ impl Net<'_> {
         command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().map_err(|why| why.to_string())
     }
 
-    /// Starts a stopped member as a child of this thread. The supervisor does not know the child.
+    /// Starts a stopped member as a child process of this thread. The testnet's supervisor does not
+    /// know about this process.
     pub(crate) fn spawn_member(&self, member: usize) -> Result<Running, String> {
         let log = std::fs::File::options().append(true).open(self.path(member, "node.log"));
         let mut command = self.command(&["node", "run", "--with-parent", &std::process::id().to_string()]);

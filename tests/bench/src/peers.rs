@@ -73,7 +73,8 @@ impl<'a> System<'a> {
                     put(signers[client % signers.len()].clone(), key(client, number), vec![b'x'; size])
                 };
                 let sample = load(clients, duration, &pids, write).await?;
-                // A member that lags would take CPU time from the next system.
+                // Wait for lagging members. Otherwise they would use CPU time while the next system
+                // is measured.
                 net.settle(&[0, 1, 2, 3])?;
                 Ok(sample)
             }
@@ -84,8 +85,8 @@ impl<'a> System<'a> {
 /// Measures all systems in each case. Each run reverses the order of the systems.
 ///
 /// # Errors
-/// If etcd is not installed, a command or a write fails, or `etcdctl` loads etcd better than this
-/// program does.
+/// If etcd is not installed, a command or a write fails, or `etcdctl` gets more writes per second
+/// from etcd than this program does.
 pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
     let runtime = Runtime::new().map_err(|why| why.to_string())?;
     let old = plan.old.as_deref().map(crate::absolute).transpose()?;
@@ -129,7 +130,8 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
     Ok(text)
 }
 
-/// Checks that this load generator gets at least as much out of a new etcd cluster as etcd's own.
+/// Checks that this program's load generator gets at least as many writes per second from a new
+/// etcd cluster as `etcdctl check perf` does.
 fn check_generator(runtime: &Runtime, duration: Duration) -> Result<String, String> {
     let etcd = Etcd::start()?;
     let own =

@@ -33,8 +33,9 @@ impl Guard {
     /// Creates a guard that, on cleanup, first runs the command `stop` and then removes
     /// `directory`.
     pub(crate) fn of(directory: &Path, stop: &[&OsStr]) -> Result<Self, String> {
-        // When this process ends, the system closes the pipe that `cat` reads. The guard has its own
-        // process group, so Ctrl-C does not reach it.
+        // `cat` blocks on a pipe from this process. When this process ends, the system closes the
+        // pipe, and the shell goes on to clean up. The guard has its own process group, so Ctrl-C
+        // does not reach it.
         let mut command = Command::new("sh");
         command.args(["-c", r#"cat; "$@"; rm -rf "$0""#]).arg(directory).args(stop).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
@@ -84,13 +85,14 @@ pub(crate) fn read_mib(pid: u32) -> Result<f64, String> {
     Ok(bytes.ok_or_else(|| format!("{path} has no rchar"))? / MIB)
 }
 
-/// The size of the files in `directory`, in MiB. A removed file counts while process `pid` holds it
-/// open.
+/// The size of the files in `directory`, in MiB. Includes removed files that process `pid` still
+/// holds open.
 pub(crate) fn occupied_mib(pid: u32, directory: &Path) -> f64 {
     let directory = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
     let descriptors = PathBuf::from(format!("/proc/{pid}/fd"));
     let is_inside = |link: &PathBuf| link.read_link().is_ok_and(|file| file.starts_with(&directory));
-    // The process may reuse a descriptor at any time, so this function reads each link twice.
+    // The process may reuse a descriptor for another file at any time. So check each link both
+    // before and after reading the file's size.
     let open = entries(&descriptors).filter(is_inside);
     let open = open.filter_map(|link| link.metadata().ok().filter(|_| is_inside(&link)));
     let files = entries(&directory).filter_map(|file| file.metadata().ok()).chain(open);
@@ -102,8 +104,8 @@ fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> {
     std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path())
 }
 
-/// The size and path of each file in `directory` that has content and whose name has this `ending`.
-/// The largest file comes first.
+/// The size and path of each non-empty file in `directory` whose name ends with `ending`. The
+/// largest file comes first.
 pub(crate) fn files(directory: &Path, ending: &str) -> Vec<(u64, PathBuf)> {
     let named = entries(directory).filter(|path| path.to_string_lossy().ends_with(ending));
     let sized = named.filter_map(|path| Some((path.metadata().ok()?.len(), path)));

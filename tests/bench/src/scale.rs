@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// The cluster sizes.
 const SIZES: [u16; 8] = [4, 7, 10, 13, 16, 19, 25, 31];
-/// The total number of clients across all gateways, which is enough to fill the batches.
+/// The total number of clients across all gateways. This many clients keep the batches full.
 const CLIENTS: u32 = 1_600;
 /// Transactions in a full batch.
 const BATCH: u32 = 400;
@@ -37,8 +37,8 @@ const SITES: [Site; 2] = [
 
 /// The CPU cost of each simulated step. The values are fitted so that simulated clusters use as
 /// much CPU as real ones on the machine described in `docs/performance.md`. The fit covers four and
-/// seven replicas, and 60 to 200 transactions per block. `message_ns` includes verifying one vote,
-/// because votes arrive one by one.
+/// seven replicas, and 60 to 200 transactions per block. `message_ns` includes verifying one vote:
+/// votes arrive one by one, so they are not verified in batches.
 fn fitted(bytes_per_second: u64) -> Costs {
     Costs {
         verify_ns: 9_000,
@@ -157,8 +157,8 @@ fn counters(net: &Net<'_>, pids: &[u32]) -> Result<Counters, String> {
     })
 }
 
-/// A table of the primary's CPU per transaction. Prints the other figures, which help to fit the
-/// costs, to stderr.
+/// A table of the primary's CPU time per transaction. Prints the other figures to stderr; they help
+/// with fitting the simulated costs.
 fn comparison_table(found: &[Comparison]) -> String {
     let mut text = String::from("\n| members | real, µs | model, µs |\n|---|---|---|\n");
     for Comparison { n, real, model } in found {
@@ -171,7 +171,7 @@ fn comparison_table(found: &[Comparison]) -> String {
 /// A table of predictions, one row for each size, and a comparison of the model with real replicas.
 ///
 /// # Errors
-/// If a command of a testnet fails.
+/// If a command on a real testnet fails.
 pub(crate) fn run(program: &Path) -> Result<String, String> {
     let comparison = comparison_table(&compare(program)?);
     Ok(predictions() + &comparison)

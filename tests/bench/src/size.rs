@@ -76,12 +76,14 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
     let resident = net.pids()?.into_iter().flatten().map(resident_mib).collect::<Result<Vec<_>, _>>()?;
     add("memory of a replica, MiB", spread(resident).0);
     add("start until ready, s", ledger.restart(0)?);
-    // This step must precede all changes of members: a replica fetches no blocks of earlier epochs.
+    // Run this step before any membership change, because a replica fetches no blocks of earlier
+    // epochs.
     if ledger.plan.wants_slow_rows() {
         add("wiped member executes all blocks, s", ledger.refill()?);
         ledger.admit()?;
     }
-    // The members still have all blocks here, so the check notices a start that reads them.
+    // Run this check before the members prune their blocks. Otherwise it could not notice a member
+    // that reads all blocks at startup.
     checks.run(Check::Start, start::check);
     checks.run(Check::Checkpoints, checkpoints::check);
     add("pause at a change of members, s", ledger.pause(contents)?);
@@ -115,7 +117,8 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
     ledger.note_peaks();
     net.run(&["testnet", "down", "."])?;
     checks.record("verify", (0..MEMBERS).try_for_each(|member| net.verify(member, &[]).map(drop)));
-    // A migrated store has about as much garbage as live pages.
+    // About half of a migrated store is garbage (pages that are no longer in use), so the store is
+    // about twice as large as a freshly fetched one.
     checks.run(Check::Migration, |ledger| migration::check(ledger, 2.0 * fresh_mib));
     Ok(figures)
 }

@@ -29,8 +29,8 @@ pub(crate) struct Plan {
     /// Keep one core busy during the load
     #[arg(long)]
     pub(crate) busy: bool,
-    /// Fill the ledger with this many keys first, and write to random ones. Fail if a replica's
-    /// memory grows by 5 MiB in the second half
+    /// Fill the ledger with this many keys first, then write to random keys. Fail if a replica's
+    /// memory grows by 5 MiB in the second half of the run
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     keys: Option<u64>,
     /// With --keys, send this many transactions at the same moment
@@ -51,7 +51,7 @@ struct Reading {
     disk: Vec<f64>,
 }
 
-/// Loads a testnet at a fixed rate.
+/// Puts a load on a testnet at a fixed rate.
 ///
 /// # Errors
 /// If a command fails, a view changed, memory grew too much, or two ledgers differ at the end.
@@ -109,7 +109,8 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
     Ok(text)
 }
 
-/// Overwrites random keys at a fixed rate. Names the figures as `quorate tx bench` does.
+/// Overwrites random keys at a fixed rate. Returns a report with the same field names as that of
+/// `quorate tx bench`.
 async fn write_random_keys(net: &Net<'_>, contents: Contents, plan: &Plan) -> Result<Value, String> {
     let (clients, start) = (signing(net).await?, Instant::now());
     let write = |number: usize| {

@@ -89,8 +89,8 @@ where
     })
 }
 
-/// Starts `rate` writes per second, `burst` at a time, for `duration`, or fewer if the ledger
-/// cannot keep up. Passes each write's sequence number to `write`. Returns how many writes
+/// Starts `rate` writes per second for `duration`, in groups of `burst`. The rate is lower if the
+/// ledger cannot keep up. Passes each write's sequence number to `write`. Returns how many writes
 /// committed.
 pub(crate) async fn at_rate<F>(
     (rate, burst): (u32, usize),

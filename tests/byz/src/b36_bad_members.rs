@@ -1,6 +1,6 @@
 //! Behaviour 36: an operator proposes members whose keys are weak, are already in use, or belong to
 //! someone else (G5). Each proposal includes the member's READY statement and needs no further
-//! approval. If the ledger accepted it, the member would join at once.
+//! approval. If the ledger accepted such a proposal, the member would join at once.
 
 use crate::b40_malformed_frames::NEUTRAL;
 use crate::governance::{CallResult, GovernanceCaller};

@@ -1,6 +1,6 @@
-//! Behaviour 37: a member keeps using its old key after a key rotation. Before each vote it sends a
-//! contradicting vote signed with the old key (G4). A peer that still accepted the old key would
-//! treat the two votes as evidence of equivocation.
+//! Behaviour 37: a member keeps using its old key after a key rotation. Before each vote, the
+//! member sends a contradicting vote signed with the old key (G4). A peer that still accepted the
+//! old key would treat the two votes as evidence of equivocation.
 
 use crate::outgoing::FrameLie;
 use quorate_codec::encode_message;

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 
 /// The number of connections that are kept open before all are dropped together.
 const KEPT: usize = 64;
-/// The pause between two connections, which keeps the client from running out of ports.
+/// The pause between two connections. Without a pause, the client would run out of ports.
 const PAUSE: Duration = Duration::from_millis(2);
 
 /// Opens connections until the process ends.

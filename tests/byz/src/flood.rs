@@ -18,8 +18,8 @@ use tokio_stream::wrappers::ReceiverStream;
 /// as much as verifying, so a client that signed each transaction afresh would work as hard as the
 /// gateway.
 const SIGNED_IN_ADVANCE: u64 = 1_024;
-/// The number of sessions in one flood. With four floods at each of four gateways, the total is
-/// 1,024 sessions, the most that one client may have.
+/// The number of sessions in one flood. Four floods at each of four gateways use 1,024 sessions in
+/// total. That is the limit for one client.
 const SESSIONS: u64 = 64;
 /// The size of a huge value, in bytes. The ledger still accepts values of this size.
 const HUGE_BYTES: usize = 200_000;

@@ -39,9 +39,9 @@ struct State {
     adversary: Adversary,
     frames: Vec<Box<dyn FrameLie>>,
     random: Random,
-    /// Messages that the adversary injects. They are sent along with the next honest message. A
-    /// separate sender task would keep the port bound after the epoch ends. The node could then not
-    /// bind the port for the next epoch.
+    /// Messages that the adversary injects. They are sent along with the next honest message, not
+    /// by a separate task. Such a task would keep the node's port bound after the epoch ends, and
+    /// the node could not bind the port for the next epoch.
     unsolicited: Vec<(ReplicaId, Message)>,
 }
 

@@ -27,8 +27,8 @@ fn place_of(received: &Value, from: usize, what: &str) -> Option<usize> {
     inputs.iter().position(is_it)
 }
 
-/// The arrival times of the statements that came directly from `signer`. Statements relayed by
-/// other members are excluded, because they may have been signed earlier.
+/// The arrival times of the statements that came directly from `signer`. Excludes statements that
+/// other members relayed, because those may have been signed long before they arrived.
 fn arrivals_from(received: &Value, signer: usize) -> Vec<u64> {
     let inputs = received["inputs"].as_array().unwrap();
     let by_signer = |input: &&Value| input["from"] == signer && input["statement"]["signer"] == signer;
@@ -39,9 +39,9 @@ fn arrivals_from(received: &Value, signer: usize) -> Vec<u64> {
 /// view. Only the slow replica has received the third replica's VIEW-CHANGE. The test then restores
 /// the third replica from an older disk image. The primary, still in the old view, sends the
 /// restored replica a proposal. The slow replica answers the restored replica's HELLO late. The
-/// restored replica must sign nothing before both peers have answered the HELLO. The slow replica's
-/// answer then reveals the forgotten VIEW-CHANGE. So the restored replica must sign nothing
-/// afterwards either.
+/// restored replica must sign nothing until both peers have answered the HELLO. The slow replica's
+/// answer contains the VIEW-CHANGE that the restored replica has forgotten. This shows that the
+/// restored replica has lost votes, so it must sign nothing afterwards either.
 #[test]
 fn d6_a_replica_with_an_old_disk_image_signs_nothing() {
     let mut place = Place::new(88);
@@ -122,7 +122,7 @@ fn d6_a_replica_with_an_old_disk_image_signs_nothing() {
         assert!(!moments.is_empty(), "no earlier message of the restored replica arrived");
         assert!(
             moments.iter().all(|at| *at < since),
-            "node{node} heard it at {moments:?}, started at {since}"
+            "node{node} heard from the replica at {moments:?}, but it was restored at {since}"
         );
     }
 }

@@ -358,7 +358,7 @@ fn a_replica_that_forgot_its_votes_is_named() {
     net.succeed(&["testnet", "start", "1"]);
     let (exit, document) = until_found(&net, &[("node1", "learner")]);
     assert_eq!(exit, 10, "{document}");
-    // A learner accepts no new transactions, but still reports the outcome of an old one.
+    // A learner accepts no new transactions, but still reports the outcome of an old transaction.
     let again = ["-e", endpoint, "--genesis", "genesis.toml", "tx", "submit", "--hex", hex];
     assert_eq!(net.json(&again)["txid"], signed["txid"]);
 }

@@ -16,7 +16,8 @@ use std::time::{Duration, Instant};
 /// space.
 const OF_THIS_MACHINE: [&str; 4] = ["DiskFillsUp", "DiskFull", "SyncSlow", "ViewChangesFrequent"];
 
-/// How long the tools may take to agree on a fault. Connections to a silent machine end after 10 s.
+/// How long the tools may take to agree on a fault. This must exceed 10 s, the time after which
+/// connections to a silent machine end.
 const ROW_LIMIT: Duration = Duration::from_secs(30);
 
 /// The alerts that indicate that the ledger has stopped committing.
@@ -70,8 +71,8 @@ struct Said {
     found: BTreeSet<(String, String)>,
     /// The exit codes of `why`, `status` and `health`.
     exits: Vec<i32>,
-    /// The members that are ready according to `health`. The field `ready` has the corresponding
-    /// result from `/readyz`.
+    /// The members that are ready according to `health`. The field `ready` lists those that are
+    /// ready according to `/readyz`.
     healthy: BTreeSet<String>,
     ready: BTreeSet<String>,
     alerts: BTreeSet<String>,
@@ -298,8 +299,8 @@ fn all_tools_say_the_same_about_each_fault() {
         operator.expect(&[(fault, "dave")]);
     }
 
-    // The second machine has Bob's keys, but never votes because its data directory is new. Bob's
-    // real node can therefore carry on afterwards.
+    // A second machine has Bob's keys. Its data directory is new, so it never votes and cannot
+    // contradict Bob's real node. The real node can therefore carry on afterwards.
     let twin = network.machine("twin", "10.0.0.6");
     std::fs::create_dir(twin.home.join("bob")).unwrap();
     for file in std::fs::read_dir(bob.home.join("bob")).unwrap() {

@@ -63,8 +63,11 @@ fn a_full_disk_is_reported() {
     until("only this replica raises the alarm", || alarms() == (true, 0, 1));
     let why = net.run(&["-o", "json", "-q", "why"]);
     let why: serde_json::Value = serde_json::from_slice(&why.stdout).unwrap();
-    // Node1 can vote before node0 has dialled it again. `why` must not blame the network for that.
-    let [found] = why["findings"].as_array().unwrap().as_slice() else { panic!("not one finding: {why}") };
+    // After its restart, node1 may vote before node0 has reconnected to it. `why` must not report
+    // this missing connection as a network fault.
+    let [found] = why["findings"].as_array().unwrap().as_slice() else {
+        panic!("expected one finding: {why}")
+    };
     assert_eq!((found["replica"].as_str(), found["phase"].as_str()), (Some("node1"), Some("disk")), "{why}");
     assert!(found["cause"].as_str().unwrap().contains("max-disk-mib"), "{why}");
     let log = std::fs::read_to_string(net.dir().join("node1/node.log")).unwrap();

@@ -69,8 +69,8 @@ fn a_standby_takes_over_from_one_that_is_killed() {
     end(second);
 }
 
-/// If a holder is paused until after its lease expires, it does not know that it has lost the lock.
-/// The ledger protects the data: it refuses writes with the old fencing token.
+/// A holder is paused until its lease has expired, so the holder does not know that it has lost the
+/// lock. The ledger protects the data: it refuses writes with the old fencing token.
 #[test]
 fn a_paused_holder_is_refused_by_its_fencing_token() {
     let place = Place::waiting(85);

@@ -22,8 +22,8 @@ use statements::SentStatements;
 const MAX_INPUTS: usize = 400;
 
 /// Runs one member with the inputs that `bytes` describe. The first byte chooses the member, and
-/// whether its peers have answered its HELLO. Each input that follows consists of a kind byte and
-/// then the content.
+/// decides whether the peers have answered the member's HELLO. The inputs follow. Each starts with
+/// a byte that selects its kind.
 pub fn core(bytes: &[u8]) {
     let mut cursor = Cursor::new(bytes);
     let first = cursor.u8();

@@ -1,6 +1,6 @@
 //! Fuzz target for the recovery of the log (D4). A damaged log must either refuse to open or return
-//! a prefix of the written records. That prefix must include all records that the undamaged frames
-//! mark as synced.
+//! a prefix of the written records. Each frame records how far the log had been synced. The prefix
+//! must include all records that were synced according to the undamaged frames.
 
 use crate::cursor::Cursor;
 use crate::disks::{Files, disk_of, edit, files_of};

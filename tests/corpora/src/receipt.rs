@@ -38,8 +38,8 @@ pub(crate) fn real_genesis() -> Genesis {
 }
 
 /// The root of trust and two valid receipts of one transaction. `valid` has the certificate of the
-/// transaction's block. `linked` has the certificate of the block after next, and the headers that
-/// link the two blocks. All four members signed both certificates.
+/// transaction's block. `linked` has the certificate of the block two heights later, and the
+/// headers that link the two blocks. All four members signed both certificates.
 struct Fixture {
     trust: TrustRoot,
     valid: Receipt,
@@ -154,7 +154,7 @@ pub fn receipt(bytes: &[u8]) {
         0 => {
             let Ok(text) = std::str::from_utf8(bytes) else { return };
             if let Ok(receipt) = bounded(bytes, |_| Receipt::from_json(text)) {
-                assert_eq!(Receipt::from_json(&receipt.to_json()).as_ref(), Ok(&receipt), "it reads back");
+                assert_eq!(Receipt::from_json(&receipt.to_json()).as_ref(), Ok(&receipt), "JSON round trip");
                 check_verified(&receipt);
             }
         }
@@ -172,7 +172,7 @@ pub fn receipt(bytes: &[u8]) {
     }
 }
 
-/// If `receipt` verifies, checks that its content matches the known-good receipt, and that its
+/// If `receipt` verifies, checks that its content matches the known-good receipt, and that the
 /// listed signers really signed that content.
 pub(crate) fn check_verified(receipt: &Receipt) {
     let Fixture { trust, valid, linked } = fixture();

@@ -36,7 +36,7 @@ impl Cluster {
         Self { members: (0..4).map(start).collect(), stopped: None, samples: BTreeMap::new() }
     }
 
-    /// Delivers messages and does the waiting work of all members, until nothing is left.
+    /// Delivers messages and runs the queued work of all members, until nothing is left.
     fn settle(&mut self) {
         let mut queue = VecDeque::new();
         loop {
@@ -199,8 +199,8 @@ pub fn store(bytes: &[u8]) {
     }
 }
 
-/// Checks that `member` keeps working: it connects to its peers and receives a transaction. The
-/// check then crashes the member again.
+/// Checks that `member` keeps working: it connects to its peers and receives a transaction. Then
+/// crashes and restarts the member, and checks that no block has changed.
 fn continue_running(mut member: Member) {
     for peer in ReplicaId::all(4).filter(|peer| *peer != member.me).collect::<Vec<_>>() {
         member.event(Event::PeerUp(peer));

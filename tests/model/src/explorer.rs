@@ -10,10 +10,10 @@
 //! it explores *moves*: a move is a sequence of silent stimuli followed by one visible stimulus.
 //!
 //! If several moves lead to the same state, the explorer needs only the short ones. A move is
-//! redundant if it gives the same result with one silent stimulus omitted, or postponed until after
-//! the visible one. The explorer tries these variants on the core for each move and does not assume
-//! that stimuli commute. It still finds every state that a visible stimulus can lead to, as
-//! induction on the length of a move shows.
+//! redundant if the result stays the same when one of its silent stimuli is omitted, or is
+//! postponed until after the visible stimulus. The explorer does not assume that stimuli commute:
+//! it runs these variants of each move on the core. Skipping redundant moves loses no state that a
+//! visible stimulus can lead to. The proof is by induction on the length of a move.
 
 use crate::envelopes::EnvelopeId;
 use crate::fixtures::N;
@@ -69,7 +69,8 @@ pub(crate) struct Expansion {
 struct NodeEntry {
     node: Arc<Node>,
     steps: HashMap<Stimulus, Option<Step>>,
-    /// Envelopes that affect this replica only once it has handled other silent stimuli.
+    /// Envelopes that have no effect in this state, but do have one after the replica has handled
+    /// some silent stimuli.
     late: BTreeSet<EnvelopeId>,
 }
 
@@ -91,7 +92,8 @@ pub struct Figures {
     pub envelopes: usize,
     /// The largest number of silent stimuli in a move.
     pub longest_silent_prefix: usize,
-    /// Whether the explorer skipped moves that exceed the row's `max_silent_stimuli`.
+    /// Whether the explorer skipped moves because they had more silent stimuli than the row's
+    /// `max_silent_stimuli`.
     pub capped: bool,
 }
 

@@ -14,18 +14,19 @@
 //!   between two turns, the model also tries replies without statements. No other message arrives
 //!   between the start and these replies.
 //! - STATUS, FETCH, FORWARD, EVIDENCE, ATTEST and certificates for clients are lost. Replicas never
-//!   suspect their view on their own initiative (V1). Instead, any replica may at any time hear
-//!   that two others suspect the view, even if they do not. If a row sets `batches`, replicas can
-//!   obtain any batch at any time.
+//!   suspect their view on their own initiative (V1). Instead, the model may at any time tell a
+//!   replica that two others suspect the view, whether or not that is true. If a row sets
+//!   `batches`, replicas can obtain any batch at any time.
 //! - A NEW-VIEW travels with its VIEW-CHANGEs. If the receiver has not entered a view yet, that
 //!   view's votes and proposals wait in the network rather than in the receiver's buffer (R2).
 //! - A turn and the sync of its records are one step, unless a crash comes between them. Merging
-//!   the two loses no behaviour, because no other replica sees a turn that is lost before its sync.
+//!   the two hides no behaviour: if a crash undoes a turn before its sync, no other replica has
+//!   seen that turn.
 //! - In rows whose name contains `no decisions`, COMMITs are never delivered. The model then checks
 //!   the properties S1 and S9 against the COMMITs that were sent. It does not explore what a
 //!   replica does after committing a slot.
-//! - All replicas start with one proof that the liar has equivocated. If the liar contradicts
-//!   itself again as primary, they still suspect it.
+//! - All replicas start with one proof that the liar has equivocated. They still suspect the liar
+//!   if it equivocates again as primary.
 //! - For each prepared certificate in its VIEW-CHANGEs, the liar tries only one set of q−1 backups.
 
 mod envelopes;

@@ -18,8 +18,9 @@ struct Inner {
     explorer: Explorer,
     strong: usize,
     liars: usize,
-    /// The results for the cluster state that was examined last. Stateright queries every property
-    /// of a state and then its actions, so caching the results avoids recomputing them.
+    /// The results for the cluster state that was examined last. Stateright asks about the same
+    /// state many times in a row: once for each property, and then for the state's actions. This
+    /// cache avoids recomputing the results each time.
     last: Option<(Cluster, Expansion, BTreeSet<Rule>)>,
 }
 

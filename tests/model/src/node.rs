@@ -62,8 +62,9 @@ impl Context {
         verify_one(&self.members, &TestVerifier, &self.cache, message).expect("the signatures are valid")
     }
 
-    /// The single-request batch that a primary proposes for a slot. The clocks of even and odd
-    /// replicas differ, so that two primaries propose batches with different digests.
+    /// The single-request batch that a primary proposes for a slot. `flavour` (0 or 1) is added to
+    /// the batch's time, because the clocks of odd replicas are 1 ms ahead of those of even
+    /// replicas. This makes successive primaries propose batches with different digests.
     pub(crate) fn batch(slot: u64, flavour: u64) -> Arc<Batch> {
         Arc::new(Batch { time: LedgerTime(WALL_CLOCK_MS + flavour), transactions: vec![transaction(slot)] })
     }

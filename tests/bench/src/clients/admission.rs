@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 const CREATED: u64 = 1_000_000;
-/// How many times a measurement repeats its work. The first count applies with signature checks,
-/// and the second to the faster work without them.
+/// How many times a measurement repeats its work: with signature checks, and without them. The work
+/// without signature checks is faster, so it is repeated more often.
 const REPEATS: [usize; 2] = [1, 25];
 
 /// A ledger with registered clients, and a transaction from each sender.

@@ -79,7 +79,7 @@ impl Etcd {
         Ok(channels)
     }
 
-    /// Runs `etcdctl check perf` for its fixed minute. Returns the writes per second.
+    /// Runs `etcdctl check perf`, which always takes a minute. Returns the writes per second.
     pub(super) fn check_perf(&self) -> Result<f64, String> {
         let mut command = Command::new("etcdctl");
         command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("ETCDCTL_API", "3");
@@ -98,7 +98,7 @@ impl Etcd {
                 "the program `etcdctl` does not run ({why}); on Debian, install it: apt install etcd-client"
             )
         })?;
-        // The exit code tells only whether etcd met the targets of `etcdctl`.
+        // Ignore the exit code. It says only whether etcd met the performance targets of `etcdctl`.
         let text = String::from_utf8_lossy(&output.stdout);
         let rate =
             text.lines().find_map(|line| line.strip_suffix(" writes/s")?.rsplit(' ').next()?.parse().ok());

@@ -7,7 +7,8 @@ use crate::processes::MIB;
 
 const WRITTEN: &str = "quorate_state_written_bytes_total";
 
-/// The checkpoints that the first member has stored so far.
+/// The number, total duration and total size of the checkpoints that the first member has stored so
+/// far.
 pub(super) struct Checkpoints {
     count: f64,
     seconds: f64,
@@ -34,19 +35,20 @@ impl Checkpoints {
     }
 }
 
-/// Sends single small writes until the first member has stored a state that reflects all blocks
-/// executed before this call.
+/// Sends small writes, one at a time, until the first member has stored a new state. That state
+/// includes all blocks that were executed before this call.
 pub(super) fn store_state(ledger: &Ledger<'_>) -> Result<(), String> {
     let executed = ledger.height()?;
     ledger.until("the state is stored", || {
         ledger.advance()?;
         Ok(ledger.net.status_of(0, "local_checkpoint").is_ok_and(|stable| stable >= executed))
     })?;
-    // The member stores the state in the background, so it may not have finished yet.
+    // The member stores a state in the background and may still be writing this one. So wait for
+    // one more state to be completed.
     store_next(ledger)
 }
 
-/// Sends single small writes until the first member has stored one more state.
+/// Sends small writes, one at a time, until the first member has stored one more state.
 fn store_next(ledger: &Ledger<'_>) -> Result<(), String> {
     let before = Checkpoints::read(&ledger.net)?.count;
     ledger.until("the next state is stored", || {

@@ -29,15 +29,16 @@ impl<'l> Checks<'l> {
         let failed = result.is_err();
         self.record(name, result);
         if failed {
-            // The next check needs all members. It reports a member that cannot start.
+            // The next check needs all members, so restart any that are down. Ignore errors here:
+            // if a member cannot start, the next check reports that.
             (0..MEMBERS).for_each(|member| drop(self.ledger.revive(member)));
         } else {
             self.ledger.say(&format!("{name}: passed in {:.1?}", start.elapsed()));
         }
     }
 
-    /// Prints and remembers a failure. Also prints the last lines of the logs, which vanish with
-    /// the testnet.
+    /// Prints and remembers a failure. Also prints the last lines of the members' logs, because the
+    /// logs are deleted with the testnet.
     pub(super) fn record(&mut self, name: &str, result: Result<(), String>) {
         const LINES: usize = 10;
         let Err(why) = result else { return };
@@ -72,7 +73,7 @@ pub(super) fn below(ledger: &Ledger<'_>, name: &str, value: f64, limit: f64) -> 
     if value < limit { Ok(()) } else { Err(line) }
 }
 
-/// Takes all `results`, and joins their errors.
+/// Consumes all `results`, even after an error, and joins their errors.
 pub(super) fn all(results: impl IntoIterator<Item = Result<(), String>>) -> Result<(), String> {
     let errors: Vec<String> = results.into_iter().filter_map(Result::err).collect();
     if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }

@@ -1,4 +1,5 @@
-//! Checks that a replica with flipped bytes gives no wrong answer, and recovers without old blocks.
+//! Flips bytes in a replica's files. Checks that the replica gives no wrong answer, and that it
+//! recovers although the old blocks have been pruned.
 
 use super::checkpoints;
 use super::checks::all;
@@ -14,16 +15,19 @@ use std::time::Instant;
 
 const BLOCKS: &str = "data/blocks";
 const STATE: &str = "data/state";
-/// How many keys the check reads where it expects no damage in the state.
+/// How many keys the check reads in one pass, unless it is searching the state's pages for a
+/// flipped byte.
 const SAMPLE: usize = 10_000;
-/// A member that exits more often than this after one damage does not recover.
+/// How often a member may exit after its files were damaged. After more exits, the check concludes
+/// that the member cannot recover.
 const MAX_EXITS: usize = 5;
 
 /// Damages one kind of file at a time, since the repair of one file would hide damage in another.
 pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
     ledger.catch_up()?;
     ledger.admit()?;
-    // The member's stored state must have the newest values, or it could rightly give older ones.
+    // Store the newest values first. Otherwise the restarted member could answer with older values,
+    // and the check would mistake those for damage.
     checkpoints::store_state(ledger)?;
     let in_state = |ending| round(ledger, (STATE, ending), 1).map(drop);
     all([in_blocks(ledger), in_state(".index"), in_state("checkpoint"), in_live_pages(ledger)])?;
@@ -33,7 +37,8 @@ pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
 }
 
 fn in_blocks(ledger: &Ledger<'_>) -> Result<(), String> {
-    // The member has no blocks below its fetched state. It must keep the next ones, to seal a file.
+    // The member fetched its state, so it has no older blocks to damage. Turn its pruning off, so
+    // that it keeps enough new blocks to seal a block file.
     let config = ledger.net.path(CHANGED, "quorate.toml");
     let pruning = std::fs::read_to_string(&config).map_err(|why| why.to_string())?;
     let configure = |text: &str| {
@@ -51,12 +56,14 @@ fn in_blocks(ledger: &Ledger<'_>) -> Result<(), String> {
         round(ledger, (BLOCKS, ending), 1)?;
     }
     configure(&pruning)?;
-    // The member need not notice a byte that no read touches, but `quorate verify` would later.
+    // Prune the damaged block files. The member need not notice a flipped byte that it never reads,
+    // but the later run of `quorate verify` would fail on that byte.
     ledger.prune(&block_files(ledger))?;
     ledger.catch_up().map(drop)
 }
 
-/// Flips more and more bytes until the member notices one. A byte in garbage has no effect.
+/// Flips more and more bytes until the member notices one. A flipped byte has no effect if its page
+/// is no longer in use.
 fn in_live_pages(ledger: &Ledger<'_>) -> Result<(), String> {
     for flips in [1, 32, 1_024, 32_768] {
         if round(ledger, (STATE, ".pages"), flips)? {
@@ -66,7 +73,7 @@ fn in_live_pages(ledger: &Ledger<'_>) -> Result<(), String> {
     Err("the member noticed no flipped byte in its pages".to_owned())
 }
 
-/// Flips bytes while the member is stopped, so that no cache hides them. Then reads through the
+/// Flips bytes while the member is stopped, so that no cache hides them. Then sends reads to the
 /// member until it is healthy. Returns whether the member logged damage.
 fn round(ledger: &Ledger<'_>, (folder, ending): (&str, &str), flips: usize) -> Result<bool, String> {
     let net = &ledger.net;

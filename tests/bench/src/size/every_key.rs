@@ -1,4 +1,5 @@
-//! Checks that memory stays within cache and floor when a client changes and reads every key.
+//! Checks a replica's memory after a client has changed and read every key. The memory must stay
+//! below `--cache-mib` plus `--floor-mib`.
 
 use super::checks::{all, below};
 use super::ledger::{CHANGED, Ledger};

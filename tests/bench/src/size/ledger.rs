@@ -1,4 +1,5 @@
-//! The testnet that the table and all checks share, and the steps that they take on it.
+//! The testnet that the `size` benchmark uses for all its measurements and checks, and the
+//! operations on that testnet.
 
 use super::load;
 use super::plan::Plan;
@@ -14,7 +15,8 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 
 pub(super) const MEMBERS: usize = 4;
-/// The benchmark rotates this member's cryptographic keys, and damages and removes its files.
+/// The "changed member". The benchmark rotates this member's cryptographic keys, and damages and
+/// removes its files.
 pub(super) const CHANGED: usize = 3;
 /// The command-line options for signing as the operator.
 const AS_OPERATOR: [&str; 4] = ["--key", "keys/operator.pem", "--timeout", "60s"];
@@ -29,7 +31,7 @@ pub(super) struct Ledger<'p> {
     pub(super) net: Net<'p>,
     /// What the ledger holds once the benchmark has filled it.
     pub(super) contents: Cell<Contents>,
-    /// The peak memory of each member over all its processes, in MiB.
+    /// The peak memory of each member across all its restarts, in MiB.
     pub(super) peaks: [Cell<f64>; MEMBERS],
 }
 
@@ -74,7 +76,8 @@ impl<'p> Ledger<'p> {
         Ok(())
     }
 
-    /// Polls until `condition` holds. Fails if `child`, the changed member's process, ends first.
+    /// Polls until `condition` holds. `child` is the changed member's process. Fails if that
+    /// process ends first.
     pub(super) fn watch(
         &self,
         child: &mut Running,
@@ -84,7 +87,9 @@ impl<'p> Ledger<'p> {
         self.until(what, || {
             self.note_peak(CHANGED, child.0.id());
             match child.0.try_wait().map_err(|why| why.to_string())? {
-                Some(status) => Err(format!("the member ended ({status}) before this held: {what}")),
+                Some(status) => {
+                    Err(format!("the member ended ({status}) while the check waited until {what}"))
+                }
                 None => Ok(condition()),
             }
         })
@@ -104,7 +109,8 @@ impl<'p> Ledger<'p> {
         self.peaks[member].update(|peak| peak.max(peak_mib(pid).unwrap_or(0.0)));
     }
 
-    /// Records the peak memory of all running members. The system forgets it when a process ends.
+    /// Records the peak memory of all running members. The system discards this figure when a
+    /// process ends.
     pub(super) fn note_peaks(&self) {
         for (member, pid) in self.net.pids().unwrap_or_default().into_iter().enumerate() {
             if let Some(pid) = pid {
@@ -135,7 +141,7 @@ impl<'p> Ledger<'p> {
         self.net.start(member)
     }
 
-    /// Makes small blocks for an eighth of the way from one checkpoint to the next.
+    /// Commits small blocks: an eighth as many as lie between two checkpoints.
     pub(super) fn advance(&self) -> Result<(), String> {
         self.runtime.block_on(load::write(&self.client, self.plan.checkpoint_every.div_ceil(8), 4))
     }

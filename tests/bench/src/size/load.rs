@@ -1,4 +1,4 @@
-//! Sends writes that change no value of the ledger's contents.
+//! Sends writes that leave all values of the benchmark's `Contents` unchanged.
 
 use crate::contents::Contents;
 use crate::writers::put;

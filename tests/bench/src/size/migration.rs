@@ -1,4 +1,5 @@
-//! Checks that a migration ends with the certified state root, however often it is killed.
+//! Kills a member repeatedly while it migrates its store. Checks that the migration still ends with
+//! the certified state root.
 //!
 //! A restored backup has the old store format, so the member migrates it at its first start. The
 //! other members must be down, so that the member cannot fetch their state instead.
@@ -8,10 +9,12 @@ use crate::processes::disk_mib;
 
 const OLD_STORE: &str = "data/state.redb";
 const NEW_STORE: &str = "data/state";
-/// A small migration can finish before any kill lands. The check gives up after this many of them.
+/// A small migration can finish before the check manages to kill the member. The check gives up
+/// after this many such misses.
 const MAX_MISSES: usize = 20;
 
-/// Kills migrations until enough kills have landed. `store_mib` estimates the new store's size.
+/// Runs migrations until the check has interrupted them `--kills` times in total. `store_mib`
+/// estimates the new store's size.
 pub(super) fn check(ledger: &Ledger<'_>, mut store_mib: f64) -> Result<(), String> {
     let (net, wanted) = (&ledger.net, ledger.plan.kills);
     let damaged = net.count_logged(CHANGED, "state_damaged");
@@ -21,7 +24,8 @@ pub(super) fn check(ledger: &Ledger<'_>, mut store_mib: f64) -> Result<(), Strin
         if !net.path(CHANGED, OLD_STORE).exists() {
             return Err(format!("the restored directory has no {OLD_STORE}"));
         }
-        // The size of the new store tells the progress, so the kills spread over the migration.
+        // The size of the new store shows how far the migration has got. Kill the member at evenly
+        // spaced sizes, to cover the whole migration.
         let (left, mut landed) = (wanted - kills, 0);
         while landed < left && kill_at(ledger, store_mib * landed as f64 / left as f64)? {
             landed += 1;
@@ -41,8 +45,8 @@ pub(super) fn check(ledger: &Ledger<'_>, mut store_mib: f64) -> Result<(), Strin
     Ok(())
 }
 
-/// Starts the member, and kills it once it works on a new store of at least `mib`. Returns whether
-/// the kill landed inside the migration.
+/// Starts the member, and kills it once the migration has advanced and the new store holds at least
+/// `mib` MiB. Returns whether the kill interrupted the migration.
 fn kill_at(ledger: &Ledger<'_>, mib: f64) -> Result<bool, String> {
     let net = &ledger.net;
     let progress =
@@ -59,7 +63,8 @@ fn kill_at(ledger: &Ledger<'_>, mib: f64) -> Result<bool, String> {
     Ok(has_old_store() && finished() == finished_before)
 }
 
-/// Lets the migration finish, and verifies the root. Returns which state `quorate verify` found.
+/// Lets the migration finish, and verifies the root. Returns the description of the state that
+/// `quorate verify` found, such as `after block 128`.
 fn finish(ledger: &Ledger<'_>) -> Result<String, String> {
     let net = &ledger.net;
     let mut child = net.spawn_member(CHANGED)?;
@@ -68,7 +73,8 @@ fn finish(ledger: &Ledger<'_>) -> Result<String, String> {
             && net.metrics(CHANGED).is_ok_and(|text| text.contains("quorate_"))
     })?;
     ledger.terminate(child)?;
-    // `quorate verify` also accepts a directory without a readable state.
+    // `quorate verify` succeeds even if the directory has no readable state. So check that it found
+    // a state.
     match net.verify(CHANGED, &[])?["state"].as_str() {
         Some(state) if state.starts_with("after block ") && state != "after block 0" => Ok(state.to_owned()),
         other => Err(format!("`quorate verify` found no migrated state: {other:?}")),

@@ -6,15 +6,16 @@ use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Check {
-    /// A start and a change of members are quick, and read less than a tenth of the state's files
-    /// (or 64 MiB, if that is more)
+    /// Startup and a membership change are quick. They read less than a tenth of the size of the
+    /// state's files (or less than 64 MiB, if that is more)
     Start,
-    /// Checkpoints after ten changed keys write less than 1 MB on average
+    /// If ten keys change between checkpoints, a checkpoint writes less than 1 MB on average
     Checkpoints,
-    /// While a fetching peer is frozen, the state's files at most double (or grow by 48 MiB, if
-    /// that is more)
+    /// While a peer is frozen in the middle of fetching the state, the other members' state files
+    /// at most double in size (or grow by 48 MiB, if that is more)
     Stall,
-    /// After a client has changed and read every key, memory is within cache and floor
+    /// After a client has changed and read every key, a replica's memory is below --cache-mib plus
+    /// --floor-mib
     EveryKey,
     /// A replica with a flipped byte gives no wrong answer, and recovers
     Damage,
@@ -39,29 +40,30 @@ pub(crate) struct Plan {
     /// Give up on a step after this many seconds
     #[arg(long, default_value_t = 3_600)]
     step_seconds: u64,
-    /// Also run the checks that --only lists. Fail at the end if a check failed, or if a replica's
-    /// memory reached 1 GB
+    /// Also run the checks: all of them, or those selected with --only. Fail at the end if a check
+    /// failed, or if a replica's memory reached 1 GB
     #[arg(long)]
     pub(super) check: bool,
     /// Run only these checks, and skip the two slowest rows of the table
     #[arg(long, value_delimiter = ',', requires = "check")]
     only: Vec<Check>,
-    /// Let `start` print its times without checking them
+    /// Make the check `start` print its times without comparing them with limits
     #[arg(long, requires = "check")]
     pub(super) no_time_limits: bool,
-    /// How long `start` waits before it counts the bytes that the replicas have read
+    /// How long the check `start` waits before it counts the bytes that the replicas have read
     #[arg(long, default_value_t = 60, requires = "check")]
     pub(super) settle_seconds: u64,
-    /// How many checkpoints `checkpoints` measures
+    /// How many checkpoints the check `checkpoints` measures
     #[arg(long, default_value_t = 100, value_parser = at_least_one, requires = "check")]
     pub(super) checkpoints: usize,
-    /// How long `stall` freezes the peer at least. The peer stays frozen until all keys changed
+    /// The minimum time for which the check `stall` freezes the peer. The peer also stays frozen
+    /// until every key has been changed
     #[arg(long, default_value_t = 600, requires = "check")]
     pub(super) stall_seconds: u64,
-    /// How much memory `every-key` allows a replica beside its cache
+    /// How much memory the check `every-key` allows a replica in addition to its cache
     #[arg(long, default_value_t = 260, requires = "check")]
     pub(super) floor_mib: u32,
-    /// How many kills must land inside a migration
+    /// How many times the check `migration` must interrupt a migration with a kill
     #[arg(long, default_value_t = 100, value_parser = at_least_one, requires = "check")]
     pub(super) kills: usize,
 }

@@ -21,8 +21,8 @@ impl<'l> Reader<'l> {
         Self { ledger, member, order: ledger.contents.get().in_order(), done: 0, error: String::new() }
     }
 
-    /// Reads on for `count` entries, or to the last one. Returns false if the member gave no
-    /// answer.
+    /// Reads the next `count` entries, or all remaining entries if there are fewer. Returns false
+    /// if the member gave no answer.
     ///
     /// # Errors
     /// If an answer has a wrong value, lacks a key, or has an unknown key.

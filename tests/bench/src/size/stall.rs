@@ -1,4 +1,5 @@
-//! Checks that a peer that freezes while it fetches the state cannot fill the others' disks.
+//! Freezes a peer while it fetches the state. Checks that this does not fill the disks of the other
+//! members.
 
 use super::checks::{all, below};
 use super::ledger::{CHANGED, Ledger};
@@ -10,9 +11,11 @@ use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
-/// The files may always grow by this much. A replica frees only whole files of at least 16 MiB.
+/// The state's files may always grow by this much, however small the state is. The reason is that a
+/// replica frees only whole files, each of at least 16 MiB.
 const GROWTH_FLOOR_MIB: f64 = 48.0;
-/// A member can fetch a small state before the signal arrives. The check then tries again.
+/// How often the check tries to freeze the member. If the state is small, the member may finish
+/// fetching it before SIGSTOP arrives.
 const ATTEMPTS: usize = 20;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -74,7 +77,8 @@ fn resume(ledger: &Ledger<'_>, frozen: &mut Running) -> Result<(), String> {
     Ok(())
 }
 
-/// The most MiB that each process occupies in its directory until the channel `over` closes.
+/// Samples the disk space that each process occupies in its directory, until the channel `over`
+/// closes. Returns the maximum for each process, in MiB.
 fn largest_sizes(stores: &[(u32, PathBuf)], over: &Receiver<()>) -> Vec<f64> {
     let mut largest = vec![0.0; stores.len()];
     loop {

@@ -13,15 +13,17 @@ const CHANGE_SECONDS: f64 = 0.5;
 /// A replica may always read this much, since it reads its log however small its state is.
 const READ_FLOOR_MIB: f64 = 64.0;
 
-/// Restarts one member, changes another, and then waits once for both. The restarted member must
-/// stay below the limit with the sum of its reads.
+/// Restarts one member and rotates the keys of another. Then waits, and checks how much each member
+/// has read. For the restarted member, the limit covers its reads at startup and during the key
+/// rotation together.
 pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
     let net = &ledger.net;
     let in_time = |name: &str, seconds: f64, limit: f64| {
         let limit = if ledger.plan.no_time_limits { f64::INFINITY } else { limit };
         below(ledger, &format!("start: {name}, s"), seconds, limit)
     };
-    // A restart of the primary could add the time of a view change.
+    // Restart a backup. Restarting the primary could cause a view change, which would add to the
+    // measured time.
     let restarted = usize::from(net.primary()? == 0);
     let seconds = ledger.restart(restarted)? + write_and_read(ledger, restarted)?;
     let mut results = vec![in_time("until the first write and proven read", seconds, START_SECONDS)];
@@ -30,13 +32,13 @@ pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
     let mut before = (0..MEMBERS).map(read).collect::<Result<Vec<_>, _>>()?;
     ledger.say(&format!("start: MiB that member {restarted} read to start: {:.2}", before[restarted]));
     before[restarted] = 0.0;
-    // The client writes only one key, so that its load makes the members read next to nothing.
+    // The client writes only one key, so that the members read almost nothing to serve its writes.
     let pause = ledger.pause(Contents { keys: 1, ..ledger.contents.get() })?;
     results.push(in_time("pause at a change of members", pause, CHANGE_SECONDS));
     let seconds = write_and_read(ledger, restarted)?;
     results.push(in_time("write and proven read after the change", seconds, CHANGE_SECONDS));
 
-    // A replica that loads its state in the background would do so now.
+    // Wait before counting, to catch a replica that loads its state in the background.
     std::thread::sleep(Duration::from_secs(ledger.plan.settle_seconds));
     for (member, before) in before.into_iter().enumerate() {
         let state = disk_mib(&net.path(member, "data/state"));

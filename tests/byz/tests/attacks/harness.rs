@@ -1,5 +1,5 @@
-//! Runs a testnet of real processes, of which one may be `quorate-byz`. All are children of the
-//! test and end with it.
+//! Runs a testnet of real processes, one of which may be `quorate-byz`. All processes are children
+//! of the test and end with it.
 
 use crate::load::Load;
 use crate::verify_ledgers::{trust, verify_members};
@@ -14,8 +14,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The time limit for every wait. The limit exceeds the longest gap between commits that V6 allows
-/// under the default timeouts.
+/// The time limit for every wait. With the default timeouts, V6 bounds the gap between two commits.
+/// This limit is above that bound.
 pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(60);
 /// The maximum resident memory of an honest process, in KiB.
 const MAX_RESIDENT_KIB: u64 = 256 * 1024;
@@ -23,8 +23,8 @@ const MAX_RESIDENT_KIB: u64 = 256 * 1024;
 /// make the process allocate memory, not even memory that it never touches.
 const MAX_VIRTUAL_KIB: u64 = 768 * 1024;
 
-/// The running test holds this lock. Several testnets at a time would slow each other down, and
-/// exceed their time limits.
+/// The running test holds this lock. If several testnets ran at once, they would slow each other
+/// down, and the tests would exceed their time limits.
 static TURN: Mutex<()> = Mutex::new(());
 
 /// The size of a testnet.
@@ -256,8 +256,7 @@ impl Net {
 
     /// Tries to force a view change by pausing the primary. If the Byzantine member is primary,
     /// pauses the next primary instead. The pause ends when another honest member is in a higher
-    /// view. It ends after 4 seconds at the latest, because a Byzantine primary may keep its view
-    /// alive.
+    /// view. A Byzantine primary may keep its view alive, so the pause also ends after 4 seconds.
     pub(crate) fn force_view_change(&mut self, liar: usize) {
         const PAUSE_LIMIT: Duration = Duration::from_secs(4);
         let view = || self.endpoints().iter().filter_map(|one| position(one)).map(|status| status.view).max();
@@ -322,7 +321,7 @@ impl Net {
         }
         let trust = trust(&self.dir());
         for receipt in &receipts {
-            receipt.verify(&trust).expect("the receipt proves its members from the genesis on");
+            receipt.verify(&trust).expect("the receipt must verify against the genesis");
         }
         eprintln!("{} receipts", receipts.len());
     }

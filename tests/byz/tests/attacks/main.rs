@@ -46,7 +46,7 @@ fn with_view_changes(number: u8, checkpoint_every: u64, ways: &[u16]) {
     net.verify_ledgers(load.stop());
 }
 
-/// Checkpoints are frequent, so that the member can name an old one in its VIEW-CHANGE.
+/// Checkpoints are frequent, so that the member can name an old checkpoint in its VIEW-CHANGE.
 #[test]
 fn one_member_lies_about_what_it_prepared_and_splits_its_new_view() {
     with_view_changes(2, 8, &[20, 22, 24, 25]);
@@ -109,8 +109,8 @@ fn one_member_is_silent_after_its_new_view() {
     with_view_changes(11, 128, &[28]);
 }
 
-/// The member sends COMMITs without a certificate. It also sends votes that bear other members'
-/// names, come from other views, or belong to other ledgers. It sends nothing to one of its peers.
+/// The member sends COMMITs without a certificate. It also sends votes under other members' names,
+/// votes for other views, and votes for other ledgers. It sends nothing to one of its peers.
 #[test]
 fn one_member_sends_votes_that_do_not_count() {
     let ways = [4, 6, 7, 8, 19];

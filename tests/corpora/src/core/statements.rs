@@ -40,11 +40,12 @@ impl SentStatements {
         self.statements.values()
     }
 
-    /// Allows the member to attest blocks above `tip` again after a restart. ATTESTs are not logged
-    /// (table D), because a real ledger can commit only one batch per slot. In this fuzz target,
-    /// however, three members lie, so they can commit two batches in one slot. The member may
-    /// attest a block with the first batch, lose this block in the crash, and then attest a block
-    /// with the second batch.
+    /// Allows the member to attest blocks above `tip` again after a restart. The member does not
+    /// log its ATTESTs (table D). A real ledger can commit only one batch per slot, so after a
+    /// crash the member would attest the same block again. In this fuzz target, however, three
+    /// members lie, so they can commit two batches in one slot. The member may attest a block with
+    /// the first batch, lose this block in the crash, and then attest a block with the second
+    /// batch.
     pub(super) fn restarted(&mut self, tip: Seq) {
         self.statements.retain(|(kind, _, seq), _| *kind != StatementKind::Attest || *seq <= Some(tip));
     }

@@ -123,8 +123,9 @@ impl Node {
     }
 
     /// Delivers evidence against the liar before the first vote. A replica keeps only the first
-    /// evidence against each member. Supplying that evidence in advance avoids many states that
-    /// differ in nothing else. Replicas still suspect a primary that contradicts itself (V1).
+    /// evidence against each member. Without this step, the model would explore many states that
+    /// differ only in which evidence came first. Replicas still suspect a primary that contradicts
+    /// itself (V1).
     pub(super) fn deliver_evidence(&mut self, context: &mut Context) {
         let Some(liar) = context.row.liar.map(ReplicaId::new) else { return };
         let commit = |digest| Statement::Commit { view: DISTANT_VIEW, seq: Seq::new(1), digest };
@@ -134,9 +135,9 @@ impl Node {
     }
 
     /// A replica keeps a table of its peers' highest statements. This function fills the table with
-    /// votes and NEW-VIEWs of a distant view, so that no later message changes it. The replica uses
-    /// the table only to answer HELLOs, which the model leaves out. If the table could vary, the
-    /// model would needlessly distinguish states that behave alike.
+    /// votes and NEW-VIEWs of a distant view, so that no later message changes the table. The
+    /// replica uses the table only to answer HELLOs, which the model leaves out. If the table could
+    /// vary, the model would needlessly distinguish states that behave alike.
     pub(super) fn fill_peer_table(&mut self, context: &mut Context) {
         let me = self.me;
         for from in ReplicaId::all(N).filter(|other| *other != me) {
