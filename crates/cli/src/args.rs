@@ -162,12 +162,12 @@ pub(crate) enum Command {
     Topic(Topic),
     /// List the writes to a key or topic, newest first, with the author, time and kind of each
     ///
-    /// Every listed write is signed by a quorum of members, and the list has no gaps.
+    /// Every listed write is in a block that a quorum of members signed, and the list has no gaps.
     #[command(after_help = "Examples:\n  quorate history price\n  quorate history price --before 17.3 \
-                            --receipts proofs\n  quorate history --topic audit\n\nThe ledger has an \
-                            index of the last write of each key, and of all entries of topics. To find \
-                            an earlier write of a key, this command must fetch and check all blocks back \
-                            to that write. If that takes too long, limit the search with --down-to.")]
+                            --receipts proofs\n  quorate history --topic audit\n\nThe ledger indexes every \
+                            topic entry, but only the last write of each key. To find an earlier write of \
+                            a key, this command must fetch and check all blocks back to that write. If \
+                            that takes too long, limit the search with --down-to.")]
     History(History),
     /// Read the state of an application other than `kv`
     #[command(subcommand)]

@@ -113,11 +113,11 @@ impl Context {
         self.read_key(&path)
     }
 
-    /// Returns a context for talking to the ledger of the node in `config`. Inside a testnet's
+    /// Returns a context for the ledger to which the node in `config` belongs. Inside a testnet's
     /// directory, returns a copy of `self`, because commands already default to the testnet.
     /// Elsewhere, `config` supplies the genesis and the gateways, unless options override them. If
     /// `is_member` is true, the node itself is added to the gateways. The other gateways are still
-    /// needed, because a non-voting node accepts no transactions.
+    /// needed, because the node accepts no transactions while it is not voting.
     pub(crate) fn near(&self, config: &FileConfig, is_member: bool) -> Result<Self> {
         let mut context = self.clone();
         if nearest_testnet().is_some() {
@@ -143,8 +143,8 @@ impl Context {
         let trusts_some =
             global.tls_trust.is_some() || node_tls.trust.is_some() || node_tls.certificate.is_some();
         // Without a trusted certificate, the client rejects any endpoint list that contains an
-        // https:// URL. In that case, drop the https:// gateways, provided that the node itself is
-        // on the list.
+        // https:// URL. So if no certificate is trusted and the node itself is on the list, leave
+        // out the other gateways that use https://.
         let usable = |api: &String| own.is_empty() || trusts_some || !api.starts_with("https://");
         global.endpoint.extend(others.into_iter().filter(|api| usable(api) && !own.contains(api)));
         Ok(context)

@@ -88,7 +88,7 @@ impl DevLedger {
     /// the ledger and the application both use their newest rules.
     ///
     /// Applications are registered by name for the whole process, and the first registration wins.
-    /// Tests that share a process must therefore give different applications different names.
+    /// If tests share a process, each distinct application therefore needs its own name.
     ///
     /// # Errors
     /// Fails if files or sockets cannot be created, or if `application` is unknown.
@@ -199,8 +199,9 @@ impl DevLedger {
     }
 }
 
-/// Runs the replicas on a dedicated runtime until `stopped` is true. `drop` blocks the caller's
-/// thread, so replicas on the caller's runtime would be unable to shut down.
+/// Runs the replicas on a dedicated runtime until `stopped` is true. The caller's runtime would not
+/// do: `drop` blocks the caller's thread while it waits for the replicas, so they could not shut
+/// down.
 fn run(
     configs: Vec<FileConfig>,
     directory: &Path,

@@ -266,7 +266,7 @@ fn unreachable_fix(why: &str) -> &'static str {
         ),
         ("certificate expired", "renew the certificate on the node's machine: quorate tls add"),
         ("of an authority", "create a certificate for the node: quorate tls new"),
-        ("client certificate", "show a certificate that the node admits: --tls-identity FILE"),
+        ("client certificate", "present a client certificate that the node accepts: --tls-identity FILE"),
         ("write http", "correct the address: --endpoint URL"),
     ];
     let found = fixes.iter().find(|(cause, _)| why.contains(cause));

@@ -37,17 +37,18 @@ const KILL_LIMIT: Duration = Duration::from_secs(2);
 /// What happens to descendants that are still running when the command exits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rest {
-    /// The leftover processes get SIGKILL. If the guard's parent ends before the command, the
-    /// command and all its descendants get SIGKILL.
+    /// The leftover processes get SIGKILL. If the guard's parent ends while the command is still
+    /// running, the command and all its descendants get SIGKILL.
     Ends,
-    /// The leftover processes keep running. If the guard's parent ends before the command, the
-    /// command and all its descendants get SIGTERM, and SIGKILL after [`GRACE`].
+    /// The leftover processes keep running. If the guard's parent ends while the command is still
+    /// running, the command and all its descendants get SIGTERM, and SIGKILL after [`GRACE`].
     Stays,
 }
 
 /// Prepares a guard that will run `command`. The guard exits with the command's exit code, as
 /// [`code`] computes it. The exit code is 126 if the program cannot be run, and 127 if the program
-/// does not exist. On Linux, the thread that starts the guard must live as long as this process.
+/// does not exist. The thread that starts the guard must live as long as this process, because
+/// Linux signals the guard when that thread exits.
 pub(crate) fn guarded(command: &[String], rest: Rest) -> tokio::process::Command {
     let mut guard = tokio::process::Command::new(SELF);
     guard.arg("guard").arg(std::process::id().to_string());
@@ -132,12 +133,12 @@ async fn watch_over(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
     // `quorate lock` gives its guard a process group of its own, except on a terminal.
     let own_group = i32::try_from(parent).is_ok_and(|pid| getpgid(Some(Pid::from_raw(pid))) != Ok(getpgrp()));
     set_child_subreaper(true).map_err(io)?;
-    // The parent-death signal wakes the loop below when the parent ends. Any signal that this
-    // process catches would do.
+    // The parent-death signal wakes the loop below when the parent ends. It need not be SIGTERM:
+    // any signal that this process catches would wake the loop.
     set_pdeathsig(Signal::SIGTERM).map_err(io)?;
     // The parent may ignore some signals, for example under `nohup`. A command in the parent's
-    // process group must ignore the same signals. To inherit that setting, the command must start
-    // before the guard installs its signal handlers.
+    // process group must ignore the same signals. The command inherits that setting only if it
+    // starts before the guard installs its signal handlers.
     let caught = own_group.then(catch_signals).transpose()?;
     let mut below = std::process::Command::new(SELF);
     below.arg("below").arg(std::process::id().to_string()).arg("--").args(command);
@@ -168,15 +169,19 @@ async fn watch_over(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
     }
 }
 
-/// Forwards the signal `what` from the guard to `command`. Skips terminal signals unless
-/// `own_group` is true, because the terminal has already sent them to the whole process group.
+/// Forwards the signal `what` from the guard to `command`. If `own_group` is false, skips terminal
+/// signals such as Ctrl-C. The terminal has already sent those to the whole process group,
+/// including the command.
 fn pass_on(what: Signal, command: Pid, own_group: bool) {
     let of_terminal = [Signal::SIGINT, Signal::SIGQUIT, Signal::SIGHUP, Signal::SIGWINCH].contains(&what);
     match what {
         _ if of_terminal && !own_group => {}
         Signal::SIGTERM | Signal::SIGINT | Signal::SIGQUIT => {
             for pid in tree::signal_below(Pid::this(), what, &[]) {
-                report(pid, "it belongs to another user, who can end it");
+                report(
+                    pid,
+                    "it belongs to another user, so quorate cannot stop it; ask that user to stop it",
+                );
             }
         }
         // If the signal cannot be sent, the command has just ended.
@@ -200,7 +205,10 @@ pub(crate) async fn end_rest(grace: Duration, spared: &[Pid]) {
         if start.elapsed() >= grace {
             let refused = tree::signal_below(Pid::this(), Signal::SIGKILL, spared);
             for pid in refused.into_iter().filter(|pid| reported.insert(*pid)) {
-                report(pid, "it belongs to another user, who can end it");
+                report(
+                    pid,
+                    "it belongs to another user, so quorate cannot stop it; ask that user to stop it",
+                );
             }
             if start.elapsed() > grace + KILL_LIMIT && reported.is_empty() {
                 reported.insert(Pid::this());

@@ -23,7 +23,7 @@ pub(crate) fn word(text: &str) -> String {
 /// permanently.
 pub(crate) fn check_new(name: &str) -> Result {
     check_new_name(name).map_err(|error| {
-        Failure::input(error.to_string(), "other members must be able to read and type it")
+        Failure::input(error.to_string(), "other members must be able to read and type the name")
             .fix("choose another name")
     })
 }

@@ -29,7 +29,8 @@ pub(crate) fn install_report() {
 }
 
 /// Writes the report to a file, and returns the text for stderr. For a node, the returned text also
-/// includes the backtrace, because the next panic overwrites the file.
+/// includes the backtrace. The node's log thus keeps the backtrace even after the next panic
+/// overwrites the file.
 fn report(panic: &dyn Display, backtrace: &dyn Display, data: Option<&PathBuf>) -> String {
     let path = data.map_or_else(
         || std::env::temp_dir().join(format!("quorate-panic-{}.txt", std::process::id())),

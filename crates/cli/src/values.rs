@@ -20,7 +20,7 @@ pub(crate) fn given(argument: Option<OsString>, file: Option<&Path>) -> Result<V
         (Some(value), _) if is_stray_option(&value, std::env::args_os()) => {
             Err(Failure::new(ErrorCode::Usage)
                 .what(format!("there is no option {}", value.display()))
-                .why("it stands where the value is expected")
+                .why("this argument looks like an option, but is in the position of the value")
                 .fix(format!(
                     "list the options with --help; or, if {0} is the value, write -- before it: -- {0}",
                     value.display()
@@ -32,8 +32,9 @@ pub(crate) fn given(argument: Option<OsString>, file: Option<&Path>) -> Result<V
     }
 }
 
-/// Whether `value` is probably a misspelled option. A leading hyphen alone does not decide, because
-/// `-5` and `-----BEGIN` are legitimate values. Arguments after `--` never count as options.
+/// Whether `value` is probably a misspelled option. A leading hyphen is not enough evidence,
+/// because `-5` and `-----BEGIN` are legitimate values. Arguments after `--` never count as
+/// options.
 fn is_stray_option(value: &OsStr, mut arguments: impl Iterator<Item = OsString>) -> bool {
     let text = value.as_bytes();
     let name = text.strip_prefix(b"--").or_else(|| text.strip_prefix(b"-")).unwrap_or_default();

@@ -88,8 +88,8 @@ async fn a_watcher_learns_that_a_key_expired() {
 }
 
 /// A process reserves 1,024 transaction numbers in a session but never uses them. The gap blocks
-/// the session, because the ledger would refuse the next number. The client must notice that the
-/// session is blocked before it sends the write.
+/// the session: the next number is too far ahead, so the ledger would refuse it. The client must
+/// notice that the session is blocked before it sends the write.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_in_a_blocked_session_takes_effect_at_once() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();

@@ -278,8 +278,8 @@ async fn x2_a_gateway_with_a_false_clock_cannot_make_an_old_block_look_new() {
     let of_now = Freshness { height: 0, max_age: Some(Duration::ZERO) };
     let old = alone.read_proven(&KEY, of_now).await.unwrap_err();
     assert!(matches!(old, ClientError::TooOld(_)), "{old}");
-    // For transaction expiry times, however, a client does trust its only gateway's clock, because
-    // its own clock may be wrong.
+    // However, a client with only one gateway does use that gateway's clock to set expiry times,
+    // because the client's own clock may be wrong.
     let valid_until =
         |client: &Client| client.sign(&Operations::default()).unwrap().transaction.valid_until.0;
     assert!(valid_until(&alone) + 110_000 < valid_until(&among));
@@ -288,8 +288,8 @@ async fn x2_a_gateway_with_a_false_clock_cannot_make_an_old_block_look_new() {
     assert!(alone.kv().put("a", "2").await.unwrap().committed().is_ok());
 }
 
-/// The liar holds a member's key. It signs false statements that it has executed future blocks. The
-/// other three members are a quorum, so current reads do not need the liar.
+/// The liar holds a member's key. The liar signs false claims to have executed blocks that do not
+/// exist yet. The other three members are a quorum, so current reads do not need the liar.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn x1_a_member_that_claims_future_blocks_does_not_delay_current_reads_for_long() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();

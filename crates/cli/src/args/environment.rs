@@ -1,4 +1,4 @@
-//! Parses the command line and the environment variables that can replace some options.
+//! Parses the command line. Some options can also be set through environment variables.
 
 use super::Cli;
 use clap::builder::Resettable;

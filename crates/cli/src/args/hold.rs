@@ -12,7 +12,7 @@ pub(crate) struct Hold {
     /// stays taken until the lease expires
     #[arg(long, value_parser = duration, default_value = "15s", value_name = "TIME")]
     pub(crate) ttl: Duration,
-    /// How long the command has between SIGTERM and SIGKILL if the lease is lost; by default a
+    /// If the lease is lost, the command gets SIGTERM, and SIGKILL after this time; by default a
     /// quarter of --ttl
     #[arg(long, value_parser = duration, value_name = "TIME")]
     pub(crate) grace: Option<Duration>,

@@ -66,8 +66,8 @@ pub(crate) enum Tx {
     /// Prevent a transaction from taking effect
     ///
     /// The command submits an empty transaction with the same session and number as the original.
-    /// The ledger executes only the transaction that it orders first. If the original wins, the
-    /// command fails and reports the block that contains the original.
+    /// The ledger executes whichever of the two it orders first. If the original wins, the command
+    /// fails and reports the block that contains the original.
     Cancel {
         /// Id of a transaction that this machine submitted, or the SESSION and NUMBER of a
         /// transaction
@@ -203,7 +203,7 @@ pub(crate) enum Kv {
         #[arg(long, required_unless_present_any = ["expect_absent", "expect_file"],
             conflicts_with = "expect_absent", allow_hyphen_values = true)]
         expect: Option<OsString>,
-        /// File that holds the value that the key must have; - for stdin
+        /// File that holds the expected value; - for stdin
         #[arg(long, value_name = "FILE", conflicts_with_all = ["expect", "expect_absent"])]
         expect_file: Option<PathBuf>,
         /// The key must not be set
@@ -224,12 +224,12 @@ pub(crate) enum Kv {
     /// Each change is proven, and none is left out.
     #[command(after_help = "To read a key and then every later change, without a gap:\n  quorate kv get \
                             config          # the answer names its block, here 41\n  quorate kv watch \
-                            config --from 42\n\nA command after -- runs once for each change, one at a \
-                            time. It gets the environment variables QUORATE_WATCH_EVENT (put, delete or \
-                            expire), QUORATE_WATCH_KEY, _VALUE, _HEIGHT and _REV. No variable can hold a \
-                            value that contains a zero byte or has 128 KiB or more. For such values, the \
-                            command runs only with --stdin, and then reads each value from its standard \
-                            input.")]
+                            config --from 42\n\nA command after -- runs once for each change; the runs \
+                            never overlap. The command gets the environment variables QUORATE_WATCH_EVENT \
+                            (put, delete or expire), QUORATE_WATCH_KEY, _VALUE, _HEIGHT and _REV. No \
+                            variable can hold a value that contains a zero byte or has 128 KiB or more. \
+                            For such values, the command runs only with --stdin, and then reads each value \
+                            from its standard input.")]
     Watch {
         /// Key
         #[arg(required_unless_present = "prefix", conflicts_with = "prefix")]
@@ -351,8 +351,8 @@ pub(crate) enum Block {
 pub(crate) enum Lease {
     /// Revoke a lock, whichever client holds it. Requires an operator's key
     ///
-    /// The holder can keep working until it notices that it has lost the lock. Until then, a
-    /// resource is safe from the holder's writes only if it checks the fencing token.
+    /// The holder can keep working until it notices that it has lost the lock. To be safe from the
+    /// holder's writes during that time, a resource must check the fencing token.
     End {
         /// Name of the lock
         name: String,

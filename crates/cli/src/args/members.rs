@@ -95,7 +95,8 @@ pub(crate) enum Node {
     Init {
         #[command(flatten)]
         file: NodeFile,
-        /// Prepare a node that the genesis does not name; `member add` makes it a member later
+        /// Prepare a node that is not listed in the genesis; `member add` makes the node a member
+        /// later
         #[arg(long)]
         join: bool,
     },
@@ -113,17 +114,16 @@ pub(crate) enum Node {
         #[arg(long, hide = true)]
         with_parent: Option<u32>,
     },
-    /// Convert a stopped node's data directory to store format 1, so that an older release can use
-    /// it
+    /// Convert a stopped node's data directory to store format 1, which older releases can read
     Downgrade {
         #[command(flatten)]
         file: NodeFile,
     },
     /// Replace the lost disk of a member
-    #[command(after_help = "Run this command twice on the machine that lost its disk:\n  1. While the \
-                            node is stopped. The command creates an empty data directory, with which the \
-                            node does not vote yet.\n  2. Once the node runs and follows the ledger, \
-                            with --key and the key of a client or operator. The command asks the members \
+    #[command(after_help = "Run this command twice on the machine that lost its disk:\n  1. While the node \
+                            is stopped. The command creates an empty data directory. The node can then \
+                            run, but does not vote yet.\n  2. Once the node runs and follows the ledger. \
+                            Pass the key of a client or operator with --key. The command asks the members \
                             to admit the data directory. Then the node votes again.")]
     Recover {
         #[command(flatten)]

@@ -21,20 +21,19 @@ pub(crate) enum Rules {
         approval: Option<String>,
         #[command(flatten)]
         raising: Raising,
-        /// Sign the approval with the vote key of the node in DIR. Needed only if the ledger has no
-        /// operators, because every member must then approve
+        /// Sign the approval with the vote key of the node in DIR. Use this option only on a ledger
+        /// without operators, where every member must approve instead
         #[arg(long, value_name = "DIR")]
         dir: Option<PathBuf>,
     },
     /// Raise the rules by one version
     ///
     /// Every member must run a release that supports the new version.
-    #[command(after_help = "Example, with one operator:\n  quorate rules raise --key \
-                            operator.pem\n\nWith two:\n  quorate rules approve --key first.pem > \
-                            first.txt\n  quorate rules raise first.txt --key second.pem\n\nThe command \
-                            asks each member to declare itself ready. After that, the member can go back \
-                            to an older program only if the raise fails, and only once the time of \
-                            --valid-for is over.")]
+    #[command(after_help = "Example, with one operator:\n  quorate rules raise --key operator.pem\n\nWith \
+                            two:\n  quorate rules approve --key first.pem > first.txt\n  quorate rules \
+                            raise first.txt --key second.pem\n\nThe command asks each member to declare \
+                            itself ready. A member that has done so cannot go back to an older program. If \
+                            the raise fails, this restriction ends when --valid-for expires.")]
     Raise {
         /// Approvals printed by `rules approve`, or files that contain them. The command signs one
         /// more approval with --key

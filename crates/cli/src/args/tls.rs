@@ -15,7 +15,7 @@ pub(crate) enum Tls {
     /// Create or renew a node's certificate, using the certificate authority from `tls new`
     #[command(
         after_help = "Example:\n  quorate tls add --host 10.0.0.2,bob.example.com --out bob\n\nIf the \
-                      directory of --out has a tls-key.pem, the new certificate is for this key. A \
+                      --out directory already has a tls-key.pem, the new certificate reuses that key. A \
                       running node uses the new certificate without a restart."
     )]
     Add(NodeCertificate),

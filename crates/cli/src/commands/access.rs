@@ -86,7 +86,7 @@ async fn set(context: &Context, settings: &Settings) -> Result {
 
 fn named_key(context: &Context, name: String, public: &str) -> Result<NamedKey> {
     file::check_name(&name).map_err(|why| {
-        Failure::input(why, "others must be able to read and type it").fix("choose another name")
+        Failure::input(why, "other people must be able to read and type the name").fix("choose another name")
     })?;
     Ok(NamedKey { name, key: keys::public_key(context, public)? })
 }
@@ -102,8 +102,11 @@ async fn change_client(
     if let Some(record) = rights.record.as_ref().filter(|record| record.removed) {
         return Err(Failure::new(ErrorCode::ChangeRefused)
             .what(format!("client {} was removed in block {}", word(&record.name), record.changed))
-            .why("a removed client never returns, and none of its keys can write")
-            .fix("to admit its owner again, add a client with another key: quorate client add NAME KEY"));
+            .why("removal is permanent, and none of the client's keys can write")
+            .fix(
+                "to let the same user write again, add a client with another key: quorate client add NAME \
+                 KEY",
+            ));
     }
     council.decide(change(key)).await
 }
@@ -118,8 +121,8 @@ async fn rotate(context: &Context, to: &Path, at_once: bool) -> Result {
     let (old, new) = (context.own_key()?.public_key(), next.public_key());
     if old == new {
         return Err(Failure::input(
-            format!("{} has the present key", to.display()),
-            "the next key must differ from the present one",
+            format!("{} holds the key that is already in use", to.display()),
+            "the next key must differ from the current key",
         )
         .fix("create the next key: quorate key new --out FILE"));
     }
@@ -137,8 +140,8 @@ async fn rotate(context: &Context, to: &Path, at_once: bool) -> Result {
     Ok(())
 }
 
-/// Waits until every reachable gateway has the block at `height`. The user's next command then sees
-/// the change in that block.
+/// Waits until every reachable gateway has executed the block at `height`, which contains a change.
+/// The user's next command then sees that change.
 async fn settle(context: &Context, client: &Client, height: u64) {
     let late = client.access().settle(height).await;
     if !late.is_empty() {
@@ -156,7 +159,7 @@ pub(crate) async fn approve(context: &Context, client: &Client, proposal: Transa
     let pending = found.map(|found| found.pending).ok_or_else(|| {
         Failure::new(ErrorCode::ChangeRefused)
             .what(format!("there is no proposal {proposal}"))
-            .why("it has taken effect, was withdrawn, has lapsed, or was never made")
+            .why("the proposal has taken effect, was withdrawn, has expired, or was never made")
             .fix("list the proposals: quorate operator list, or quorate member list")
     })?;
     let names = KeyNames::of(client, words::keys_in(&pending.changes)).await;

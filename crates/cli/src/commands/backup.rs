@@ -22,8 +22,8 @@ use state::{ProvenState, Unproven};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How long to wait for the node to catch up. The node needs every block that was certified when
-/// the command started, along with the certificates.
+/// How long to wait for the node to catch up. The node has caught up once it has all blocks that
+/// were certified before the command started, and their certificates.
 const CONFIRMED_LIMIT: Duration = Duration::from_secs(10);
 /// How long to wait for the node to store all blocks up to the backup's checkpoint. The checkpoint
 /// state may come from another node that is further ahead.
@@ -53,7 +53,7 @@ impl From<BackupError> for Failure {
                     )
             }
             BackupError::Short { .. } => of(ErrorCode::NotReady)
-                .why("the node of this directory is behind the others, or does not run")
+                .why("the node that uses this directory is behind the other nodes, or is not running")
                 .fix("try again once quorate status shows that the node has caught up"),
             BackupError::Older { .. } => of(ErrorCode::BadInput)
                 .why("the backup already has newer blocks than this node")
@@ -68,7 +68,8 @@ impl From<BackupError> for Failure {
                 .why("a backup needs a directory of its own")
                 .fix("name a new or empty directory, or an earlier backup of this ledger"),
             BackupError::Unfinished(..) => of(ErrorCode::LedgerInvalid)
-                .why("the first backup into this directory was interrupted, so no node can be restored from it")
+                .why("the first backup into this directory was interrupted, so the backup cannot restore a \
+                     node")
                 .fix("create the backup in another directory"),
             _ => of(ErrorCode::LedgerInvalid),
         }

@@ -109,7 +109,7 @@ fn may_sign(registry: RegistryMode, keys: usize) -> Result {
         return Ok(());
     }
     Err(Failure::new(ErrorCode::Unregistered)
-        .what(format!("this ledger does not accept transactions of {keys} new keys"))
+        .what(format!("this ledger does not accept transactions from {keys} new keys"))
         .why("--keys creates new keys, but only registered clients may write to this ledger")
         .fix("leave --keys out, or measure a ledger that was created with --open"))
 }
@@ -173,8 +173,9 @@ fn loads(context: &Context, client: &Client, options: &Bench) -> Result<Vec<Load
     } else {
         (0..options.keys).map(|_| Ed25519Signer::generate()).collect()
     };
-    // The ledger limits how many sessions each sender can have, and keeps an idle session for a
-    // day. If each client had its own session, a few runs would reach the limit.
+    // Let several clients share a session. The ledger limits how many sessions each sender can
+    // have, and keeps an idle session for a day. If each client had its own session, a few runs
+    // would reach the limit.
     let sessions = keys.len().max(options.clients.div_ceil(CLIENTS_PER_SESSION));
     let signing = |index: usize| client.signing_as(keys[index % keys.len()].clone(), Session::random());
     let signing: Vec<Client> = (0..sessions).map(signing).collect();

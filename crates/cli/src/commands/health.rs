@@ -37,7 +37,7 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
         let statuses = || answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
         // Send no transaction while replicas disagree on a result. The transaction would get no
         // outcome and would waste a block. Replicas can execute only a limited number of blocks
-        // beyond the last signed checkpoint. Repairing the disagreement needs one of those blocks.
+        // beyond the stable checkpoint, and resolving the disagreement takes one more block.
         if let Some(results) = TwoResults::found(client.trust().members(), statuses()) {
             return Err(Failure::new(ErrorCode::NoQuorum)
                 .what(format!("not healthy: {}", results.text()))
@@ -89,9 +89,9 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     Ok(if healthy { 0 } else { NO_QUORUM_EXIT })
 }
 
-/// Returns an explanation if too few replicas are voting to form a quorum. A replica may accept
-/// transactions even without a quorum, because it cannot tell whether its connected peers are
-/// voting.
+/// Returns an explanation if too few replicas are voting to form a quorum. This check is needed
+/// because a replica cannot tell whether its connected peers are voting. The replica may therefore
+/// accept transactions even without a quorum.
 fn no_quorum(
     answers: &[(String, Result<v1::Status, String>)],
     local: &BTreeSet<String>,
@@ -138,8 +138,8 @@ fn lines(answers: &[(String, Result<v1::Status, String>)], no_quorum: Option<&st
 }
 
 /// Commits an empty transaction. It changes nothing, but is ordered, executed and signed like any
-/// other. `no_quorum` is the explanation to report if the replicas' statuses show that there is no
-/// quorum.
+/// other. `no_quorum` is set if the replicas' statuses show that there is no quorum. If the commit
+/// fails, the error gives that text as the reason.
 async fn commit_empty(client: &Client, no_quorum: Option<&str>) -> Result<Commit> {
     let begin = Instant::now();
     let outcome = client.execute(&Operations::default()).await?;
@@ -188,7 +188,7 @@ async fn compare_blocks(
             found.replicas += 1;
         } else if block.certificate.is_some() {
             return Err(Failure::new(ErrorCode::AnswerInvalid)
-                .what(format!("{url} has a different block {height} than a quorum signed"))
+                .what(format!("block {height} at {url} differs from the block that a quorum signed"))
                 .why(format!(
                     "the header from this replica has the hash {hash}, but the header that the quorum \
                      signed has the hash {}",

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// How long a gateway may take to find the certificate of an old block.
 const RECEIPT_WAIT: Duration = Duration::from_secs(2);
-/// If the search for the next write takes this long, the command tells the user that it is scanning
+/// If the search for the next write takes this long, the command prints a note that it is scanning
 /// older blocks.
 const NOTE_AFTER: Duration = Duration::from_secs(5);
 const COLUMNS: [&str; 6] = ["WRITE", "TIME", "HOW", "NAME", "KEY", "VALUE"];
@@ -47,12 +47,12 @@ impl Source {
         match self {
             Self::Key(_) if first <= down_to.unwrap_or(1) => None,
             Self::Key(_) => Some(format!(
-                "the list is complete from block {first} on: no gateway that answers keeps older blocks"
+                "the list is complete from block {first} on: no reachable gateway still has older blocks"
             )),
             Self::Topic(_) if first == 0 => None,
             Self::Topic(_) => Some(format!(
-                "the list is complete from entry {first} on: no gateway that answers keeps the blocks of \
-                 older entries"
+                "the list is complete from entry {first} on: no reachable gateway still has the blocks \
+                 with older entries"
             )),
         }
     }

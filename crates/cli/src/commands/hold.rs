@@ -34,8 +34,8 @@ const NOT_STARTED_EXIT: u8 = 125;
 const GIVE_BACK_LIMIT: Duration = Duration::from_secs(1);
 /// The delay before retrying a lock request that failed or got no outcome.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The delay before renewing a lease that had almost expired on arrival. Such a lease leaves no
-/// time to start the command.
+/// A lease may have almost expired by the time its grant arrives, leaving no time to start the
+/// command. This process then renews the lease after this delay.
 const LATE_GRANT_PAUSE: Duration = Duration::from_millis(100);
 /// The interval at which SIGKILL is resent while the command keeps running.
 const KILL_INTERVAL: Duration = Duration::from_secs(1);
@@ -85,8 +85,8 @@ async fn terms(context: &Context, hold: &Hold, restart: bool) -> Result<u8> {
         let held = tokio::select! {
             held = acquire(context, hold, grace, &candidate) => held,
             number = end_signal(&mut signals) => {
-                // The ledger may still grant the request that is in flight. Release that lease, so
-                // that other processes need not wait for it to expire.
+                // A request for the lease may still be in flight, and the ledger may grant it.
+                // Release the lease, so that other processes need not wait until it expires.
                 give_back(&candidate).await;
                 return Ok(128 + number);
             }
@@ -164,8 +164,8 @@ fn grace(hold: &Hold, candidate: &Candidate) -> Result<Duration> {
         return Ok(grace);
     }
     let why = format!(
-        "with --ttl {:?}, the command may run for {:?} after each renewal; --grace takes {grace:?} of \
-         this time, and the rest is too short for two renewals",
+        "with --ttl {:?}, the command may run for {:?} after each renewal; subtracting --grace ({grace:?}) \
+         leaves too little time for two renewals",
         hold.ttl,
         candidate.holds_for()
     );
@@ -230,8 +230,8 @@ async fn acquire(
                 if hold.no_wait || !is_temporary(failure.code) {
                     return Err(failure);
                 }
-                // Waiting does no harm: without a quorum, no other process can take the lock
-                // either.
+                // Wait and retry. If the request failed because there is no quorum, no other
+                // process can take the lock meanwhile.
                 note(context, format!("waiting  {}", failure.sentence()));
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
@@ -285,8 +285,8 @@ async fn run_command(
         Process::start(hold, &held).map_err(|error| io("the command cannot be started", error))?;
     note(context, format!("held     {} (fence {})", hold.name, held.fence()));
     let mut lease = candidate.keep(held);
-    // Some programs exit on SIGHUP, while others reload their configuration. A SIGHUP counts as a
-    // request to exit only if the command exits within `grace` of receiving it.
+    // Some programs exit on SIGHUP, while others reload their configuration. So this process treats
+    // a SIGHUP as a request to exit only if the command exits within `grace` after the signal.
     let (mut signalled, mut hung_up) = (false, None::<Instant>);
     let mut stop = Stop::NotAsked;
     let status = loop {

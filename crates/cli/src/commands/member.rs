@@ -220,7 +220,9 @@ fn check_address(client: &Client, known: &KnownMembers, joining: &Joining) -> Re
             format!("--peer {} is the address of another member", word(peer)),
             format!("{} has this address", word(&seat.member.name)),
         )
-        .fix("name the address of the new node, or the member whose place it takes: --replace NAME")),
+        .fix(
+            "give the new node's own address; or, if the new node replaces that member, add: --replace NAME",
+        )),
         None => Ok(()),
     }
 }
@@ -257,8 +259,8 @@ async fn add(context: &Context, config: &FileConfig, joining: Joining) -> Result
                 config.node.dir.display()
             ))
             .why(
-                "a joining node needs a data directory with which it does not vote until the members \
-                 admit the node",
+                "a joining node needs a data directory created with --join, so that it does not vote until \
+                 the members admit the node",
             )
             .fix("create a new data directory: quorate node init --dir DIR --join"));
     }
@@ -355,8 +357,8 @@ pub(crate) async fn recover(context: &Context, config: &FileConfig) -> Result {
     let submitted = submit(context, &client, &Governance::Recover { ready }).await;
     let done = submitted.map_err(|failure| match failure.code {
         ErrorCode::Unknown => failure.fix(
-            "run this command again; do not put the former data directory back, since the members may still admit \
-             the new one, and then the former one cannot vote",
+            "run this command again. Do not put the former data directory back: the members may still \
+             admit the new directory, and the node could then no longer vote with the former directory",
         ),
         _ => failure,
     })?;

@@ -36,7 +36,8 @@ pub(crate) fn downgrade(context: &Context, file: &NodeFile) -> Result {
     let dir = config.node.dir.display().to_string();
     if let Downgrade::NewerRules(mark) = quorate_node::downgrade(&config)? {
         let why = format!(
-            "this member has declared version {} of the rules, which no program of that format knows",
+            "this member has declared version {} of the rules, but no release that uses store format 1 \
+             supports that version",
             mark.version
         );
         return Err(Failure::input(format!("{dir} cannot go back to store format 1"), why)
@@ -44,7 +45,9 @@ pub(crate) fn downgrade(context: &Context, file: &NodeFile) -> Result {
     }
     let document = json!({ "schema": "quorate.node.downgrade.v1", "dir": dir, "format": 1 });
     context.output.data(&document, || format!("{dir} has store format 1"));
-    context.output.note("next: start the older program; this one would migrate the directory again");
+    context
+        .output
+        .note("next: start the older program; running this release would migrate the directory again");
     Ok(())
 }
 

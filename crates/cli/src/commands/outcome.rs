@@ -46,8 +46,8 @@ pub(crate) async fn write(context: &Context, write: &Write, operations: Operatio
     }
 }
 
-/// Adds the sender's key and name to a failure about an unregistered sender. The name may be a
-/// former one. Returns other failures unchanged.
+/// Adds the sender's key and name to a failure about an unregistered sender. The key can have a
+/// name if it was registered in the past. Returns other failures unchanged.
 pub(crate) async fn with_sender(client: &Client, failure: Failure) -> Failure {
     let Some(sender) = client.public_key().filter(|_| failure.code == ErrorCode::Unregistered) else {
         return failure;
@@ -66,7 +66,9 @@ pub(crate) async fn with_sender(client: &Client, failure: Failure) -> Failure {
 pub(crate) fn settled(path: Option<&Path>, outcome: Outcome) -> Result<ProvenOutcome> {
     let saved = save_proof(path, &outcome);
     match (committed(outcome), saved) {
-        (Err(failure), Err(lost)) => Err(failure.fix(format!("its proof is missing: {}", lost.sentence()))),
+        (Err(failure), Err(lost)) => {
+            Err(failure.fix(format!("the proof of this outcome was not saved: {}", lost.sentence())))
+        }
         (Ok(_), Err(lost)) => Err(lost),
         (done, Ok(())) => done,
     }

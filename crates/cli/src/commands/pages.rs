@@ -82,9 +82,9 @@ where
         };
         let mut page = std::mem::take((self.entries)(&mut answer));
         // Older node versions do not report whether more entries exist. With such a node, stop at
-        // the first response that has no new entry. That response is usually empty. The exception
-        // is a list whose only entry has an empty key. An empty `after` restarts the list, so the
-        // node sends that entry again.
+        // the first response that has no new entry. That response is usually empty. But if the
+        // list's only entry has an empty key, the next request has an empty `after`. The node then
+        // starts from the beginning and repeats the entry.
         if page.last() == self.last.as_ref() {
             page.clear();
         }

@@ -30,17 +30,17 @@ pub(crate) struct Voters<'s> {
     /// `None` if none of them is voting.
     pub(crate) view: Option<(u64, u64)>,
     /// The names of members that did not answer but are connected to other replicas. These members
-    /// are assumed to be voting. A replica can vote even if this machine cannot reach its client
-    /// API.
+    /// are assumed to be voting, because a replica can vote even if this machine cannot reach its
+    /// client API.
     pub(crate) heard: BTreeSet<&'s str>,
     present: usize,
 }
 
 impl<'s> Voters<'s> {
-    /// Finds the largest group of replicas that vote in the same view. One replica in the group
-    /// must be connected to all the others. Replicas cannot form a quorum across views or across a
-    /// network partition. For a member that did not answer, `runs` returns whether the member might
-    /// still be running.
+    /// Finds the largest group of replicas that vote in the same view. At least one replica in the
+    /// group must be connected to the rest of the group. These conditions apply because replicas
+    /// cannot form a quorum across views or across a network partition. For a member that did not
+    /// answer, `runs` returns whether the member might still be running.
     pub(crate) fn count(answered: &[Answered<'s>], runs: impl Fn(&str) -> bool) -> Self {
         let mut views: BTreeMap<(u64, u64), BTreeSet<&str>> = BTreeMap::new();
         for one in answered.iter().filter(|one| one.status.state == "normal") {
@@ -48,8 +48,8 @@ impl<'s> Voters<'s> {
         }
         let fullest = views.into_iter().max_by_key(|(_, replicas)| replicas.len());
         let (view, voting) = fullest.map_or((None, BTreeSet::new()), |(view, names)| (Some(view), names));
-        // A replica that missed an epoch change still reports the old members. Therefore, count
-        // only the connections that replicas in the newest epoch report.
+        // A replica that missed an epoch change still reports the old members. Therefore, count a
+        // connection only if a replica in the newest epoch reports it.
         let epoch = answered.iter().map(|one| one.status.epoch).max();
         let newest = || answered.iter().filter(|one| Some(one.status.epoch) == epoch);
         let silent = |name: &&str| runs(name) && answered.iter().all(|one| one.name != *name);
@@ -60,16 +60,16 @@ impl<'s> Voters<'s> {
             let votes = usize::from(voting.contains(one.name));
             votes + others.filter(|peer| voting.contains(*peer) || heard.contains(*peer)).count()
         };
-        // Even if none of the replicas that answered can vote, they may be connected to members
-        // that vote.
+        // If no voting replica answered, use the connections of the non-voting replicas. Their
+        // peers may be voting.
         let groups = answered.iter().filter(|one| voting.is_empty() || voting.contains(one.name)).map(group);
         let present = groups.max().unwrap_or(0);
         Self { view, heard, present }
     }
 
-    /// Like [`Voters::count`], but uses the connections that the replicas themselves report. A
-    /// replica listed in `local` counts as down if it did not answer, because this machine can
-    /// always reach it while it runs.
+    /// Like [`Voters::count`], but uses the connections that the replicas themselves report.
+    /// `local` lists the replicas on this machine. They are always reachable while they run, so a
+    /// local replica that did not answer counts as down.
     pub(crate) fn connected(
         statuses: impl Iterator<Item = &'s v1::Status>,
         local: &BTreeSet<String>,

@@ -69,7 +69,7 @@ fn read(path: &Path) -> Result<Proof> {
         };
         return Err(unreadable(
             path,
-            "the file is a node's whole answer, and only its field `receipt` is the proof",
+            "the file holds a node's whole response; the proof is only the field `receipt`",
         )
         .fix(format!("save this field alone: jq -r .receipt {words} > receipt.json")));
     }
@@ -242,8 +242,9 @@ fn verify_key(context: &Context, path: &Path, trust: &TrustRoot, proof: &KeyProo
     Ok(())
 }
 
-/// Prints the access rights in `proof`. The rights depend on the registry mode. If the operators
-/// never changed the mode and no genesis is available, assumes `Closed`.
+/// Prints the access rights in `proof`. The rights depend on the registry mode. The proof contains
+/// the mode only if the operators have changed it. Otherwise, the mode comes from the genesis, or
+/// defaults to `Closed` if no genesis is available.
 fn show_key(context: &Context, path: &Path, proof: &KeyProof) -> Result {
     let registry = context.trust().map_or(RegistryMode::Closed, |trust| trust.genesis().registry);
     let rights = KeyRights::read(proof.key, &proof.state, registry);

@@ -40,8 +40,8 @@ struct RulesReport {
 }
 
 /// Groups the rules versions in `statuses` by application. The ledger's own rules use the name
-/// [`raise::LEDGER`]. A replica that does not list an application is assumed to support only the
-/// first version of the application's rules.
+/// [`raise::LEDGER`]. If a replica's status omits an application, assumes that the replica supports
+/// only the first version of that application's rules.
 fn reports(statuses: &[v1::Status]) -> BTreeMap<String, RulesReport> {
     let mut found = BTreeMap::from([(raise::LEDGER.to_owned(), RulesReport::default())]);
     for rules in statuses.iter().flat_map(|status| &status.rules) {
@@ -223,7 +223,10 @@ async fn raise(context: &Context, approvals: &[String], raising: &Raising) -> Re
                 time(other.target.until.0)
             ),
         )
-        .fix("let the others approve what the first operator approved: quorate rules approve FIRST"));
+        .fix(
+            "let the other operators approve the same raise as the first operator: quorate rules approve \
+             FIRST",
+        ));
     }
     let mut approvals: Vec<Approval> = given.into_iter().flat_map(|raise| raise.approvals).collect();
     let own = context.own_key()?;
@@ -307,7 +310,7 @@ pub(crate) async fn raise_with(client: &Client, target: &RaiseTarget, approvals:
         Outcome::Committed(done) => Ok(done.verified.height.get()),
         Outcome::Failed(done) => Err(Failure::new(ErrorCode::RulesNotRaised)
             .txid(done.verified.id)
-            .why("the time of --valid-for was over, the members had changed, or another raise came first")),
+            .why("--valid-for had expired, the members had changed, or another raise came first")),
         other => crate::commands::outcome::committed(other).map(|done| done.verified.height.get()),
     }
 }

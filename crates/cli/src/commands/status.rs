@@ -10,9 +10,10 @@ use serde_json::{Value, json};
 use std::time::Instant;
 
 /// The warning for a ledger on which all operators must approve each change.
-const NO_SPARE_KEY: &str = "warning: every operator must approve each change, so one lost key would end all changes \
-                            of members, clients and operators; add a spare key: quorate operator add NAME KEY \
-                            --spare-of OPERATOR; or require fewer approvals: quorate operator approvals NUMBER";
+const NO_SPARE_KEY: &str = "warning: every operator must approve each change, so if one key is lost, the \
+                            members, clients and operators can never change again; add a spare key: \
+                            quorate operator add NAME KEY --spare-of OPERATOR; or require fewer approvals: \
+                            quorate operator approvals NUMBER";
 
 /// Prints the state of every queried replica, and returns the exit code. The code is 0 if the
 /// ledger can tolerate one more failed replica, and 10 if it cannot. The code is 7 if there is no
@@ -67,8 +68,8 @@ pub(crate) async fn run(context: &Context) -> Result<u8> {
         let names = voters.heard.iter().copied().collect::<Vec<_>>().join(", ");
         context.output.note(format!(
             "no answer from {names}, still counted as voting because other replicas are connected to \
-             {names}; to ask all replicas, name them with --endpoint, and open their client APIs to this \
-             machine"
+             {names}. To ask all replicas, list them with --endpoint, and make their client APIs reachable \
+             from this machine"
         ));
     }
     for text in clocks.wrong.iter().map(WrongClock::text).chain(clocks.ledger_text()) {
@@ -149,8 +150,9 @@ fn document(endpoint: &str, answer: &Result<v1::Status, String>) -> Value {
     }
 }
 
-/// Formats the active version of the ledger's rules. If the node knows a newer one, the text names
-/// both versions, such as `1 of 2`. The version of an application's rules follows after a comma.
+/// Formats the active version of the ledger's rules. If the node supports a newer version, the text
+/// names both versions, such as `1 of 2`. The version of an application's rules follows after a
+/// comma.
 fn rules(status: &v1::Status) -> String {
     let text = |rules: &v1::RulesStatus| match rules.active == rules.known {
         true => rules.active.to_string(),

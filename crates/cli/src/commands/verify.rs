@@ -107,7 +107,10 @@ impl Invalid {
         Failure::new(ErrorCode::LedgerInvalid)
             .what(format!("the ledger in {} is not what the members signed", files.named.display()))
             .why(format!("{why}; the blocks up to {good} are good"))
-            .fix("verify the files of another replica, and restore this ledger from one that is valid")
+            .fix(
+                "verify the files of another replica, and restore this ledger from a replica whose files \
+                 are valid",
+            )
     }
 }
 
@@ -123,8 +126,8 @@ impl From<ChainError> for Invalid {
     }
 }
 
-/// An entry from a block file whose content and signatures have been verified. A later step checks
-/// that the entry fits into the chain.
+/// An entry of a block file, after the entry's content and signatures have been verified. A later
+/// step checks that the entry fits into the chain.
 enum Checked {
     Block(Box<CheckedContents>),
     Certificate(Seq, CheckedCertificate),
@@ -153,9 +156,9 @@ fn check(trust: &TrustRoot, entries: &[AtByte<Entry>]) -> Vec<Result<Checked, Ch
     entries.iter().map(result).collect()
 }
 
-/// Cycles through `workers`, giving each two consecutive entries. Blocks and certificates usually
-/// alternate in the files, so every worker gets equally many blocks. Checking blocks is most of the
-/// work, so the load stays balanced.
+/// Cycles through `workers`, yielding each worker twice in a row. Blocks and certificates usually
+/// alternate in the files, so a worker gets one block and one certificate per turn. Checking blocks
+/// is most of the work, so sharing the blocks equally balances the load.
 fn turns<T>(workers: &[T]) -> impl Iterator<Item = &T> {
     workers.iter().flat_map(|worker| [worker, worker]).cycle()
 }
@@ -273,7 +276,10 @@ impl<'t> Verification<'t> {
         let height = self.chain.height();
         let wrong = |why| Err(Invalid::Beside(height, why));
         let Some(header) = &self.state_header else {
-            return wrong(format!("the blocks end at {height}, but the state is of block {}", state.height));
+            return wrong(format!(
+                "the blocks end at {height}, but the state is from block {}",
+                state.height
+            ));
         };
         if !state.matches(header) {
             return wrong(LedgerError::StateMismatch { height: state.height }.to_string());
@@ -309,7 +315,8 @@ impl<'t> Verification<'t> {
         });
         if chain.start() > Seq::ZERO {
             context.output.note(format!(
-                "note: the blocks up to {} were removed; the certificate of the last one is valid",
+                "note: the blocks up to {} were removed; the certificate of the last removed block is \
+                 valid",
                 chain.start()
             ));
         }
@@ -371,7 +378,7 @@ impl<'t> Verification<'t> {
         pass("client signatures", format!("{} transactions", totals.transactions));
         pass("no transaction twice", format!("{} transactions", totals.transactions));
         if self.replay.is_some() {
-            pass("replay", "every block gives its header again".to_owned());
+            pass("replay", "executing each block again gives the same header".to_owned());
         }
         let state = found["state"].as_str().unwrap_or_default().to_owned();
         match self.state_height {
@@ -386,8 +393,7 @@ impl<'t> Verification<'t> {
     }
 }
 
-/// A value from the block files, and the total number of bytes read so far, including the value
-/// itself.
+/// A value from the block files, and the number of bytes read up to the end of that value.
 type AtByte<T> = (T, u64);
 
 /// Runs a worker, which checks `entries` in batches. Returns when the entries run out or the

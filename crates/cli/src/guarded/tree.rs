@@ -86,7 +86,8 @@ pub(super) fn has_children(spared: &[Pid]) -> bool {
 }
 
 /// Reaps adopted orphans, so that they do not remain zombies. A process adopts orphans if it is a
-/// subreaper or PID 1 of a container. This function skips the child `own` and never returns.
+/// subreaper or PID 1 of a container. This function never returns. It does not reap the child
+/// `own`, because the caller waits for that child.
 pub(crate) async fn reap_orphans(own: Option<Pid>) -> Infallible {
     let Ok(mut ended) = signal(SignalKind::child()) else { return std::future::pending().await };
     loop {

@@ -63,7 +63,8 @@ pub(crate) struct LinkState {
 struct Direction {
     rule: Rule,
     counts: Counts,
-    /// When the link will finish sending its queued packets. `None` if no rate limit has applied.
+    /// When the link will finish sending its queued packets. `None` until a packet is sent under a
+    /// rate limit.
     busy_until: Option<Instant>,
 }
 
@@ -258,11 +259,11 @@ impl Line {
     }
 
     /// Forwards replies to the connecting replica at address `dialler`. Stops once `carry` has
-    /// evicted that address.
+    /// forgotten that address to make room for a newer one.
     async fn carry_back(self, onward: Arc<UdpSocket>, socket: Arc<UdpSocket>, dialler: SocketAddr) {
         let mut buffer = vec![0; PACKET_BYTES];
-        // `carry` holds a clone of `onward` until it evicts `dialler`. Dropping that clone ends the
-        // loop.
+        // `carry` holds a clone of `onward` for as long as it remembers `dialler`. Dropping that
+        // clone ends the loop.
         while Arc::strong_count(&onward) > 1 {
             let wait = tokio::time::timeout(IDLE_CHECK_INTERVAL, onward.recv(&mut buffer));
             if let Ok(Ok(bytes)) = wait.await {

@@ -12,7 +12,7 @@ use quorate_types::{AccessChange, ErrorCode, NamedKey, PublicKey, Refusal, Trans
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// An upper bound on the bytes that a transaction needs in addition to its list of changes.
+/// An upper bound on the size of a transaction in bytes, excluding its list of changes.
 const TRANSACTION_OVERHEAD: usize = 256;
 /// How many bytes each new client adds to a transaction, excluding the client's name.
 const CHANGE_OVERHEAD: usize = 35;
@@ -180,11 +180,13 @@ fn by_rights(rights: &KeyRights) -> Option<Known> {
     if let Some(removed) = record.filter(|record| record.removed) {
         let block = removed.changed;
         return Some(Known::Never(format!(
-            "client {name} was removed in block {block}, and its keys never return"
+            "client {name} was removed in block {block}, and its keys can never be registered again"
         )));
     }
     if record.is_some_and(|record| !record.name.is_empty()) {
-        return Some(Known::Never(format!("client {name} has replaced it, and replaced keys never return")));
+        return Some(Known::Never(format!(
+            "client {name} has replaced this key, and a replaced key can never be registered again"
+        )));
     }
     rights.operator_record.is_some().then(|| Known::Never(format!("it was the key of operator {name}")))
 }

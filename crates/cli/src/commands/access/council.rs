@@ -96,8 +96,8 @@ impl Council {
         submit_call(&self.context, self.client.access().propose(changes)).await
     }
 
-    /// Returns how many persons have approved `proposal`, and when the proposal expires. Returns
-    /// `None` if the proposal has taken effect.
+    /// Returns how many distinct operators have approved `proposal`, and when the proposal expires.
+    /// Returns `None` if the proposal has taken effect.
     pub(super) async fn approvals(
         &self,
         proposal: TransactionId,
@@ -182,7 +182,7 @@ fn check_operator(operators: &[OperatorKey], own: &PublicKey) -> Result {
     Err(match operators.is_empty() {
         true => failure
             .what("the clients, operators and settings of this ledger can never change")
-            .why("only operators can change them, and the genesis names none")
+            .why("only operators can make such changes, and the genesis lists no operator")
             .fix("create another ledger, with the key of at least one operator: genesis new --operator"),
         false => failure
             .what("this key cannot change clients, operators or settings")

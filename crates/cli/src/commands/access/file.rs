@@ -21,7 +21,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<NamedKey>> {
     parse(&text).map_err(|(line, why)| {
         let what = match line {
             0 => format!("{} names no client", path.display()),
-            line => format!("line {line} of {} names no client that can be added", path.display()),
+            line => format!("line {line} of {} is not a valid client entry", path.display()),
         };
         Failure::input(what, why).fix("write a client on each line: NAME,KEY")
     })
@@ -59,8 +59,8 @@ fn is_heading(line: &str) -> bool {
 
 fn client(line: &str) -> Result<NamedKey, String> {
     let is_key = |field: &String| field.to_ascii_lowercase().starts_with(KEY_BEGINS);
-    // A name may contain a comma or semicolon if the file uses a different character as its
-    // separator.
+    // Try each separator in turn. A name may contain a comma or semicolon if the file uses a
+    // different character as its separator.
     let found = [',', ';', '\t'].iter().map(|separator| fields(line, *separator)).find_map(|fields| {
         let at = fields.iter().position(is_key).filter(|_| fields.len() > 1)?;
         Some((fields, at))

@@ -40,7 +40,7 @@ fn in_file(context: &Context, path: &Path) -> Result<PublicKey> {
     public_key_in(&text).ok_or_else(|| {
         Failure::new(ErrorCode::BadKey)
             .what(format!("{} has no public key", path.display()))
-            .why("such a file has only the text qpk1..., or an Ed25519 key in PEM form")
+            .why("the file must contain only the text qpk1..., or an Ed25519 key in PEM form")
             .fix("let the owner of the key run: quorate key show FILE")
     })
 }

@@ -7,10 +7,12 @@ use quorate_client::{ClientKey, KeyRights};
 use quorate_crypto::public_key_to_text;
 use quorate_types::{AccessChange, KeyRecord, LedgerTime, NamedKey, PublicKey, RegistryMode};
 
-/// The maximum number of changes per proposal in text output. The JSON document lists all changes.
+/// How many of a proposal's changes the text output shows at most. The JSON document lists all
+/// changes.
 const MAX_TOLD: usize = 3;
 
-/// Returns the keys that appear in `changes` without their owner's name.
+/// Returns the keys whose owners' names must be looked up, because `changes` does not include those
+/// names.
 pub(super) fn keys_in(changes: &[AccessChange]) -> impl Iterator<Item = PublicKey> {
     changes.iter().filter_map(|change| match change {
         AccessChange::RemoveClient(key)

@@ -39,7 +39,8 @@ impl Unproven {
                 .what(format!("the ledger in {} is not what the members signed", files.named.display()))
                 .why(why)
                 .fix(
-                    "create the backup from another replica; quorate verify shows which blocks of this one are good",
+                    "create the backup from another replica; quorate verify shows which of this replica's \
+                     blocks are good",
                 ),
         }
     }
@@ -49,7 +50,7 @@ impl Unproven {
 pub(super) enum ProvenState {
     /// The ledger has no checkpoint yet.
     None,
-    /// The node's state has no proof, since the node stopped before its next checkpoint.
+    /// The node stopped between two checkpoints, so no certificate proves its stored state.
     WithoutProof,
     /// The state comes from the node's files.
     File(StateReader, Box<StateProof>),
@@ -114,7 +115,7 @@ impl ProvenState {
         context.global.genesis = Some(config.node.genesis.display().to_string());
         if trust.genesis().registry == RegistryMode::Private && !context.has_key() {
             return Err(Failure::new(ErrorCode::BadKey)
-                .what("there is no key to read the state of this private ledger with")
+                .what("reading the state of this private ledger needs a key, but none was given")
                 .why("a running node gives the state only to registered clients and to operators")
                 .fix("name such a key: --key FILE"));
         }
@@ -132,8 +133,8 @@ impl ProvenState {
         let parts = client.state_parts(Seq::ZERO, |parts| is_proven(&parts).then_some(parts)).await;
         match parts {
             Ok(parts) => Ok(Self::Gateways(Box::new(client), Box::new(parts))),
-            // Every gateway has the state of the last checkpoint. If a gateway has none, the ledger
-            // has no checkpoint yet.
+            // Every gateway keeps the state of the last checkpoint, so `NotFound` means that the
+            // ledger has no checkpoint yet.
             Err(ClientError::NotFound(_)) => Ok(Self::None),
             Err(ClientError::Unreachable(why)) => Err(Failure::new(ErrorCode::NotReady)
                 .what("no replica sent the state of the ledger")

@@ -18,7 +18,8 @@ pub(super) struct Floor {
     pub(super) syncs: f64,
 }
 
-/// Measures the limits. The signatures come from `keys` different keys, capped at 1,024.
+/// Measures the limits. `keys` is the number of different signing keys to use; at most 1,024 are
+/// used.
 pub(super) fn measure(keys: usize) -> Result<Floor> {
     let keys: Vec<Ed25519Signer> = (0..keys.min(1_024)).map(|_| Ed25519Signer::generate()).collect();
     let claim = |index: usize| {

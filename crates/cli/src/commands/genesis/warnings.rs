@@ -57,8 +57,8 @@ fn missing_people(genesis: &Genesis) -> Vec<String> {
     found
 }
 
-/// Finds mistakes in the addresses in `genesis`. The ledger id does not depend on the addresses,
-/// but nodes and clients use them.
+/// Finds mistakes in the addresses in `genesis`. The addresses do not affect the ledger id, but
+/// nodes and clients need them to reach the members.
 pub(super) fn addresses(genesis: &Genesis) -> Vec<String> {
     let mut found = Vec::new();
     let members = &genesis.members;
@@ -99,8 +99,9 @@ fn from_the_future(created: LedgerTime, now_ms: u64) -> Option<String> {
     let ahead = created.0.checked_sub(now_ms).filter(|ahead| *ahead > CREATED_TOLERANCE_MS)?;
     Some(format!(
         "the genesis was created {} in the future by this machine's clock, and the ledger's time would \
-         begin then; if this clock is wrong, correct it; if the clock of the machine that created the \
-         genesis was wrong, correct that clock, and create the genesis again before any node starts",
+         start at that future time. If this machine's clock is wrong, correct it. If the genesis was \
+         created on a machine with a wrong clock, correct that clock, then create the genesis again before \
+         any node starts",
         span(ahead)
     ))
 }

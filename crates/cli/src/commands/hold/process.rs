@@ -14,7 +14,8 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-/// The environment variable that identifies the holders of all locks that a command runs under.
+/// A command can run under several nested locks. This environment variable lists the holder id of
+/// each lock.
 const HOLDERS: &str = "QUORATE_LOCK_HOLDERS";
 
 /// The command, and the processes that it started.
@@ -24,8 +25,8 @@ pub(super) struct Process {
     /// Whether the command has a process group of its own. On a terminal, the command must share
     /// this process's group so that job control works.
     own_group: bool,
-    /// The children that this process had before it started the guard. For example, a shell that
-    /// starts this program with `exec` passes on its own children.
+    /// The children that this process had before it started the guard. For example, if a shell
+    /// starts this program with `exec`, the shell's children become children of this process.
     others: Vec<Pid>,
 }
 
@@ -95,8 +96,8 @@ pub(super) fn check(command: &[String]) -> Result {
     match command.first() {
         Some(program) if changes_user(program) => Err(Failure::input(
             format!("{program} runs the command as another user"),
-            "quorate may not end processes of another user, so the command would go on after the lease \
-             is lost",
+            "quorate may not end processes of another user, so the command would keep running after the \
+             lease is lost",
         )
         .fix(format!("run quorate itself as that user: {program} quorate ..."))),
         _ => Ok(()),

@@ -1,5 +1,6 @@
-//! Computes how long `quorate elect --restart` waits before it rejoins the election. Each election
-//! writes to the ledger, so a command that fails at once must not restart in a tight loop.
+//! Computes how long `quorate elect --restart` waits before it rejoins the election. Without a
+//! delay, a command that fails at once would restart in a tight loop, and every election would
+//! write to the ledger.
 
 use std::time::Duration;
 
@@ -15,8 +16,8 @@ pub(super) struct Restarts(Duration);
 
 impl Restarts {
     /// Returns how long to pause before restarting the command. `ran` is the duration of the last
-    /// run. Short runs can be normal for a successful command, so success causes no backoff. The
-    /// next run then starts no earlier than [`FIRST_PAUSE`] after the previous start.
+    /// run. Short runs can be normal for a successful command, so success causes no backoff. After
+    /// a success, the pause only ensures that the two runs start at least [`FIRST_PAUSE`] apart.
     pub(super) fn pause_after(&mut self, ran: Duration, succeeded: bool) -> Duration {
         self.0 = match succeeded || ran >= LONG_RUN {
             true => Duration::ZERO,

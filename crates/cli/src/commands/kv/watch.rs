@@ -166,7 +166,7 @@ async fn run_for(context: &Context, form: Form<'_>, height: u64, change: &Change
         }
         // The kernel also limits the total size of all variables and arguments.
         Err(error) if error.kind() == ErrorKind::ArgumentListTooLong => {
-            skip("the command's environment variables and arguments are too long together")
+            skip("the combined size of the command's environment variables and arguments is too large")
         }
         Err(error) => return Err(Failure::io(Path::new(program), &error)),
     }

@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
 
 /// Signs a READY for a node that is not a member yet. Such a node fetches the state only after
-/// joining, so it has no height of its own. Instead, the READY contains the height of the newest
-/// certified block that this command has verified.
+/// joining, so it cannot report how far it has caught up. Instead, the READY contains the height of
+/// the newest certified block that this command has verified.
 pub(super) async fn at_newest_block(client: &Client, vote: &Ed25519Signer, store: StoreId) -> Result<Ready> {
     let block = client.block(0).await?;
     let height = match &block.certificate {
@@ -60,8 +60,10 @@ async fn height_of_node(client: &Client, store: StoreId) -> Result<Seq> {
     if known.above(height) > 2 * client.trust().genesis().parameters.checkpoint_every {
         return Err(Failure::new(ErrorCode::NotReady)
             .what("the node of this directory has not caught up yet")
-            .why(format!("it has executed block {height}, and the others block {known}"))
-            .fix("wait until quorate status shows the same number for all, then run this command again"));
+            .why(format!("the node has executed block {height}, but the other nodes are at block {known}"))
+            .fix(
+                "wait until quorate status shows the same height for all nodes, then run this command again",
+            ));
     }
     Ok(height)
 }
@@ -72,8 +74,8 @@ fn sign(client: &Client, vote: &Ed25519Signer, store: StoreId, height: Seq) -> R
     Ready { signature, ..ready }
 }
 
-/// Fetches a signed READY from `joiner`, provided that its client API is one of the gateways of
-/// `client`. Retries for up to `wait` if the node does not answer.
+/// Fetches a signed READY from the node of `joiner`. This works only if that node is one of the
+/// gateways that `client` uses. Retries for up to `wait` if the node does not answer.
 pub(super) async fn from_gateways(client: &Client, joiner: &Joiner, wait: Duration) -> Option<Ready> {
     let start = Instant::now();
     let is_gateway =

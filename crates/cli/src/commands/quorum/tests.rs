@@ -12,8 +12,9 @@ fn members(n: u8) -> Members {
         .unwrap()
 }
 
-/// The status of a replica that reports two results for the block at `height`. Each side lists the
-/// members with the same result. If `sides` is empty, the replica reports no disagreement.
+/// The status of a replica that reports two results for the block at `height`. Each entry of
+/// `sides` lists the members that computed one of the results. If `sides` is empty, the replica
+/// reports no disagreement.
 fn status(height: u64, sides: &[&[u32]]) -> v1::Status {
     let sides: Vec<v1::Side> = sides.iter().map(|side| v1::Side { members: side.to_vec() }).collect();
     let two_results = (!sides.is_empty()).then_some(v1::TwoResults { height, sides });

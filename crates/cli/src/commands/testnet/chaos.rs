@@ -83,8 +83,8 @@ fn faults(context: &Context, plan: &Plan, trust: &TrustRoot) -> usize {
     let faults = plan.faults.unwrap_or(tolerated).max(1);
     if faults > tolerated {
         context.output.note(format!(
-            "note: up to {faults} replicas are disturbed at a time, but the ledger tolerates only {tolerated}, \
-             so it will stop at times"
+            "note: up to {faults} replicas are disturbed at a time, but the ledger tolerates only \
+             {tolerated}, so the ledger will sometimes stop committing"
         ));
     }
     faults

@@ -53,8 +53,8 @@ pub(crate) async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
     }
 }
 
-/// Waits until every replica answers `client`. A quorum can commit before the last replica has
-/// started. Fails at once if a replica is down.
+/// Waits until every replica answers `client`. A first commit does not guarantee this, because a
+/// quorum can commit before the last replica has started. Fails at once if a replica is down.
 pub(crate) async fn all_answer(dir: &Path, client: &Client, limit: Duration) -> Result {
     let deadline = Instant::now() + limit;
     loop {

@@ -47,8 +47,8 @@ fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts")
 }
 
-/// Starts a supervisor in the background, and waits until its replicas commit. The supervisor has
-/// its own session, so it keeps running when the terminal is closed.
+/// Starts a supervisor in the background, and waits until its replicas commit. The supervisor runs
+/// in its own Unix session (`setsid`), so it keeps running when the terminal is closed.
 fn detached(context: &Context, dir: &Path, options: &UpTestnet) -> Result {
     if control::is_up(dir) {
         return Err(Failure::new(ErrorCode::StoreLocked)

@@ -24,7 +24,8 @@ impl Removed {
     pub(super) fn text(&self) -> String {
         let (name, key, block) = (word(&self.name), public_key_to_text(&self.key), self.block);
         format!(
-            "client {name} was removed in block {block}: no transaction of {key} since then has an effect"
+            "client {name} was removed in block {block}: since then, transactions from {key} have had no \
+             effect"
         )
     }
 }

@@ -51,7 +51,8 @@ impl Snapshot<'_> {
     }
 
     /// Reports that too many members have lost their stored votes. Returns `None` if the remaining
-    /// members form a quorum, because a quorum can admit new data directories (L2).
+    /// members form a quorum. That quorum can restore the affected members by admitting their new
+    /// data directories (L2).
     pub(super) fn of_lost_votes(&self) -> Option<Finding> {
         let has_lost = |status: &&v1::Status| {
             status.state == "learner" && !status.why.starts_with(quorate_node::VOTES_FROM)
@@ -62,8 +63,8 @@ impl Snapshot<'_> {
             replica: None,
             phase: "lost-votes".to_owned(),
             cause: format!(
-                "the latest votes of {} are lost; {} members must admit their new data directories, but \
-                 only {} members are left to do so",
+                "the latest votes of {} are lost; {} members must vote to admit the new data directories, \
+                 but only {} members can still vote",
                 self.list(&lost),
                 self.quorum,
                 others.len()
@@ -121,7 +122,7 @@ impl Snapshot<'_> {
         };
         let of_alarm = |(member, alarm): (usize, String)| {
             let action = if alarm.starts_with(quorate_node::SLOW_DISK) {
-                "move the data directory to a faster disk, or stop other programs that write to this one"
+                "move the data directory to a faster disk, or stop other programs that write to this disk"
             } else {
                 "free space, or keep fewer blocks: see How much is kept in docs/operating.md"
             };
@@ -149,8 +150,8 @@ impl Snapshot<'_> {
 
 fn halted_fix(name: &str) -> String {
     format!(
-        "restart {name}: it executes the uncertified blocks again. If it stops again, its results differ from the others': stop \
-         it, find the first difference with quorate verify compare, and run the version that the others run, or use \
-         another machine"
+        "restart {name}: it executes the uncertified blocks again. If it stops again, its results differ \
+         from the other replicas' results. In that case, shut it down and find the first difference with \
+         quorate verify compare. Then run the version that the others run, or use another machine"
     )
 }

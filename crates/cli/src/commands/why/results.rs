@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 
 /// What to do when replicas disagree on the result of a block. Only an operator can find out which
 /// side is right.
-const RESULTS_FIX: &str = "compare the versions on all machines (quorate version), and the files of one node of each \
-     side (quorate verify compare A B); then restart the nodes of the wrong side with the right version, before the \
-     window is full, and send a transaction: when it commits, the block is settled";
+const RESULTS_FIX: &str = "compare the versions on all machines (quorate version), and compare the files \
+     of one node from each side (quorate verify compare A B). Before the window is full, restart the nodes \
+     of the wrong side with the right version. Then send a transaction: once it commits, the disagreement \
+     is resolved";
 
 impl Snapshot<'_> {
     /// Reports that replicas computed different results for a block. The finding lists each
@@ -71,8 +72,8 @@ impl Snapshot<'_> {
                 "application {application} panicked, so transaction {} of block {height} failed: {message}",
                 hex::encode(txid)
             ),
-            action: "correct the application, and use the new code from its next rules version on: see \
-                     docs/applications.md"
+            action: "correct the application, and activate the fix with the application's next rules \
+                     version: see docs/applications.md"
                 .to_owned(),
         })
     }

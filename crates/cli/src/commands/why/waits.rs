@@ -8,8 +8,8 @@ use quorate_client::v1;
 /// The steps that a slot goes through, in order. Replicas use these names in their reports.
 const STEPS: [&str; 5] = ["proposal", BATCH, "prepares", "commits", "execution"];
 
-/// The reasons for suspecting a view that do not blame the primary. Both mean that too few members
-/// can vote in the view.
+/// If a replica suspects a view for one of these reasons, the primary is not to blame. Both reasons
+/// mean that too few members can vote in the view.
 const VIEW_REASONS: [&str; 2] = ["abstention", "left-behind"];
 
 impl Snapshot<'_> {
@@ -24,14 +24,15 @@ impl Snapshot<'_> {
         let cause = if by.len() < self.quorum {
             let missing = self.others(&by);
             format!(
-                "view {view} cannot open: {from} has VIEW-CHANGEs of {} and needs {}; {} sent none",
+                "view {view} cannot open: {from} has VIEW-CHANGEs from {} and needs {}; {} sent none",
                 self.list(&by),
                 self.quorum,
                 self.list(&missing)
             )
         } else if wait.opened {
             format!(
-                "view {view}: {from} has the NEW-VIEW of {name}, but lacks something to which this message refers"
+                "view {view}: {from} has the NEW-VIEW of {name}, but lacks something that the NEW-VIEW \
+                 refers to"
             )
         } else {
             format!("view {view} is not open: {name} must send its NEW-VIEW, and {from} has not received it")
@@ -62,9 +63,7 @@ impl Snapshot<'_> {
             "proposal" => return Some(self.no_proposal(member, waits, seq, primary)),
             BATCH => (
                 BATCH,
-                format!(
-                    "block {seq}: {name} knows the digest of its transactions, but lacks the transactions"
-                ),
+                format!("block {seq}: {name} knows the digest of the batch, but lacks the transactions"),
                 format!("look at the links of {name}: every member that has the block can send it"),
             ),
             _ => (

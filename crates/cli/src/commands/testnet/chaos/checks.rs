@@ -54,8 +54,8 @@ impl Run<'_> {
         ));
         history.real_time_is_kept().map_err(wrong)?;
         holds.push(
-            "if one transaction was answered before another one was sent, the ledger has the answered \
-             transaction first"
+            "if one transaction was answered before another one was sent, the answered transaction comes \
+             first in the ledger"
                 .to_owned(),
         );
         let seen: Vec<Seen> = history.seen.iter().cloned().chain(reads::current(self.reads)).collect();

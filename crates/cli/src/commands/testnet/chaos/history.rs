@@ -24,7 +24,7 @@ const OUTCOME_LIMIT: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
     pub(super) acknowledged: Vec<Acknowledged>,
-    /// The key operations that took effect, plus those whose outcome is unknown.
+    /// The reads and writes of keys that took effect, plus the writes whose outcome is unknown.
     pub(super) seen: Vec<Seen>,
     /// Number of transactions without an outcome within [`OUTCOME_LIMIT`].
     unknown: usize,
@@ -85,7 +85,7 @@ struct Worker {
 
 impl Worker {
     async fn run(mut self, pause: Duration) {
-        // Every write uses a unique value, so the result of a read identifies the write.
+        // Every write uses a unique value, so the result of a read shows which write it saw.
         let mut number = u64::from(self.number) << 32;
         while !self.stop.load(Ordering::Relaxed) {
             let due = Instant::now() + pause;
@@ -177,8 +177,8 @@ impl History {
             }
             if let Some(before) = latest.filter(|before| *before > place) {
                 return Err(format!(
-                    "the transaction at {place:?} was sent {:?} after the clients started, when the one at \
-                     {before:?} had been answered; the ledger has them in the other order",
+                    "the transaction at {place:?} was sent {:?} into the run. By then, the transaction at \
+                     {before:?} had already been answered, yet that transaction comes later in the ledger",
                     one.asked
                 ));
             }

@@ -140,8 +140,8 @@ impl Reader {
         }
         let keys = [StateKey::Kv(key)];
         let (promise, read) = if self.only.is_some() {
-            // Half of the proven reads require a state at least as new as any that a reader has
-            // seen.
+            // In half of the proven reads, the minimum height is the highest height that any reader
+            // has seen so far.
             let seen = {
                 let reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
                 reads.iter().map(|read| read.height).max().filter(|_| self.random.bool()).unwrap_or_default()
@@ -219,8 +219,8 @@ pub(super) fn cut_off_answered(
     match answered {
         0 => Err(format!("node{node} was primary and cut off, and answered no read in that time")),
         _ => Ok(format!(
-            "a primary that was cut off answered {answered} reads in that time, and each answer kept \
-             what its consistency promises"
+            "a primary that was cut off answered {answered} reads in that time, and each answer met its \
+             consistency level"
         )),
     }
 }
@@ -245,7 +245,7 @@ fn check_age(reads: &[Read], acknowledged: &[Acknowledged]) -> Result<(), String
             Promise::Fresh { max_age } => max_age + AGE_TOLERANCE,
             Promise::Proven { .. } | Promise::Local => continue,
         };
-        // If the run was younger than `age` when the read began, any state is recent enough.
+        // If the read began less than `age` after the start of the run, any state is recent enough.
         let Some(since) = read.asked.checked_sub(age) else { continue };
         let before = answers.partition_point(|(answered, _)| *answered < since);
         let known = before.checked_sub(1).map_or(Seq::ZERO, |last| answers[last].1);

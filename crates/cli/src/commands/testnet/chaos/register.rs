@@ -38,8 +38,8 @@ struct State {
     holds: Option<Value>,
 }
 
-/// Checks each key separately. Fails at the first answer that is impossible in every ordering of
-/// the operations.
+/// Checks each key separately. Fails at the first answer that no ordering of the operations can
+/// explain.
 pub(super) fn linearizable(history: &[Seen]) -> Result<(), String> {
     let mut keys: BTreeMap<&[u8], Vec<&Seen>> = BTreeMap::new();
     for one in history {

@@ -95,8 +95,8 @@ impl Side {
 
     /// Finds the first certificate that proves `header`. The certificate is for the same block, or
     /// for a later block that links back to `header` (M8). `header` must belong to the block that
-    /// `next` returned last. Do not call `next` afterwards, since this function reads further
-    /// entries.
+    /// `next` returned last. Do not call `next` afterwards: this function consumes further entries,
+    /// so `next` would skip blocks.
     fn signed(&mut self, header: &Header, trust: &TrustRoot) -> SignedHeader {
         let hash = header_hash(header);
         // The hash of `header`, followed by the hashes of the later headers that link back to it.

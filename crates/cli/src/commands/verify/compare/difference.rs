@@ -82,8 +82,8 @@ impl Difference {
         };
         match headers.each_ref().map(|header| header.certified.is_some()) {
             [true, true] => failure.fix(
-                "both are signed: more members are faulty than the ledger tolerates, namely the members \
-                 that signed both headers. Keep both ledgers as evidence",
+                "both are signed: more members are faulty than the ledger tolerates. Every member that \
+                 signed both headers is faulty. Keep both ledgers as evidence",
             ),
             [true, false] => failure.fix(keep(a, b)),
             [false, true] => failure.fix(keep(b, a)),
