@@ -19,8 +19,8 @@ pub struct Tls {
     /// nodes that ask for one.
     pub identity: Option<Vec<u8>>,
     /// The certificate chain of a local node. The client accepts the node's certificate for every
-    /// host. It also trusts the authorities in the chain, so it accepts their certificates for
-    /// other nodes.
+    /// host. The client also trusts the authorities in the chain, so it accepts certificates that
+    /// they issued to other nodes.
     pub known: Option<Vec<u8>>,
 }
 
@@ -30,12 +30,12 @@ pub enum EndpointError {
     #[error("{0:?} is not an address of the form HOST:PORT, http://HOST:PORT or https://HOST:PORT")]
     Malformed(String),
     #[error(
-        "no certificate is trusted for {0}: name a file of trusted certificates, or the system's CA file, if a public CA issued the certificate"
+        "no certificate is trusted for {0}: name a file of trusted certificates; if a public CA issued the node's certificate, name the system's CA file"
     )]
     NothingTrusted(String),
     #[error("cannot set up TLS to {0}: {1}")]
     Tls(String, String),
-    #[error("{0} is no usable file of certificates: {1}")]
+    #[error("{0} is not a usable certificate file: {1}")]
     File(String, String),
 }
 
@@ -43,7 +43,8 @@ pub enum EndpointError {
 /// port is optional. Returns the URL and the endpoint to connect to.
 ///
 /// # Errors
-/// If the address has another form, or its certificates are missing or unusable.
+/// If the address has another form, or if it uses `https` and the certificates in `tls` are missing
+/// or unusable.
 pub fn endpoint(address: &str, tls: &Tls) -> Result<(String, Endpoint), EndpointError> {
     let malformed = || EndpointError::Malformed(address.to_owned());
     let url = url(address.trim());

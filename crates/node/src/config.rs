@@ -122,8 +122,8 @@ pub struct PeerSection {
     /// such a gateway asks for a certificate, this node presents `gateways-cert`.
     pub gateways_trust: Option<PathBuf>,
     /// The client certificate that this node presents to gateways, in PEM format, and the matching
-    /// key. The default is the certificate of the node's own client API. That certificate must then
-    /// be valid for both server and client authentication.
+    /// key. By default, the node presents the certificate of its own client API. To serve both
+    /// purposes, that certificate must be valid for server and client authentication.
     pub gateways_cert: Option<PathBuf>,
     pub gateways_key: Option<PathBuf>,
 }
@@ -396,7 +396,8 @@ fn override_key(
 
 /// The possible interpretations of an environment variable's `text`. First comes a TOML value
 /// (number, boolean, list or table), then the plain string, then a comma-separated list. The caller
-/// uses the first interpretation that fits the key's type, so `0` is a valid `node.name`.
+/// uses the first interpretation that fits the key's type, so `0` is a number for `threads.verify`
+/// but a string for `node.name`.
 fn values(text: &str) -> impl Iterator<Item = toml::Value> {
     let structure = || {
         let document: toml::Table = toml::from_str(&format!("value = {text}")).ok()?;

@@ -26,7 +26,7 @@ pub enum NodeError {
     #[error("{0}")]
     Key(#[from] KeyError),
     #[error(
-        "the {which} key in {directory} belongs to no member, or not to the member that has the other key"
+        "the {which} key in {directory} belongs to no member, or the two keys belong to different members"
     )]
     NotAMember { which: &'static str, directory: PathBuf },
     #[error("{0}")]
@@ -52,7 +52,7 @@ pub enum NodeError {
 /// Why the client API cannot use TLS.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    #[error("set both api.tls-cert and api.tls-key, or none of them; api.tls-clients needs both")]
+    #[error("set both api.tls-cert and api.tls-key, or neither; api.tls-clients needs both")]
     Half,
     #[error("{0} has no usable certificate or key in PEM: {1}")]
     File(PathBuf, String),

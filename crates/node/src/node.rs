@@ -141,7 +141,8 @@ pub async fn run_with(
             network.close().await;
             return Ok(());
         }
-        // Faster peers may dial already. Their packets wait in the socket for the next epoch.
+        // Peers that have already begun the next epoch may be dialling this node. Stop receiving,
+        // so that their packets stay in the socket until this node begins that epoch too.
         network.stop_receiving();
         previous.stores = node.stop(EPOCH_END_LIMIT, Some).await;
         network.close_in_background();
@@ -169,9 +170,9 @@ impl RunningNode {
             let (execution, execution_thread) = execution;
             post(&execution, ExecutionInput::Stop);
             let kept = execution_thread.join().ok().flatten().and_then(keep);
-            // The directory lock can be released even if the stores stay open. To change the
-            // stores, another process would first have to open the state file, which has its own
-            // lock.
+            // The directory lock can be released even if the stores stay open. The open stores stay
+            // protected: another process cannot change them without opening the state file, which
+            // has its own lock.
             shared.directory.close();
             kept
         });
@@ -194,7 +195,8 @@ fn start(
 ) -> Result<(RunningNode, JoinHandle<()>), NodeError> {
     let loaded = load(config, keys, previous)?;
     let member = &loaded.member;
-    // Only warn about an unknown name, because it may belong to a member that has yet to join.
+    // An unknown name in `peer.addresses` causes only a warning, because the name may belong to a
+    // member that has yet to join.
     if let Err(unknown) = peer_names::check(&config.peer.addresses, &member.trust) {
         tracing::warn!(event = "unknown_peer", %unknown, "{unknown}");
     }

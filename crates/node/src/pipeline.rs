@@ -11,7 +11,8 @@
 //! thread, which makes the records durable and only then performs the effects. There are two
 //! exceptions. First, if a turn has no records and no earlier turn waits for the log, the core
 //! thread performs the effects itself. Second, the core thread sends PRE-PREPAREs and PREPAREs at
-//! once if a durable reservation covers them (D7).
+//! once if a durable *reservation* covers them. A reservation is a log record that announces, in
+//! advance, the slots in which the replica may send these votes (D7).
 
 mod block_holds;
 pub(crate) mod channel;

@@ -31,7 +31,7 @@ pub fn stop_signal(on_terminal: bool) -> io::Result<impl Future<Output = ()> + S
             tracing::info!(
                 event = "signal",
                 signal = name,
-                "{name}: the node continues unchanged. To load renewed certificates, it needs no signal"
+                "{name}: the node continues unchanged. It loads renewed certificates without a signal"
             );
         }
     })

@@ -26,7 +26,7 @@ pub enum AccessError {
     #[error("it is not an access token")]
     Malformed,
     /// The token has expired.
-    #[error("the access token has ended")]
+    #[error("the access token has expired")]
     Ended,
     /// The token expires more than [`AccessToken::LONGEST_MS`] from now.
     #[error("the access token is valid for longer than {} hours", AccessToken::LONGEST_MS / 3_600_000)]

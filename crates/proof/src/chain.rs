@@ -31,7 +31,7 @@ pub struct ChainError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     /// The block is for another ledger.
-    #[error("it is of another ledger")]
+    #[error("it belongs to another ledger")]
     OtherLedger,
     /// The header names the wrong members.
     #[error("its header does not name the members of the next block")]
@@ -275,9 +275,9 @@ pub struct Totals {
 
 /// A chain of checked blocks that starts at the genesis or at a later certified block.
 ///
-/// The chain's memory use grows by 32 bytes for each block. It also keeps the id of each executed
-/// transaction until the transaction expires, to detect a second execution. C1 forbids executing a
-/// transaction twice, or after it has expired.
+/// The chain's memory use grows by 32 bytes for each block. The chain also keeps the id of each
+/// executed transaction until the transaction expires, to detect a second execution. C1 forbids
+/// executing a transaction twice, or after it has expired.
 #[derive(Clone, Debug)]
 pub struct Chain {
     time: LedgerTime,
@@ -370,8 +370,8 @@ impl Chain {
         self.certified
     }
 
-    /// Removes and returns the hashes below [`Chain::certified`], in order. The caller must keep
-    /// them for [`Chain::certify_with`].
+    /// Removes and returns the header hashes of the blocks below [`Chain::certified`], in order.
+    /// The caller must keep them for [`Chain::certify_with`].
     pub fn take_old_hashes(&mut self) -> Vec<Digest> {
         let count = self.certified.get().saturating_sub(self.hashes_from.get());
         self.hashes_from = self.hashes_from.plus(count);

@@ -1,5 +1,5 @@
-//! Proofs of expiry (C3). Such a proof shows that a transaction's number was still unused after its
-//! `valid_until` had passed.
+//! Proofs of expiry (C3). Such a proof shows that a transaction's `valid_until` passed while the
+//! transaction's number was still unused.
 
 use crate::receipt::{ReceiptError, check_ledger, following, is_signed};
 use crate::state::{ProvenState, StateError};
@@ -32,8 +32,8 @@ pub enum ExpiryError {
     /// The block's time is not after `valid_until`, so the transaction had not expired yet.
     #[error("at the time of the proof's block, the transaction was still valid")]
     StillValid,
-    /// The block is too long after `valid_until`. By then, the ledger may have evicted the session
-    /// and forgotten which numbers were used.
+    /// The block's time is too long after `valid_until`. By then, the ledger may have evicted the
+    /// session and forgotten which numbers were used.
     #[error(
         "the proof's block is too late: the ledger may have removed the session, and with it the record that \
          the transaction was executed"

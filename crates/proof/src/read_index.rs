@@ -7,7 +7,7 @@ use quorate_types::{Epoch, LedgerId, ReplicaId, Seq, Signature, layout::Writer};
 use std::collections::BTreeMap;
 
 /// Random bytes that the client generates for each read. A [`ReadMark`]'s signature covers the
-/// nonce, which proves that the member signed after the read began.
+/// nonce, so the member must have signed after the read began.
 pub type Nonce = [u8; 32];
 
 /// A member's signed statement that it has executed every block up to a height. A correct member

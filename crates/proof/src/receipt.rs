@@ -1,5 +1,5 @@
 //! Receipts. A receipt holds a transaction, its result, and the block header that commits to both.
-//! The receipt proves that a quorum signed either that header or a later one that links back to it
+//! The receipt proves that a quorum signed either that header or the header of a descendant block
 //! (C3, C4, M8).
 
 use crate::trust::{CertificateError, HandoverError, TrustRoot};
@@ -47,7 +47,8 @@ pub enum ReceiptError {
     /// A header names the wrong members.
     #[error("a header does not name the members of the next block")]
     OtherMembers,
-    /// The members of the given epoch are unknown, and the handovers do not reach that epoch.
+    /// The verifier does not know the members of this epoch, and the receipt lacks the handovers
+    /// that would prove them.
     #[error("it is of epoch {0}, but has no handovers that prove who the members of epoch {0} are")]
     UnknownEpoch(u64),
     /// A handover is invalid.

@@ -71,7 +71,7 @@ pub enum HandoverError {
         known: u64,
     },
     /// The handover is for another ledger.
-    #[error("it is of another ledger")]
+    #[error("it belongs to another ledger")]
     OtherLedger,
     /// The certificate is not for the epoch's last checkpoint.
     #[error("its certificate is not for the last checkpoint of the epoch")]
@@ -80,7 +80,7 @@ pub enum HandoverError {
     #[error("its certificate does not verify: {0}")]
     Certificate(#[from] CertificateError),
     /// The listed members do not match the header.
-    #[error("its header names other members than its member list")]
+    #[error("its header names other members than its member list does")]
     OtherMembers,
 }
 
@@ -218,8 +218,8 @@ impl TrustRoot {
         &self.sets.last().expect("the members of the genesis must be known").members
     }
 
-    /// The members of the last known epoch, with their proposed addresses. Addresses are hints, and
-    /// no signature covers them.
+    /// The members of the last known epoch, with the addresses that the genesis or the handover
+    /// lists for them. Addresses are hints, and no signature covers them.
     pub fn seats(&self) -> &MemberSet {
         &self.sets.last().expect("the members of the genesis must be known").seats
     }
@@ -257,9 +257,9 @@ impl TrustRoot {
     }
 
     /// Whether `header` names the members that decide the next block, as M7 requires. The last
-    /// header of an epoch names the members of the next epoch. Any checkpoint could end the last
-    /// known epoch, and the next members are not known yet. A checkpoint header in that epoch may
-    /// therefore name any members.
+    /// header of an epoch names the members of the next epoch. In the last known epoch, any
+    /// checkpoint could be that last header, and the next members are not known yet. So a
+    /// checkpoint header of that epoch may name any members.
     pub fn names_members(&self, header: &Header) -> bool {
         let Some(own) = self.known(header.epoch).filter(|_| self.belongs(header.height, header.epoch)) else {
             return false;

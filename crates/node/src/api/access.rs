@@ -102,8 +102,8 @@ fn each(
             return last.to_vec();
         }
         if take(key, leaf).is_some() {
-            // Allow 256 bytes for the rest of the entry: the key and, for some clients, the record
-            // of the key.
+            // Allow 256 bytes for the rest of the entry: the public key and, for some clients, the
+            // `KeyRecord`.
             (entries, bytes) = (entries + 1, bytes + leaf.len() + 256);
         }
         last = key;

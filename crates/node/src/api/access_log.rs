@@ -136,7 +136,7 @@ pub(crate) fn reads(what: impl FnOnce() -> Value) {
     note(|noted| noted.read = Some(what()));
 }
 
-/// Records the owner of the access token in the current call's log line.
+/// Records in the current call's log line who owns the access token.
 pub(crate) fn reader(key: PublicKey, name: impl FnOnce() -> Option<String>) {
     note(|noted| noted.reader = Some((key, name())));
 }

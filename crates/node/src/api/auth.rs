@@ -53,8 +53,8 @@ pub(crate) async fn check(State(shared): State<Arc<Shared>>, request: Request, n
     let (is_endless, is_grpc) = (ENDLESS_ROUTES.contains(&path), is_grpc(request.headers()));
     if !is_private(&shared) {
         let response = next.run(request).await;
-        // A stream must end when the ledger becomes private. An error response needs no such
-        // handling, because it is short and ends by itself.
+        // The ledger may become private later, and an endless stream must then end. An error
+        // response needs no such handling, because it is short and ends by itself.
         return match is_endless && response.status().is_success() {
             true => response.map(|body| end_after(body, became_private(shared), is_grpc)),
             false => response,
@@ -91,8 +91,8 @@ fn is_private(shared: &Shared) -> bool {
     shared.state.read().registry_mode() == RegistryMode::Private
 }
 
-/// Completes shortly after the ledger becomes private. Streams without an access token must then
-/// end. Returns the error message for their clients.
+/// Completes shortly after the ledger becomes private. A stream that began without an access token
+/// must then end. Returns the error message for the stream's client.
 async fn became_private(shared: Arc<Shared>) -> &'static str {
     while !is_private(&shared) {
         tokio::time::sleep(REGISTRY_CHECK).await;

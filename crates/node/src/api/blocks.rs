@@ -53,8 +53,8 @@ impl Service {
         let permit = permit.map_err(|_| {
             let most = limits::SUBSCRIPTIONS;
             Status::unavailable(format!(
-                "this node sends blocks to {most} subscribers already, which is its limit: ask another node, or \
-                 end a stream that nobody needs"
+                "this node has reached its limit of {most} block subscribers: ask another node, or \
+                 close an unused stream"
             ))
         })?;
         let (sender, receiver) = mpsc::channel(BLOCKS_READ_AHEAD);

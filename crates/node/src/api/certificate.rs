@@ -97,8 +97,8 @@ impl RenewedTls {
         }
     }
 
-    /// Logs the expiry time of the certificate. If clients that connect to `api` would refuse the
-    /// certificate, also logs why. Logs once a day if there is something to warn about, and
+    /// Logs the expiry time of the certificate. Also logs a warning if clients would refuse the
+    /// certificate at the address `api`. Logs once a day if there is something to warn about, and
     /// otherwise only once.
     fn log_state(&self, now_ms: u64, api: &str) {
         let mut state = self.state();

@@ -19,7 +19,7 @@ use tokio::time::Sleep;
 /// The node closes a new connection if the first bytes do not arrive within this time.
 const SILENCE_LIMIT: Duration = Duration::from_secs(10);
 /// How many bytes must arrive within `SILENCE_LIMIT`. Every HTTP/2 connection begins with a preface
-/// of this length. Nearly every HTTP/1 request is longer.
+/// of this length. Nearly every HTTP/1 request is longer than that preface.
 const FIRST_BYTES: usize = 24;
 /// The largest number of connections, even if the process may open many more file descriptors.
 const MAX_CONNECTIONS: u64 = 8_192;
@@ -107,7 +107,7 @@ impl<L: Listener<Addr = SocketAddr>> Limited<L> {
             tracing::warn!(
                 event = "api_full",
                 "all connections of the client API are taken: until one closes, only health probes and metrics get \
-                 answers; end clients that keep connections, or raise the limit of open files (ulimit -n)"
+                 answers; stop clients that hold connections open, or raise the open file limit (ulimit -n)"
             );
         }
         self.is_full = only_probes;
@@ -127,7 +127,8 @@ pub(crate) struct Connection<I> {
     pub(crate) caller: Option<Caller>,
     /// How many bytes have arrived. Counted only while the `silence` timer runs.
     received: usize,
-    /// The timer for the first bytes. `None` once they have arrived, or the node has answered.
+    /// The timer for the first bytes. `None` once these bytes have arrived or the node has sent an
+    /// answer.
     silence: Option<Pin<Box<Sleep>>>,
 }
 

@@ -17,8 +17,8 @@ const TIME_BYTES: usize = 8;
 /// the next page. The cursor is empty if there are no more such keys.
 ///
 /// When a client changes the time at which a key expires, the old expiry record stays in the state.
-/// So one key may have several records, of which only one is in effect (see `counting_expiry`). The
-/// times in the records are rounded up.
+/// So one key may have several records, but only one of them is in effect (see `counting_expiry`).
+/// The times in the records are rounded up.
 pub(crate) fn expiring(
     state: &Snapshot,
     asked: &KvExpiring,
@@ -57,8 +57,8 @@ fn entry(state: &Snapshot, expiry: &[u8], prefix: &[u8]) -> io::Result<Option<Kv
 }
 
 /// Finds the expiry record that is in effect for `key`, and returns the time in that record. The
-/// returned time is `expires`, rounded up to a multiple of some power of two. If several records of
-/// `key` have such a time, the earliest one is in effect.
+/// ledger rounds `expires` up to a multiple of a power of two, so this function tries each power.
+/// If several records of `key` match, the earliest one is in effect.
 fn counting_expiry(
     state: &Snapshot,
     key: &[u8],

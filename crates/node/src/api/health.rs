@@ -14,15 +14,15 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 /// How often a watched status is checked for a change.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// If this member has not heard from a quorum for this long, nothing can commit. Members send each
-/// other messages at least every second.
+/// If this member has not heard from a quorum for this long, it assumes that nothing can commit.
+/// Even idle members send each other a message at least every second.
 const MAX_SILENCE_MS: u64 = 4_000;
 /// The services that a health check can name. The empty name stands for the whole server.
 const KNOWN_SERVICES: [&str; 2] = ["", "quorate.v1.Ledger"];
 
 /// Returns why this node cannot accept transactions, or why no quorum can commit them. Returns
-/// `None` if the node is ready. The check ignores the age of the last commit, so that the nodes of
-/// an idle ledger stay ready.
+/// `None` if the node is ready. The check ignores how long ago the last block committed, because an
+/// idle ledger's nodes must count as ready.
 pub(crate) fn why_not_ready(shared: &Shared) -> Option<String> {
     let published = shared.published();
     let status = published.status;

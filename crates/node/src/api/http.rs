@@ -83,7 +83,8 @@ async fn wrong_method(method: Method, request: Request) -> Problem {
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, why)
 }
 
-/// Metrics of this node for Prometheus. Requests that accept OpenMetrics get that format.
+/// Metrics of this node for Prometheus. The answer is in OpenMetrics format if the request accepts
+/// that format.
 #[utoipa::path(
     get,
     path = "/metrics",

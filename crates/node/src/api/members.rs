@@ -30,8 +30,8 @@ impl Readiness {
     }
 
     /// Returns the current vote key, and the next one if there is one. An operator may create the
-    /// next key while the node runs, so this function looks for that key's file on each call until
-    /// it finds the file.
+    /// next key while the node runs. So each call looks for that key's file, until the key has been
+    /// loaded.
     pub(crate) fn keys(&self) -> Vec<Ed25519Signer> {
         let mut keys = lock(&self.keys);
         if keys.len() < 2
@@ -73,8 +73,8 @@ impl Service {
         }
     }
 
-    /// If the next member set names this node's store, returns the first block for which the node
-    /// may vote (L2).
+    /// Returns the first block on which this node may vote, if the next member set names the node's
+    /// store (its data directory, L2).
     pub(crate) fn named_from(&self) -> Option<Seq> {
         let next = self.shared.state.read().member_set(self.shared.trust.members().epoch().next())?;
         let named = next.seats.iter().any(|seat| seat.member.store == Some(self.readiness.store));

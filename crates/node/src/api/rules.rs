@@ -40,7 +40,7 @@ impl Service {
         let refused = |why: String| Status::failed_precondition(why);
         let approvals: Vec<Approval> =
             asked.approvals.iter().map(approval_from).collect::<Option<_>>().ok_or_else(|| {
-                Status::invalid_argument("an approval has a key of 32 bytes and a signature of 64")
+                Status::invalid_argument("an approval needs a 32-byte key and a 64-byte signature")
             })?;
         let target = RaiseTarget {
             application: asked.application,
@@ -71,9 +71,9 @@ impl Service {
                 "this program knows the rules of {subject} only up to version {newest}"
             )));
         }
-        // The deadline of a raise may be at most a day away. Ledger time stands still while no
-        // blocks are executed. So measure that day from the later of ledger time and wall-clock
-        // time.
+        // The deadline of a raise may be at most a day from now. Ledger time stands still while no
+        // blocks are executed, so it can lag far behind the wall clock. Use whichever time is later
+        // as "now".
         let now = time.max(LedgerTime(wall_millis()));
         if target.until <= time || target.until > now.plus_millis(raise::LONGEST_MS) {
             return Err(refused(
@@ -93,7 +93,7 @@ impl Service {
         match self.shared.directory.with(|directory| directory.mark_for(&target)) {
             Ok(Ok(())) => {}
             Ok(Err(error)) => disk_failed("data directory", &error),
-            Err(_) => return Err(Status::unavailable("this node stops")),
+            Err(_) => return Err(Status::unavailable("this node is stopping")),
         }
         tracing::info!(
             event = "rules_declared",

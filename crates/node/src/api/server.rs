@@ -38,7 +38,7 @@ pub(crate) fn start(
     })
 }
 
-/// How many bytes a request may have besides its transaction.
+/// How many bytes a request may contain in addition to the transaction.
 const REQUEST_OVERHEAD: usize = 64 * 1024;
 
 fn routes(service: Service, local: bool, network: Statistics) -> axum::Router {

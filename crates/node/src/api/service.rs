@@ -35,7 +35,7 @@ pub(crate) struct Service {
 }
 
 fn stopping(_: Closed) -> Status {
-    Status::unavailable("this node stops")
+    Status::unavailable("this node is stopping")
 }
 
 /// Runs `work` on the block store. If the store is damaged or closed, returns a gRPC error.
@@ -66,7 +66,7 @@ impl Service {
     pub(crate) async fn explanation(&self) -> Result<Explanation, Status> {
         let (to, answer) = oneshot::channel();
         post(&self.core, CoreInput::Explain(to));
-        answer.await.map_err(|_| Status::unavailable("this node stops"))
+        answer.await.map_err(|_| Status::unavailable("this node is stopping"))
     }
 }
 

@@ -27,8 +27,8 @@ const HEADERS_LIMIT: Duration = Duration::from_secs(60);
 /// take.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_LIMIT: Duration = Duration::from_secs(20);
-/// How many concurrent calls one HTTP/2 connection may carry. One client may wait for the outcomes
-/// of 1,024 transactions, and needs room for other calls too.
+/// How many concurrent calls one HTTP/2 connection may carry. A client may have 1,024 calls open
+/// that wait for outcomes, and must still be able to make other calls.
 const CALLS_PER_CONNECTION: u32 = 4_096;
 /// How long the node keeps a spare connection open. Only health probes may use such connections.
 const PROBE_LIMIT: Duration = Duration::from_secs(5);

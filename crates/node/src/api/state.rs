@@ -23,8 +23,9 @@ impl Service {
                 "too many requests for the state: try again, or ask another node",
             ));
         }
-        let answer =
-            answer.await.map_err(|_| Status::unavailable("this node stops, or cannot read its state"))?;
+        let answer = answer
+            .await
+            .map_err(|_| Status::unavailable("this node is stopping or cannot read the state"))?;
         if let Some(Message::StateLeaves(leaves)) = &answer
             && let Some(index) = leaves.too_large_part()
         {

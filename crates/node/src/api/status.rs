@@ -40,8 +40,8 @@ impl Service {
         if let Some(from) = self.named_from().filter(|_| state == "learner") {
             why = format!("{VOTES_FROM} {from} on");
         }
-        // Release the lock at the end of this scope, since a thread that locks the state twice can
-        // deadlock.
+        // Release the lock at the end of this scope. The code below locks the state again, and a
+        // thread that holds the lock twice can deadlock.
         let (ledger_time_ms, registry, spare_operator_keys) = {
             let state = shared.state.read();
             (state.time().0, state.registry_mode().name(), spare_operator_keys(&state))
@@ -232,7 +232,7 @@ fn describe(published: &Published, may_vote: bool) -> (&'static str, String) {
         Phase::ViewChange => ("view-change", format!("waits for the NEW-VIEW of view {}", status.view)),
         Phase::CatchingUp => (
             "catching-up",
-            format!("executes blocks from {} to {}", status.executed, status.stable_checkpoint),
+            format!("executing blocks from {} to {}", status.executed, status.stable_checkpoint),
         ),
         Phase::Learner if !may_vote => {
             let why = "its store is not the one that the members name; to have them name it, run: \

@@ -20,8 +20,8 @@ use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-/// The stream id that all unary calls share. Streams take turns in the verification queue, where
-/// all unary calls together count as one stream.
+/// The stream id that all unary calls share. Streams take turns in the verification queue, so all
+/// unary calls together get the turns of one stream.
 const UNARY_CALLS: u64 = 0;
 /// The maximum wait time that a client may request for a call.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(300);
@@ -70,8 +70,8 @@ impl Service {
     }
 
     /// Whether a refused transaction may already have executed in a block that has since been
-    /// pruned. `code` is the core's reason for the refusal. A client that trusted such a refusal
-    /// might perform the same operation twice.
+    /// pruned. `code` is the core's reason for the refusal. A plain refusal would then mislead the
+    /// client, which might perform the same operation twice.
     fn may_be_pruned(&self, Submitted { nonce, valid_until, .. }: &Submitted, code: ErrorCode) -> bool {
         if !matches!(code, ErrorCode::NumberUsed | ErrorCode::Expired | ErrorCode::Unregistered) {
             return false;
@@ -83,7 +83,8 @@ impl Service {
         let session = state.session(nonce.sender, nonce.session);
         match session.map(|session| session.state_of(nonce.number, parameters.session_window)) {
             Some(number) => matches!(number, NumberState::Used | NumberState::BelowLow),
-            // The ledger forgets a session only after all its transactions have expired.
+            // The ledger may have forgotten the session, but it does so only after all the
+            // session's transactions have expired.
             None => {
                 *valid_until < state.time() && *valid_until <= time.plus_millis(parameters.max_validity_ms)
             }
@@ -101,8 +102,8 @@ impl Service {
             access_log::refused_sender(&sender, name);
         }
         // After `Busy` or `BadSignature`, the signature is unverified or invalid, so anybody could
-        // have created the transaction. Only the owner of the sender's key may learn which
-        // transaction used the number.
+        // have created the transaction. Skip the lookup, because only the owner of the sender's key
+        // may learn which transaction used the number.
         if matches!(refusal.code, ErrorCode::Busy | ErrorCode::BadSignature) {
             return answered(id, answer);
         }
@@ -122,8 +123,8 @@ impl Service {
                     };
                     v1::Outcome { txid: id.0.to_vec(), result: Some(result) }
                 }
-                // This replica accepts no transactions at present, but still serves receipts. It
-                // has no receipt for the transaction's number, so the client gets the refusal.
+                // This replica accepts no transactions at present, but still serves receipts. Here
+                // it has no receipt to serve, so the client gets the refusal.
                 Ok(None) if refusal.code == ErrorCode::NotReady => answered(id, answer),
                 Ok(None) if self.is_pruned(height) => refused(id, ErrorCode::Pruned, 0),
                 // The block is committed, but this replica has no certificate for it yet, so the

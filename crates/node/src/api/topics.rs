@@ -76,8 +76,8 @@ impl Service {
 
 impl LastRead {
     /// Returns the entry at the given `Place`, with the id of its transaction. The callback `batch`
-    /// loads the batch for a height. Returns `None` if the batch is missing because its block has
-    /// been removed in the meantime.
+    /// loads the batch for a height. Returns `None` if the block has been removed since the index
+    /// lookup.
     fn entry<E>(
         &mut self,
         (height, index, operation): Place,

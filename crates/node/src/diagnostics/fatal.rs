@@ -9,8 +9,8 @@ use std::io::Write;
 /// send any more messages after a failed write or sync.
 pub(crate) fn disk_failed(what: &str, error: &dyn std::fmt::Display) -> ! {
     let text = ErrorCode::DiskFailed.text();
-    // stderr may be a file on the failed disk. The exit code must be right even if this write
-    // fails.
+    // stderr may be a file on the failed disk. Ignore a failed write, so that the process still
+    // exits with the right code.
     let _ = writeln!(
         std::io::stderr(),
         "error[{}]: {}: {what}: {error}\n  why: {}\n  fix: {}",
@@ -23,8 +23,8 @@ pub(crate) fn disk_failed(what: &str, error: &dyn std::fmt::Display) -> ! {
     std::process::exit(i32::from(text.exit))
 }
 
-/// Ends the process because a read has found damage in the state store. The exit code is the same
-/// as for a failed disk, so service managers restart the node.
+/// Ends the process because a read has found damage in the state store. Uses the exit code for a
+/// failed disk, because service managers restart the node after that code.
 pub(crate) fn state_is_damaged(error: &std::io::Error) -> ! {
     let text = ErrorCode::DiskFailed.text();
     let _ = writeln!(

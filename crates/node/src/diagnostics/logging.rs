@@ -15,8 +15,8 @@ pub(crate) fn lost_lines() -> u64 {
 }
 
 /// Writes log lines. If a line cannot be written, for example because the disk is full, the writer
-/// counts the line as lost and reports success. If it returned an error, `tracing` would print that
-/// error with `eprintln!`, which would panic.
+/// counts the line as lost and reports success. If the writer returned an error, `tracing` would
+/// print that error with `eprintln!`, and `eprintln!` panics when stderr is not writable.
 struct Lossy<'c, W> {
     to: W,
     lost: &'c AtomicU64,
@@ -40,8 +40,8 @@ impl<W: Write> Write for Lossy<'_, W> {
 const PATIENCE_MS: u8 = 50;
 /// If `poll` reports that a pipe is ready, the pipe accepts this many bytes without blocking.
 const PIPE_BYTES: usize = 4_096;
-/// Whether the last line was lost because the reader of stderr had stalled. If so, the logger does
-/// not wait for that reader before the next line.
+/// Whether the last line was lost because the reader of stderr had stalled. If so, the logger tries
+/// to write the next line without waiting.
 static IS_STUCK: AtomicBool = AtomicBool::new(false);
 
 /// Writes log lines to stderr without blocking indefinitely. A stalled reader, such as a terminal

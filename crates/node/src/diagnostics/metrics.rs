@@ -209,7 +209,7 @@ impl Metrics {
             view_timeout: seconds(
                 r,
                 "consensus_view_timeout_seconds",
-                "how long this node waits for a new view or an execution before it asks for the next view",
+                "how long this node waits for a view to begin or a request to execute before asking for the next view",
             ),
             view_changes: family!(
                 r,
@@ -250,7 +250,7 @@ impl Metrics {
             log_flush_records: histogram(
                 r,
                 "storage_flush_turns",
-                "inputs of the core thread whose log records one sync made durable",
+                "number of core thread inputs covered by one sync of the log",
                 exponential(1.0, 2.0, 10),
             ),
             storage_bytes: family!(r, "storage_bytes", "size of the data directory, by kind of file"),
@@ -280,7 +280,7 @@ impl Metrics {
             dropped_messages: family!(
                 r,
                 "peer_dropped_messages",
-                "messages dropped because too many messages of the peer waited for verification"
+                "messages from the peer that were dropped because its verification queue was full"
             ),
             peers: Mutex::default(),
             certificate_left: seconds(
@@ -452,8 +452,9 @@ pub fn process_usage() -> (f64, i64) {
     (ticks.as_secs_f64(), resident_bytes(&status))
 }
 
-/// Parses the resident memory from `status`, the text of /proc/self/status. That file counts in
-/// KiB, whereas /proc/self/stat counts in pages, whose size varies between systems.
+/// Parses the resident memory from `status`, the text of /proc/self/status. That file is used
+/// because it counts in KiB. /proc/self/stat counts in pages, and the page size varies between
+/// systems.
 fn resident_bytes(status: &str) -> i64 {
     let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
     resident.and_then(|kib| kib.trim().parse::<i64>().ok()).map_or(0, |kib| kib.saturating_mul(1_024))

@@ -1,7 +1,8 @@
 //! Records every input of the protocol core, and replays a recording.
 //!
 //! For each input, the file also has the signatures that the replica made, and a digest of the
-//! effects. So [`replay`] needs neither the data directory nor the private key.
+//! effects. The file includes the replica's initial state, too. So [`replay`] needs neither the
+//! data directory nor the private key.
 //!
 //! A file is a sequence of frames. Each frame consists of a length (4 bytes, big-endian) and a
 //! value that `quorate_codec` encodes. The first two frames describe the replica's initial state
@@ -38,8 +39,8 @@ type Signatures = Arc<Mutex<VecDeque<Signature>>>;
 
 type Executed = (Seq, Digest, LedgerTime, Vec<TransactionNonce>, PendingWork);
 type RecordedInstall = (Seq, Digest, LedgerTime, PendingWork, BlockCertificate);
-/// The data with which a replica started. The first tuple holds the format version, the genesis
-/// file, the epoch with its members, this member's id and whether it may vote, the nonce, and the
+/// The data with which a replica started. The first tuple holds, in order: the format version, the
+/// genesis file, (epoch, members), (this member's id, whether it may vote), the nonce, and the
 /// clocks. The second tuple holds what the replica recovered from disk.
 type StartFrame = (
     (u32, String, (Epoch, MemberSet), (ReplicaId, bool), [u8; 32], (u64, u64)),
@@ -229,7 +230,7 @@ pub enum ReplayError {
     #[error("frame {0} is malformed: {1}")]
     Malformed(usize, String),
     /// The core behaved differently than in the recording.
-    #[error("input {input} ({what}) had other effects than in the recording")]
+    #[error("input {input} ({what}) had effects that differ from the recorded ones")]
     Differs { input: u64, what: &'static str },
 }
 
@@ -348,7 +349,7 @@ fn now((monotonic, wall): (u64, u64)) -> Now {
 impl Replayer {
     fn start(frames: &mut Frames) -> Result<Self, ReplayError> {
         let malformed = |why: String| ReplayError::Malformed(0, why);
-        let missing = || malformed("the frames about the start of the replica are missing".to_owned());
+        let missing = || malformed("the frames that describe the replica's start are missing".to_owned());
         let (start, found) = frames.next(decode::<StartFrame>)?.ok_or_else(missing)?;
         let (made, digest) = frames.next(decode::<OutcomeFrame>)?.ok_or_else(missing)?;
         let (version, genesis_text, (epoch, seats), (me, may_vote), nonce, at) = start;
@@ -386,7 +387,7 @@ impl Replayer {
         self.signatures += made.len() as u64;
         self.recorded.lock().unwrap_or_else(PoisonError::into_inner).extend(made);
         // The core relies on its host to execute committed slots in order, but the inputs in a
-        // damaged file may be out of order.
+        // damaged file may be out of order. So check the order before the core sees the input.
         let status = self.replica.status();
         if let Input::Executed(execution) = &input
             && (execution.seq != status.executed.next() || execution.seq > status.committed)

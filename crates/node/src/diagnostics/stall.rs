@@ -15,7 +15,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(crate) struct StallWatch {
     executed: Seq,
-    /// The last time that a new block was executed or that no requests were waiting.
+    /// When the replica was last seen making progress or idle.
     since: Instant,
     logged: Option<Instant>,
 }

@@ -37,8 +37,8 @@ impl Checkpoints {
     /// # Panics
     /// If the operating system fails to spawn a thread.
     pub(crate) fn start(shared: Arc<Shared>, core: Sender<CoreInput>, retain_blocks: Option<u64>) -> Self {
-        // The queue has room for only one piece of work. So if the disk is slow, the execution
-        // thread must wait too, and unsynced pages do not pile up.
+        // The queue has room for only one piece of work. If the disk is slow, the queue fills and
+        // blocks the execution thread. This keeps unsynced pages from piling up.
         let (sender, work) = bounded(1);
         let thread = std::thread::Builder::new()
             .name("checkpoint".to_owned())
@@ -86,7 +86,8 @@ impl Drop for Checkpoints {
     }
 }
 
-/// Removes or seals old block files. Call this after the state at height `durable` has been stored.
+/// Removes old block files, or seals them so that a restart need not read them. Call this after the
+/// state at height `durable` has been stored.
 fn retire_blocks(shared: &Shared, durable: Seq, retain: Option<u64>) {
     let (status, held) = (shared.status(), lock(&shared.block_holds).lowest(Instant::now()));
     let pruned = shared.with_blocks(|blocks| {

@@ -95,7 +95,7 @@ impl<S: Signer> CoreThread<S> {
             seconds,
             requests,
             why,
-            "no transaction was executed for {seconds} s, although some wait: {why}"
+            "no transaction was executed for {seconds} s, although some are waiting: {why}"
         );
     }
 
@@ -177,8 +177,8 @@ impl<S: Signer> CoreThread<S> {
         Explanation { waits: self.host.waits(now), links }
     }
 
-    /// How long ago this member last heard from a quorum (X4). This member counts towards the
-    /// quorum, so q − 1 others are enough.
+    /// How long ago this member last heard from a quorum (X4). A quorum has q members and includes
+    /// this one, so hearing from q − 1 others is enough.
     fn silence(&self) -> Duration {
         let shared = &self.dispatcher.shared;
         let now = self.clocks.now();

@@ -29,8 +29,8 @@ impl Shared {
     }
 
     /// K4: checks the stored state in the background, after this replica has diverged. Faulty
-    /// memory may have changed a page before its checksum was computed. A restart alone would not
-    /// repair such a page.
+    /// memory may have changed a page before its checksum was computed. Such a page has a valid
+    /// checksum, so a restart alone would not repair it.
     pub(crate) fn check_stored_state(&self) {
         let stored = self.state_store.with(|store| store.stored());
         let disk = self.directory.with(|directory| RealDisk::open(&directory.state()?));

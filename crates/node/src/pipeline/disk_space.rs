@@ -56,7 +56,7 @@ impl DiskSpace {
         let place = directory.display();
         if self.free < MIN_FREE_BYTES.min(self.disk / 20) {
             return Some(format!(
-                "{} are left on the disk of {place}, and a full disk ends this node: make room, or lower storage.retain-blocks",
+                "{} are left on the disk of {place}, and a full disk stops this node: make room, or lower storage.retain-blocks",
                 in_mib(self.free)
             ));
         }

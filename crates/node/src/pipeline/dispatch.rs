@@ -44,8 +44,8 @@ impl PeerLinks {
     }
 
     /// C5: slows down a peer that sent a malformed message or an invalid signature. An invalid
-    /// signature also puts the peer on probation. If the peer overflows its verification queue
-    /// during probation, the node calls this function again.
+    /// signature also puts the peer on probation. The node also calls this function if a peer on
+    /// probation overflows its verification queue.
     pub(crate) fn pause_reading(&self, peer: ReplicaId) {
         self.network.pause_reading(peer, INVALID_MESSAGE_PAUSE);
     }
@@ -69,8 +69,8 @@ fn stream_of(message: &Message) -> Stream {
     }
 }
 
-/// A replica that has just begun an epoch is usually ready within milliseconds. So in the first
-/// second after `started`, it tells refused clients to try again soon.
+/// Shortens the retry delay of a `NotReady` refusal during the first second after `started`. A
+/// replica that has just begun an epoch is usually ready within milliseconds.
 fn with_short_retry(mut answer: Answer, started: Instant) -> Answer {
     const SHORT_RETRY_MS: u32 = 20;
     if let Answer::Refused(Refusal { code: ErrorCode::NotReady, retry_after_ms }) = &mut answer

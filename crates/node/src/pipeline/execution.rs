@@ -24,8 +24,8 @@ pub(crate) struct Stores {
     pub(crate) machine: Machine,
 }
 
-/// Runs until [`ExecutionInput::Stop`]. Only this thread closes the stores, so they are open while
-/// it runs. Returns the stores, with all blocks durable.
+/// Runs until [`ExecutionInput::Stop`]. The stores stay open until then, because no other thread
+/// closes them. Returns the stores, with all blocks durable.
 pub(crate) fn run(
     mut machine: Machine,
     shared: &Arc<Shared>,
@@ -85,9 +85,10 @@ pub(crate) fn run(
     None
 }
 
-/// Whether to leave it to the next epoch to store the state at height `seq`. Every epoch stores its
-/// initial state in the background. Storing that state at the end of the current epoch would pause
-/// commits. Returns `false` for a removed member, which does not run the next epoch.
+/// Whether the next epoch will store the state at height `seq`, so that this epoch need not. That
+/// is the case if `seq` ends this epoch, since every epoch stores its initial state in the
+/// background. Storing the state now would delay the next epoch and pause commits. Returns `false`
+/// for a removed member, which does not run the next epoch.
 fn is_left_to_next_epoch(machine: &Machine, shared: &Shared, seq: Seq) -> bool {
     let next = machine.members(shared.trust.members().epoch().next());
     let me = shared.member_name(shared.me);

@@ -2,9 +2,9 @@
 //! own lane. So a source cannot hold up the others by flooding the node or sending invalid
 //! signatures (Aardvark: Clement et al., NSDI'09).
 //!
-//! Peers and clients are two classes, and peers get more turns than clients. Within a class the
-//! sources take turns by deficit round robin (Shreedhar and Varghese, SIGCOMM'95). The cost of an
-//! item is roughly the number of signatures in it.
+//! Sources fall into two classes, peers and clients, and peers get more turns than clients. Within
+//! a class the sources take turns by deficit round robin (Shreedhar and Varghese, SIGCOMM'95). The
+//! cost of an item is roughly the number of signatures in it.
 //!
 //! One invalid signature forces the verifier to recheck the whole batch, one signature at a time.
 //! So a source that sends an invalid signature is put on *probation*. Its items then go into
@@ -32,8 +32,8 @@ pub(crate) const QUANTUM: usize = 64;
 const PEER_TURNS_PER_CLIENT_TURN: usize = 3;
 /// The maximum number of queued items per source.
 pub(crate) const MAX_ITEMS_PER_SOURCE: usize = 1_024;
-/// The maximum number of queued bytes per source. The limit is twice the total size of the
-/// proposals that a primary may have in flight.
+/// The maximum number of queued bytes per source. The limit is twice the bytes that a primary may
+/// have in flight as proposals.
 pub(crate) const MAX_BYTES_PER_SOURCE: usize = 16 * 1024 * 1024;
 /// The maximum number of queued items across all clients.
 pub(crate) const MAX_CLIENT_ITEMS: usize = 4_096;
@@ -45,9 +45,9 @@ pub(crate) const MAX_ITEMS_ON_PROBATION: usize = 128;
 /// `REST_FACTOR` times as long as the batch took to verify. These sources can therefore use at most
 /// a tenth of a CPU core.
 const REST_FACTOR: u32 = 9;
-/// How long the queue distrusts new streams after any client has sent an invalid signature. During
-/// this period, each new stream is on probation for its first item. Without this rule, a client
-/// could escape probation by opening a new stream.
+/// After any client sends an invalid signature, new streams start on probation for this long. Their
+/// probation covers only their first item. Without this rule, a client could escape probation by
+/// opening a new stream.
 const WARY_PERIOD: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug)]
@@ -166,8 +166,9 @@ impl<T> Class<T> {
         !self.trusted.is_empty() || (!resting && !self.on_probation.is_empty())
     }
 
-    /// Gives the next source its turn, moving as many of its items into `batch` as fit. Every
-    /// second turn goes to a source on probation, which gets a batch to itself.
+    /// Gives the next source its turn, moving as many of its items into `batch` as fit. Turns
+    /// alternate between trusted sources and sources on probation. A source on probation gets a
+    /// batch to itself.
     fn serve(&mut self, batch: &mut Batch<T>, resting: bool) {
         let may_serve_probation = !resting && batch.items.is_empty() && !self.on_probation.is_empty();
         let serve_probation = may_serve_probation && (self.trusted.is_empty() || !self.served_probation);

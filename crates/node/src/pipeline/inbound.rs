@@ -22,7 +22,8 @@ pub(crate) async fn run(
     caps: Caps,
     verify: &VerifyQueue,
 ) {
-    // `links` keeps the epoch's endpoint alive, so this task must end with the epoch.
+    // This task must end with the epoch. Otherwise `links` would keep the epoch's QUIC endpoint
+    // open.
     let mut ended = std::pin::pin!(shared.ended());
     loop {
         let event = tokio::select! {
@@ -84,8 +85,8 @@ pub(crate) async fn run(
             }
             NetworkEvent::Frame { peer, bytes, permit: _permit, .. } => match decode_message(&bytes, &caps) {
                 // This task answers a PING itself, since a trip through the core's queue would
-                // delay the PONG. The round-trip time determines how long a peer may stay silent
-                // before it is suspected (V1).
+                // delay the PONG. A delay would inflate the measured round-trip time, which
+                // determines how long a replica may stay silent before it is suspected (V1).
                 Ok(Message::Notice(Notice::Ping { number })) => {
                     links.send(peer, &Message::Notice(Notice::Pong { number }));
                 }
@@ -105,8 +106,8 @@ pub(crate) async fn run(
     }
 }
 
-/// Queues `message` for verification, or drops it if the peer `from` has reached its limit in the
-/// queue. The replicas recover dropped messages by exchanging STATUS messages (R1).
+/// Queues `message` for verification, or drops it if the peer `from` already has too many queued
+/// messages. The replicas recover dropped messages by exchanging STATUS messages (R1).
 fn queue(
     shared: &Shared,
     links: &PeerLinks,

@@ -13,8 +13,7 @@ const RIVALS_LIMIT: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(crate) struct PeerFaults {
-    /// The reason for the connection failure, for each member that this node dials but cannot
-    /// reach.
+    /// Maps each member that this node dials but cannot reach to the reason for the failure.
     unreachable: Mutex<BTreeMap<ReplicaId, String>>,
     /// The members whose keys are in use on two nodes. Each entry holds both nodes' addresses and
     /// the time when they last competed for the connection.
@@ -22,8 +21,8 @@ pub(crate) struct PeerFaults {
 }
 
 impl PeerFaults {
-    /// Records why `peer` is unreachable. Returns true for the first failure since the last
-    /// connection, so that the caller logs the fault only once.
+    /// Records why `peer` is unreachable. Returns true only for the first failure since `peer` was
+    /// last connected, so that the caller logs the fault only once.
     pub(crate) fn unreachable(&self, peer: ReplicaId, reason: String) -> bool {
         lock(&self.unreachable).insert(peer, reason).is_none()
     }

@@ -1,8 +1,7 @@
 //! Limits how many transactions per second one client key may submit through this node (C5).
 //!
 //! Active clients share the capacity of the ledger fairly even without this quota. The quota is an
-//! upper limit that the operator can set. The limit applies even if no other client submits
-//! transactions.
+//! optional hard limit on top of that. It applies even if no other client submits transactions.
 
 use governor::clock::{Clock, MonotonicClock};
 use governor::state::keyed::HashMapStateStore;
@@ -11,7 +10,7 @@ use quorate_types::PublicKey;
 use std::cell::Cell;
 use std::num::NonZeroU32;
 
-/// The limiter does not clean up inactive client keys until it holds more than this many keys.
+/// The limiter removes inactive client keys only when it holds more than this many keys.
 const MAX_INACTIVE: usize = 10_000;
 
 /// Counts the transactions of each key. Only transactions with valid signatures count, so no client
@@ -19,8 +18,9 @@ const MAX_INACTIVE: usize = 10_000;
 pub(crate) struct ClientQuota {
     limiter: RateLimiter<PublicKey, HashMapStateStore<PublicKey>, MonotonicClock>,
     /// Once the limiter has more keys than this, it forgets the inactive ones. That cleanup visits
-    /// every key. The threshold therefore grows with the number of active clients. With a fixed
-    /// threshold, every transaction could trigger a cleanup.
+    /// every key, so it must be rare. The threshold therefore grows with the number of active
+    /// clients. If active clients alone exceeded a fixed threshold, every transaction would trigger
+    /// a cleanup.
     most: Cell<usize>,
 }
 

@@ -33,7 +33,7 @@ pub(crate) fn publish(shared: &Shared, report: &Report) {
                 event = "suspects",
                 %view,
                 ?suspicion,
-                "view {view}: another replica already waits in the next view, so its vote is missing in view {view}"
+                "view {view}: another replica has already moved on to the next view, so its vote is missing in view {view}"
             );
         }
         Report::Suspects { view, suspicion } => {

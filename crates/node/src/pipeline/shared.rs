@@ -70,8 +70,8 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) blocks: Closable<BlockStore<RealDisk>>,
     pub(crate) state_store: Closable<StateStore>,
-    /// The node closes the directory after the stores, since the directory holds the lock that
-    /// protects them.
+    /// The data directory. It holds the lock that protects the stores, so the node closes the
+    /// stores first.
     pub(crate) directory: Closable<DataDirectory>,
     /// The handovers that ended earlier epochs.
     pub(crate) handovers: Handovers<RealDisk>,
@@ -80,8 +80,8 @@ pub(crate) struct Shared {
     /// that time.
     pub(crate) transfer: Mutex<TransferFile<RealDisk>>,
     pub(super) block_holds: Mutex<BlockHolds>,
-    /// The height up to which this replica has set aside its blocks. The replica refuses local
-    /// reads until its state reaches that height again.
+    /// If this replica has set aside blocks that may be wrong, the height that it must reach again.
+    /// Until then, the replica refuses local reads.
     pub(crate) given_up: Seq,
     /// The state after the last executed block. Execution waits while a reader holds the state's
     /// lock.
@@ -95,8 +95,8 @@ pub(crate) struct Shared {
     published: Mutex<Published>,
     next_client: AtomicU64,
     ended: watch::Sender<bool>,
-    /// The height that this member signs in a READ-MARK (X1), plus one. Zero while the member must
-    /// not sign a READ-MARK.
+    /// Encodes the height that this member signs in a READ-MARK (X1), as that height plus one. Zero
+    /// means that the member must not sign a READ-MARK.
     read_index: AtomicU64,
     /// The highest block that a stored certificate proves.
     proven: watch::Sender<Seq>,
@@ -171,9 +171,9 @@ impl Shared {
         *lock(&self.published) = published;
     }
 
-    /// How many milliseconds ago this member last heard from a quorum (X4). The result includes the
-    /// time since the status was published, so it may be an overestimate but is never an
-    /// underestimate.
+    /// How many milliseconds ago this member last heard from a quorum (X4). The result assumes that
+    /// the member has heard nothing since the status was published. So it may be too high, but
+    /// never too low.
     pub(crate) fn silence_ms(&self) -> u64 {
         let published = lock(&self.published);
         let silence = published.silence.saturating_add(published.at.elapsed());

@@ -77,7 +77,7 @@ struct Headers<'a>(&'a Shared);
 impl CertifiedHeaders for Headers<'_> {
     fn certified_header(&self, height: Seq) -> io::Result<Option<(Header, Option<BlockCertificate>)>> {
         let found = self.0.with_blocks(|blocks| blocks.certified_header(height));
-        found.unwrap_or_else(|_| Err(io::Error::other("the node stops")))
+        found.unwrap_or_else(|_| Err(io::Error::other("the node is stopping")))
     }
 }
 

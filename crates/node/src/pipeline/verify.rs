@@ -27,8 +27,8 @@ const BYTES_PER_SIGNATURE: usize = 8 * 1024;
 const ITEMS_PER_WORKER: usize = 64;
 /// While at least this many inputs wait for the core thread, a worker holds back its results.
 const CORE_QUEUE_LIMIT: usize = 64;
-/// How many signatures each generation of the cache remembers: enough for the votes on several
-/// windows of slots.
+/// How many verified signatures the cache remembers in each of its generations. This is enough for
+/// the votes on several windows of slots.
 const CACHE_SIGNATURES: usize = 65_536;
 
 impl Unverified {
@@ -171,8 +171,8 @@ impl Worker {
             gather(&self.queue);
             let Some(batch) = self.queue.take(BATCH_SIGNATURES) else { return };
             // If few items are left, this worker keeps the lock while it verifies. The other
-            // workers then wait, so more items accumulate. Verifying them in one large batch costs
-            // half as much as in many small ones.
+            // workers then wait, so more items accumulate. One large batch costs half as much to
+            // verify as the same items in many small batches.
             let turn = Some(turn).filter(|_| self.queue.len() < ITEMS_PER_WORKER);
             let checked = self.check(batch);
             drop(turn);
@@ -184,8 +184,8 @@ impl Worker {
     }
 }
 
-/// Lets the core thread verify signatures itself. Where several replicas share CPU cores, handing
-/// each vote to another thread and back costs more time than it saves.
+/// Lets the core thread verify signatures itself. If several replicas share CPU cores, handing each
+/// vote to another thread and back costs more time than parallel verification saves.
 pub(crate) struct CoreVerification {
     worker: Worker,
     waker: Arc<CoreWaker>,
@@ -256,8 +256,9 @@ pub(crate) fn start(
 }
 
 /// Yields to other threads for as long as they keep adding items, so that the next batch is larger.
-/// If several replicas share a machine, workers that did not yield would empty the queue before a
-/// batch forms. On an idle machine, yielding costs only one system call.
+/// This matters when several replicas share a machine: without yielding, a worker would take items
+/// before enough have arrived to form a batch. On an idle machine, yielding costs only one system
+/// call.
 fn gather(queue: &FairQueue<Unverified>) {
     const MAX_YIELDS: usize = 16;
     let mut waiting = queue.len();

@@ -1,10 +1,10 @@
 //! Learns from the client APIs of other nodes that an epoch has ended (G2, G4).
 //!
-//! Peers accept only the transport keys of their epoch's members. So a node cannot connect if it
-//! missed a key change or lost its disk after one. Nor can it connect if it knows only former
-//! members. Such a node needs the handovers of the epochs that it missed. It fetches them from a
-//! *gateway*, which is any node with a client API. The gateway need not be trusted, because every
-//! handover can be verified.
+//! Peers accept only the transport keys of their epoch's members. So a node cannot connect to them
+//! if it missed a key change, or if it lost its disk and with it the record of such a change. Nor
+//! can the node connect if all the members that it knows have left. Such a node needs the handovers
+//! of the epochs that it missed. It fetches them from a *gateway*, which is any node with a client
+//! API. The gateway need not be trusted, because every handover can be verified.
 
 use crate::config::FileConfig;
 use crate::error::NodeError;
@@ -27,9 +27,9 @@ use std::time::{Duration, Instant};
 
 /// How often this node polls a gateway while too few members are connected to form a quorum.
 const ASK_INTERVAL: Duration = Duration::from_secs(2);
-/// How often this node polls a gateway while the node is connected to a quorum. The connected peers
-/// may be in a later epoch already, and this node cannot verify their messages without the
-/// handover.
+/// How often this node polls a gateway while the node is connected to a quorum. Polling is still
+/// needed, because the connected peers may already be in a later epoch. This node cannot verify
+/// their messages without the handover.
 const CONNECTED_ASK_INTERVAL: Duration = Duration::from_secs(20);
 /// How long one gateway may take to answer.
 const GATEWAY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -141,7 +141,7 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
             event = "certificate_not_for_clients",
             why,
             "other nodes may refuse this node's certificate ({why}), and this node then cannot learn of \
-             changed members: set peer.gateways-cert and peer.gateways-key to a certificate for clients"
+             membership changes: set peer.gateways-cert and peer.gateways-key to a certificate for clients"
         );
     }
     let tls = tls(&config);
@@ -174,8 +174,8 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
             }
             Err(why) => {
                 failures += 1;
-                // Warn once after all gateways have failed in a row. Do not warn again until a
-                // gateway has answered.
+                // Warn once when every gateway has failed, with no answer in between. Do not warn
+                // again until a gateway has answered.
                 if failures == gateways.len() {
                     warn_of_silence(gateway, &why);
                 } else {
@@ -192,7 +192,7 @@ fn warn_of_silence(gateway: &str, why: &str) {
         event = "gateways_silent",
         gateway,
         why,
-        "no client API of another node answers, so this node cannot learn of changed members. The last attempt, at {gateway}, failed: {why}"
+        "no client API of another node answers, so this node cannot learn of membership changes. The last attempt, at {gateway}, failed: {why}"
     );
 }
 
@@ -238,10 +238,10 @@ async fn ask_all(
     silent.filter(|_| !has_answer).map_or(Ok(false), Err)
 }
 
-/// Looks for a later epoch, and returns whether it found one. The node calls this if no member of
-/// the last known epoch has its keys. Normally asks each gateway once. A node that is waiting to
-/// join keeps asking until a later epoch begins. `was_member` is true if this process ran as a
-/// member and was then removed. Such a node does not wait to join again.
+/// Looks for a later epoch, and returns whether it found one. The node calls this if its keys
+/// belong to no member of the last known epoch. Normally asks each gateway once. A node that is
+/// waiting to join keeps asking until a later epoch begins. `was_member` is true if this process
+/// ran as a member and was then removed. Such a node does not wait to join again.
 pub(crate) async fn catch_up(config: &FileConfig, keys: &Keys, was_member: bool) -> Result<bool, NodeError> {
     let directory = handovers_at(config)?;
     let Some(trust) = follow_stored(keys, &directory)? else { return Ok(false) };

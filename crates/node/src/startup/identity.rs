@@ -88,8 +88,8 @@ impl Keys {
         &self.trust
     }
 
-    /// All pairs of a vote key and a transport key. The data directory can be bound to any of these
-    /// pairs.
+    /// Every combination of this node's vote keys and transport keys. The data directory may belong
+    /// to any of these combinations.
     pub(crate) fn identities(&self) -> Vec<Identity> {
         let ledger = self.trust.ledger();
         let of = |vote| self.transport.iter().map(move |transport| identity(ledger, vote, transport));

@@ -16,8 +16,8 @@ use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog, Transfer
 use quorate_types::{Members, Record};
 use std::sync::Arc;
 
-/// An open data directory, and this node's identity as a member. The directory's log determines the
-/// epoch.
+/// An open data directory, and this node's identity as a member. The identity is for the epoch that
+/// the directory's log belongs to.
 pub(crate) struct Loaded {
     pub(crate) member: LocalMember,
     pub(crate) metrics: Arc<Metrics>,
@@ -26,7 +26,7 @@ pub(crate) struct Loaded {
     pub(crate) stores: Stores,
     /// The handovers that ended earlier epochs.
     pub(crate) handovers: Handovers<RealDisk>,
-    /// Keeps the parts of a state that this replica fetches.
+    /// The file in which this replica stores the parts of a state as it fetches them.
     pub(crate) transfer: TransferFile<RealDisk>,
     pub(crate) resume: Resume,
 }

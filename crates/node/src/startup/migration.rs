@@ -39,7 +39,7 @@ pub(crate) fn import(
                 event = "migration_progress",
                 step,
                 percent,
-                "migrates the state: {step}, {percent} %"
+                "migrating the state: {step}, {percent} %"
             );
         }
     };

@@ -21,7 +21,7 @@ pub(crate) fn take_over(open: Stores, records: &[Record]) -> Option<Stores> {
         tracing::info!(
             event = "state_kept",
             %height,
-            "keeps the state after block {height} open for the next epoch"
+            "the node keeps the state after block {height} open for the next epoch"
         );
     } else {
         tracing::info!(
@@ -75,7 +75,7 @@ pub(crate) fn open(
     if migrates {
         tracing::info!(
             event = "migration_finished",
-            "the state is migrated; quorate node downgrade leads back"
+            "the state is migrated; to undo this, run: quorate node downgrade"
         );
     }
     Ok(reported(opened))
@@ -87,7 +87,7 @@ fn reported(OpenedLedger { blocks, state, machine, opened, disputed }: OpenedLed
         Opened::Intact => {}
         Opened::Installed => tracing::info!(
             event = "install_finished",
-            "the node has completed the installation of a fetched state, which its last stop had interrupted"
+            "the node was installing a fetched state when it last stopped, and has now finished installing it"
         ),
         Opened::SetAside(damage) => tracing::error!(
             event = "blocks_damaged",

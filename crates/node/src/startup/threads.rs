@@ -128,8 +128,8 @@ pub(crate) fn start(
 }
 
 /// L2: whether this node may vote with its store. If the member set names a store for this member,
-/// only the named store may vote. If the set names none, a store may vote unless it was made to
-/// replace a lost one.
+/// only the named store may vote. A store is a data directory with its own id. If the set names no
+/// store, any store may vote, except one that was created to replace a lost store.
 fn may_vote(member: &LocalMember, directory: &DataDirectory) -> bool {
     let named_store = member.trust.members().get(member.me).and_then(|own| own.store);
     let may_vote = directory.may_vote(named_store);

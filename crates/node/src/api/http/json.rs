@@ -1,4 +1,4 @@
-//! The ledger as JSON, for clients without an SDK. Each route answers like a gRPC method, and
+//! The ledger as JSON, for clients without an SDK. Each route corresponds to a gRPC method, and
 //! `/v1/openapi.json` describes all routes.
 
 mod access;
@@ -31,7 +31,7 @@ use utoipa_axum::routes;
 #[derive(OpenApi)]
 #[openapi(info(
     title = "Quorate",
-    description = "One replica of a ledger. Outcomes carry the receipt that `quorate receipt verify` checks against the genesis, and `/v1/proof` proves values of the state. All other answers are claims of this replica, without a proof. Errors are problem documents (RFC 9457)."
+    description = "One replica of a ledger. Outcomes carry the receipt that `quorate receipt verify` checks against the genesis, and `/v1/proof` proves values of the state. All other answers have no proof, so the client must take this replica's word for them. Errors are problem documents (RFC 9457)."
 ))]
 struct Description;
 

@@ -77,7 +77,7 @@ fn check_encoding(part: &str) -> Result<(), String> {
         decoded.extend(byte);
     }
     std::str::from_utf8(&decoded).map(|_| ()).map_err(|_| {
-        "the address has bytes that are no UTF-8 text: write such keys in hex, and add encoding=hex"
+        "the address has bytes that are not UTF-8 text: write such keys in hex, and add encoding=hex"
             .to_owned()
     })
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 /// Converts `metrics` from OpenMetrics to the older Prometheus format. That format has no type
-/// `info`. It also uses a counter's `_total` suffix in the comment lines, not just in the samples.
+/// `info`. In that format, a counter's name also has the `_total` suffix in comment lines, not just
+/// in samples.
 pub(crate) fn in_older_format(metrics: &str) -> String {
     let typed = metrics.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
     let types: BTreeMap<&str, &str> = typed.collect();

@@ -58,7 +58,7 @@ impl From<&SignedStatement> for ShownStatement {
 pub fn show(path: &Path) -> Result<Shown, ReplayError> {
     let mut frames = Frames::open(path)?;
     let malformed = |at: usize, why: String| ReplayError::Malformed(at, why);
-    let missing = || malformed(0, "the frames about the start of the replica are missing".to_owned());
+    let missing = || malformed(0, "the frames that describe the replica's start are missing".to_owned());
     let (start, _) = frames.next(decode::<StartFrame>)?.ok_or_else(missing)?;
     frames.next(decode::<OutcomeFrame>)?.ok_or_else(missing)?;
     let (version, genesis_text, (epoch, seats), (member, _), _, at) = start;
@@ -93,7 +93,7 @@ impl ShownInput {
                 describe(&message)
             }
             REQUESTS => {
-                format!("{} transactions of clients", decode::<Vec<SignedTransaction>>(payload)?.len())
+                format!("{} transactions from clients", decode::<Vec<SignedTransaction>>(payload)?.len())
             }
             DEADLINE => "a timer is due".to_owned(),
             PRIMARY_SILENT => "the primary is silent".to_owned(),
@@ -103,7 +103,7 @@ impl ShownInput {
             SENDERS_REMOVED => {
                 format!("{} senders lost their rights", decode::<Vec<PublicKey>>(payload)?.len())
             }
-            VIEW_TIMEOUTS => "the ledger has other view timeouts".to_owned(),
+            VIEW_TIMEOUTS => "the ledger's view timeouts changed".to_owned(),
             CHECKPOINT_DURABLE => format!("checkpoint {} is durable", decode::<Seq>(payload)?),
             STATE_FETCHED => format!("the state after block {} is fetched", decode::<Seq>(payload)?),
             INSTALLED => {

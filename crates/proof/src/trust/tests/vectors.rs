@@ -36,7 +36,7 @@ fn good(trust: &TrustRoot) -> Vec<(&'static str, Receipt)> {
 }
 
 /// Invalid receipts, each of which breaks one rule. Their signatures are valid unless the rule is
-/// about signatures. A verifier that skips a rule therefore accepts the corresponding receipt.
+/// about signatures. So if a verifier skips a rule, it accepts the receipt that breaks this rule.
 fn bad(trust: &TrustRoot) -> Vec<(&'static str, Receipt)> {
     let good = receipt_with(trust, TransactionResult::Committed { output: vec![1] });
     let later = receipt(trust, last(trust, 1).next(), 2);

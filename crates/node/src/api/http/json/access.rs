@@ -184,7 +184,8 @@ struct Change {
     key: Option<String>,
     /// The name of whatever the change concerns: a new client, a new operator, a member or a lease.
     name: Option<Bytes>,
-    /// For a spare key, the operator's other key. For a change of settings, the new settings.
+    /// If the change adds a spare key for an operator, this is the operator's other key. If the
+    /// change affects settings, this holds the new settings.
     value: Option<String>,
 }
 

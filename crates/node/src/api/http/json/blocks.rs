@@ -19,8 +19,8 @@ use std::convert::Infallible;
 use std::future::ready;
 use utoipa::IntoParams;
 
-/// Before it starts a stream, the node scans this many earlier blocks to learn the expiry times of
-/// keys.
+/// If a stream begins with past blocks, the node first scans this many blocks before the stream's
+/// start, to learn when keys expire.
 const BLOCKS_BEFORE: u64 = 256;
 
 /// A block with its transactions and its signers. Height 0 is the newest block.
@@ -57,7 +57,7 @@ pub(super) struct Since {
     params(Since, ("last-event-id" = Option<u64>, Header, description = "the height of the last block received")),
     responses(
         (status = 200, body = Block, content_type = "text/event-stream"),
-        (status = 204, description = "this replica has removed the block for which an EventSource asks; after this answer, the EventSource stops asking"),
+        (status = 204, description = "an EventSource asked for a block that this replica has removed; this status tells the EventSource not to reconnect"),
         (status = 400, body = Problem, content_type = problem::TYPE),
         (status = 404, body = Problem, content_type = problem::TYPE, description = "this replica has removed the first block"),
         (status = 503, body = Problem, content_type = problem::TYPE)

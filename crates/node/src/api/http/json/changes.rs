@@ -80,8 +80,8 @@ pub(super) fn changes(
     (changes.into_iter().map(change).collect(), appended)
 }
 
-/// Tracks which keys will expire. The initial keys come from the state, and each streamed block
-/// updates them.
+/// Tracks which keys will expire. The expiry times are first read from the state, and then updated
+/// with each streamed block.
 #[derive(Debug, Default)]
 pub(super) struct Expiries {
     times: BTreeMap<Vec<u8>, LedgerTime>,

@@ -25,7 +25,7 @@ pub(super) struct Wait {
     pub(super) expect: Option<Expected>,
 }
 
-/// The only outcome that a client treats as a success.
+/// The value of the `expect` parameter: the one outcome that the client treats as a success.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Expected {

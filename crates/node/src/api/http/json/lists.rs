@@ -96,8 +96,8 @@ pub(super) async fn kv_list(
     Ok((headers, Json(Listed { height: answer.height, entries, next })).into_response())
 }
 
-/// Reads keys with their values until the JSON answer is full. Each read returns one gRPC answer,
-/// which has a lower size limit, so several reads may be needed.
+/// Reads keys with their values until the JSON answer is full. Several reads may be needed, because
+/// each read returns a gRPC answer, and gRPC answers have a lower size limit than JSON answers.
 fn entries_of_one_answer(
     service: &Service,
     prefix: &[u8],

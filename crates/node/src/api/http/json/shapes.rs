@@ -191,7 +191,8 @@ pub(super) struct Block {
     /// of its own; the certificate of a later block can then prove it.
     signers: Vec<u32>,
     transactions: Vec<Included>,
-    /// The keys that have expired since the previous block. Only events have this field.
+    /// The keys that have expired since the previous block. This field appears only in the stream
+    /// `/v1/events`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     expired: Option<Vec<Bytes>>,
