@@ -1,6 +1,6 @@
 //! Computes `QUORATE_CODE`, which identifies the code under simulation. The value is a hash of the
 //! simulated crates, the simulator itself and the versions of all external dependencies. Unit tests
-//! and programs (`bin`) are left out, because they cannot change what a seed does.
+//! and programs (`bin`) are left out, because they cannot affect a simulated run.
 
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;

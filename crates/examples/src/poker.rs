@@ -122,8 +122,8 @@ impl Table {
         Ok(())
     }
 
-    /// Ends a hand in which some players did not reveal their secrets in time. All other players
-    /// win, and no cards are dealt.
+    /// Ends a hand in which some players did not reveal their secrets in time. The players who did
+    /// reveal theirs win, and no cards are dealt.
     fn settle(&mut self, now: u64) -> Result<(), &'static str> {
         if !self.winners.is_empty() || self.until.is_none_or(|until| now <= until) {
             return Err("there is still time to reveal, or the hand is already over");

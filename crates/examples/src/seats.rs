@@ -1,5 +1,5 @@
-//! Sells seats. Nobody can reserve a seat that another customer has, and a reservation ends after
-//! ten minutes unless the customer buys the seat.
+//! Sells seats. Nobody can reserve a seat that is already reserved or sold. A reservation ends
+//! after ten minutes unless the customer buys the seat.
 
 use quorate::{Application, Execution, Namespace, TransactionContext};
 

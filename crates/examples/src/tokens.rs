@@ -1,5 +1,5 @@
-//! An application with tokens. One key issues them, and every key can pay with the tokens that it
-//! owns. No token can be spent twice, not even by two payments at the same moment.
+//! A token application. One key issues the tokens, and any key can spend its own balance. No token
+//! can be spent twice, not even by two payments at the same moment.
 
 use quorate::{Application, Execution, Namespace, PublicKey, TransactionContext};
 

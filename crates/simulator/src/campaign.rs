@@ -11,7 +11,7 @@ use std::fmt::Write as _;
 use std::io;
 use std::path::Path;
 
-/// A hash of the sources that determine what a seed does; `build.rs` computes it.
+/// A hash of all sources that can affect a simulated run; `build.rs` computes it.
 pub const CODE: &str = env!("QUORATE_CODE");
 
 /// A run with at least this many seeds must meet the thresholds in [`MIN_SHARES_PERCENT`].
@@ -31,7 +31,7 @@ const MIN_SHARES_PERCENT: [(&str, u64); 4] = [
 
 const POWER_CUT_AFTER_KILL: &str = "with a kill, a restart and then a power cut of one member";
 
-/// Half of the seeds must produce at least this many blocks.
+/// At least half of the seeds must produce at least this many blocks.
 const MIN_MEDIAN_BLOCKS: u64 = 100;
 
 /// The sum of the reports of all seeds that passed.
@@ -189,7 +189,7 @@ impl Total {
         for (name, least) in MIN_SHARES_PERCENT {
             let share = self.percent(self.counts.get(name).copied().unwrap_or(0));
             if share < least as f64 {
-                missing.push(format!("only {share:.1} % of the seeds ran {name}, but {least} % must"));
+                missing.push(format!("only {share:.1} % of the seeds ran {name}; the minimum is {least} %"));
             }
         }
         if cfg!(feature = "probes") && self.seeds() >= MIN_SEEDS_FOR_PROBES {
@@ -234,7 +234,8 @@ impl Campaign {
         let campaign: Self = serde_json::from_str(&text)?;
         if campaign.code != CODE {
             let what = format!(
-                "its seeds ran on code {}, not on {CODE}; remove the file to begin a new campaign",
+                "the campaign ran on code {}, \
+                 but this build is {CODE}; remove the file to begin a new campaign",
                 campaign.code
             );
             return Err(io::Error::other(what));

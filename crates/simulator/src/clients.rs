@@ -1,6 +1,6 @@
 //! Simulated clients. Each keeps several transactions in flight, and retries at random gateways
 //! until it learns their outcomes. Sometimes a client sends invalid transactions, or two different
-//! ones with the same number.
+//! transactions with the same number.
 
 use crate::cluster::{Cluster, StoredOutcome};
 use crate::random::Random;
@@ -100,7 +100,7 @@ impl Clients {
         std::mem::take(&mut self.waiting).into_values().map(|waiting| waiting.transaction).collect()
     }
 
-    /// The next transaction number of each client, followed by that of the operator.
+    /// The next transaction number of each sender. The clients come first, then the operator.
     pub(crate) fn marks(&self) -> Vec<u64> {
         self.next.clone()
     }

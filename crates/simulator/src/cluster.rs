@@ -47,8 +47,8 @@ impl InFlight {
     }
 }
 
-/// A sent message, shared by all its receivers. Its validity depends only on the member set, so the
-/// receivers share the result of the first check.
+/// A sent message, shared by all its receivers. Whether the message is valid depends only on the
+/// member set. So receivers in the same epoch can reuse the result of the first check.
 #[derive(Debug)]
 struct Sent {
     message: Message,
@@ -134,8 +134,8 @@ pub struct Cluster {
     pub network: Network,
     pub random: Random,
     /// The random stream for sampling. It decides which messages get expensive checks, and which
-    /// state installations a kill interrupts. This stream is separate from `random`, so that these
-    /// choices change nothing else in the run.
+    /// state installations are interrupted by a kill. This stream is separate from `random`, so
+    /// that these choices change nothing else in the run.
     samples: Random,
     /// Virtual time in microseconds.
     now: u64,
@@ -205,8 +205,8 @@ impl Cluster {
             under_way: BTreeMap::new(),
             heard_before: Vec::new(),
             order: 0,
-            // Test signatures are cheaper to verify than to look up, so only one seed in eight uses
-            // the cache.
+            // Verifying a test signature is faster than finding it in the cache. So only one seed
+            // in eight uses the cache.
             remembers: seed.is_multiple_of(8),
             cache: Cache::new(if seed.is_multiple_of(8) { 1 << 12 } else { 0 }),
             answers: VecDeque::new(),

@@ -15,7 +15,8 @@ pub struct Costs {
     /// Sending a message to one receiver, or receiving one: system calls, encryption and thread
     /// switches.
     pub message_ns: u64,
-    /// The additional time per KiB of a message. The sender and the receiver each pay it.
+    /// The additional time for each KiB in a message. Both the sender and the receiver spend this
+    /// time.
     pub kib_ns: u64,
     /// Pooling, ordering, executing and storing one transaction at one replica.
     pub transaction_ns: u64,
@@ -38,7 +39,7 @@ pub struct Meter {
     /// The virtual time in nanoseconds until which the CPU is busy.
     busy_until: u64,
     line_busy_until: u64,
-    /// Signatures that this replica has verified. It does not verify them again (M3).
+    /// Signatures that this replica has already verified and will not verify again (M3).
     known: BTreeSet<Signature>,
 }
 

@@ -1,7 +1,7 @@
 //! Generates a random run configuration from a seed. Each seed switches whole classes of faults on
 //! or off, so that some runs have only one class (swarm testing: Groce et al., ISSTA 2012). Every
-//! function with a `seed` parameter uses its own random stream, so it does not affect other random
-//! choices.
+//! function with a `seed` parameter creates its own random stream. Its draws therefore do not
+//! affect other random choices.
 
 use crate::adversary::numbers;
 use crate::clients::Workload;
@@ -14,8 +14,8 @@ use quorate_types::{Parameters, ReplicaId};
 const RETIRED_KEY: u16 = 37;
 /// Behaviour 55 attacks leases, so it is enabled only in runs with leases.
 const OLD_TIMES: u16 = 55;
-/// Behaviour 57 is chosen from a separate random stream, so it does not affect other random
-/// choices.
+/// A separate random stream decides whether behaviour 57 is enabled, so that this decision does not
+/// affect other random choices.
 const ONE_SIGNER: u16 = 57;
 /// Behaviour 58 proposes requests from removed clients, so it is enabled only in runs that can
 /// remove clients.
@@ -79,17 +79,17 @@ pub struct Draw {
     pub liars: Vec<(ReplicaId, Vec<u16>)>,
     /// Members with faulty disks or memory.
     pub faulty_hardware: Vec<(ReplicaId, HardwareFault)>,
-    /// Members that stay down in the healing phase, which follows the fault phase. In total, at
-    /// most f members stay down or are faulty.
+    /// Members that stay down in the healing phase, which follows the fault phase. These members
+    /// and the faulty members together number at most f.
     pub dead: Vec<ReplicaId>,
     /// How many bytes a replica may send in answer to one STATUS (R1). Some seeds choose a small
     /// budget, so that resending lost messages takes many rounds.
     pub repair_bytes: usize,
-    /// The batching threshold (N1). While a block is in flight, the primary proposes another only
-    /// if at least this many requests are waiting.
+    /// The batching threshold (N1). While a block is in flight, the primary proposes a further
+    /// block only if at least this many requests are waiting.
     pub gather_requests: usize,
-    /// How many blocks before its last saved state each member keeps; `None` keeps all. A replica
-    /// that needs older blocks must use state transfer (section T of docs/protocol.md).
+    /// For each member, how many blocks it keeps before its last saved state; `None` keeps all. A
+    /// replica that needs older blocks must use state transfer (section T of docs/protocol.md).
     pub retain_blocks: Vec<Option<u64>>,
     /// Whether clients keep sending in the healing phase. Transactions submitted before that phase
     /// must be answered despite the load.
@@ -129,8 +129,8 @@ fn changes(seed: u64) -> u64 {
     on(&mut Random::new(seed ^ 0x0C4A_96E5), 200, 40)
 }
 
-/// Draws the rate of access changes. Such changes are more likely in fault-free runs. Those runs
-/// check that access changes cause no view change.
+/// Draws the rate of access changes. Fault-free runs get such changes more often, because these
+/// runs check that an access change causes no view change.
 fn access_changes(seed: u64, calm: bool) -> u64 {
     let mut random = Random::new(seed ^ 0x4D24_6B84);
     if random.permille(if calm { 400 } else { 100 }) { random.between(100, 600) } else { 0 }
@@ -280,11 +280,15 @@ impl Draw {
         draw
     }
 
-    /// Picks a message delay that may be too long for the initial view timeout. The maximum timeout
-    /// is always long enough, even on the fastest clock. A view change and a commit together take
-    /// five message delays. Each delay may be up to 50 % longer than the returned value (V6). The
-    /// maximum timeout is sometimes 32 times the initial one. A replica that never doubles its
-    /// timeout then cannot succeed by luck.
+    /// Picks a message delay that may be too long for the initial view timeout, but never for the
+    /// maximum timeout (V6).
+    ///
+    /// A view change and a commit together take five message delays, and each delay may be 50 %
+    /// longer than the returned value. The result is at most an eighth of the maximum timeout, so
+    /// all five delays fit, even on the fastest clock.
+    ///
+    /// In some runs the maximum timeout is 32 times the initial timeout. Delays are then so long
+    /// that a replica cannot make progress unless it doubles its timeout.
     fn slow_but_timely(&self, random: &mut Random) -> u64 {
         let fastest = self.clock_rates.iter().copied().max().unwrap_or(1_000).max(1_000);
         self.parameters.view_timeout_max_ms / 8 * random.between(400, 1_000) * 1_000 / fastest

@@ -21,12 +21,13 @@ pub(crate) struct ExpectedLog {
     durable: Vec<Record>,
     /// Unsynced records. Any prefix of them may survive a crash.
     appended: Vec<Record>,
-    /// The number of durable records that a later write has confirmed as synced. The log must not
-    /// mistake damage to these records for a torn tail (D4).
+    /// The number of confirmed records. A durable record is confirmed once a later write states
+    /// that the record was synced. The log must not mistake damage to confirmed records for a torn
+    /// tail (D4).
     claimed: usize,
     /// The number of damaged bytes. If one byte is damaged, the log may refuse to open or drop
-    /// unconfirmed records (see `claimed`). Wider damage may also destroy the confirmation itself.
-    /// The log may then mistake confirmed records for a torn tail.
+    /// unconfirmed records (see `claimed`). If more bytes are damaged, the write that confirms a
+    /// record may be destroyed too. The log may then mistake confirmed records for a torn tail.
     spoilt: usize,
     /// The output of an unfinished compaction. If a crash interrupts the compaction, the disk holds
     /// either the old log or the compacted one.
@@ -64,7 +65,7 @@ impl ExpectedLog {
         let same = records.iter().zip(&next.durable).take_while(|(found, kept)| found == kept).count();
         let (all, found) = (next.durable.len(), records.len());
         Err(LostRecords::Synced(format!(
-            "{found} records are found, and only the first {same} match the {all} synced ones"
+            "{all} records were synced, but the log has {found} records and only the first {same} match"
         )))
     }
 }
@@ -75,8 +76,8 @@ impl ExpectedLog {
         self.spoilt += bytes;
     }
 
-    /// Checks the `records` that a damaged log returned when it opened. The log must not invent
-    /// records or drop any that a later write confirmed as synced.
+    /// Checks the `records` that a damaged log returned when it opened. The log must neither invent
+    /// records nor drop confirmed records (see `claimed`).
     fn not_cut_short(&self, records: &[Record]) -> Result<(), LostRecords> {
         let written: Vec<&Record> = self.durable.iter().chain(&self.appended).collect();
         let replacing: Vec<&Record> = self.replacing.iter().flatten().collect();
@@ -94,7 +95,8 @@ impl ExpectedLog {
             return Ok(());
         }
         let (all, found) = (claimed.len(), records.len());
-        let what = format!("a damaged log opens with {found} records, though it confirms {all}");
+        let what =
+            format!("a damaged log opens with {found} records, although {all} were confirmed as synced");
         Err(LostRecords::Damaged(what))
     }
 }

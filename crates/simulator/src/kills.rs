@@ -1,6 +1,6 @@
 //! Kills and restarts processes. Often the power fails soon after the restart. The new process may
-//! have read unsynced data from the page cache. Unless it has synced that data, the power cut can
-//! destroy it.
+//! have read unsynced data from the page cache. The power cut can destroy that data unless the new
+//! process has synced it.
 
 use crate::cluster::CrashPoint;
 use crate::random::Random;
@@ -75,8 +75,9 @@ impl Kills {
                 0 => None,
                 1 => Some(CrashPoint::AfterEffects(random.index(12))),
                 2 => {
-                    // The process exits when it next syncs its blocks, at a checkpoint. Like every
-                    // process that is down, it starts again at a random step.
+                    // The next sync of the block store, at a checkpoint, fails and ends the
+                    // process. No restart is planned here, because the run restarts every stopped
+                    // process at a random step.
                     faults.push((member, ProcessFault::FailBlocks));
                     self.planned.push((step + random.between(30, 100), member, ProcessFault::CutPower));
                     continue;

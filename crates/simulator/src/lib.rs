@@ -1,10 +1,10 @@
 //! Simulates whole Quorate clusters from a seed. The real engine, ledger and storage code runs with
 //! virtual time, a virtual network and virtual disks.
 //!
-//! - [`Cluster`] holds the replicas, the messages in flight and the clock. Its runs are the same on
-//!   every machine.
+//! - [`Cluster`] holds the replicas, the messages in flight and the clock. A run gives the same
+//!   result on every machine.
 //! - [`draw`] derives a configuration from a seed. [`seed`] runs a cluster with this configuration,
-//!   first with faults and then without, and checks the run.
+//!   first with faults and then without, and checks the properties.
 //! - [`scenario`] runs a script of events and records their effects, so that tests can be text
 //!   files.
 //! - [`adversary`] makes Byzantine replicas. Each behaviour has its own file.

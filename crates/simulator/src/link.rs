@@ -18,7 +18,8 @@ pub struct LinkFaults {
     pub stragglers: u64,
     /// The probability that sending a message makes the network redeliver an older one.
     pub replays: u64,
-    /// The number of messages that a directed link can hold. Further messages are lost.
+    /// The number of messages that can be in flight on one directed link. Further messages are
+    /// lost.
     pub capacity: Option<u64>,
     /// Directed links that drop every message.
     pub cut: BTreeSet<(ReplicaId, ReplicaId)>,

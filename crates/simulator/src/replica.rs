@@ -63,7 +63,7 @@ pub(crate) struct Process {
     pub(crate) outboxes: VecDeque<Outbox>,
     pub(crate) sync_due: bool,
     /// The latest durable reservation. It lets the replica send PRE-PREPAREs and PREPAREs before
-    /// they are durable (D7).
+    /// their own log records are durable (D7).
     pub(crate) reserved: Option<Reservation>,
     pub(crate) deadline: Option<u64>,
     /// When the core receives the result of the last executed block, in microseconds of virtual
@@ -112,8 +112,9 @@ impl CrashHistory {
 /// One machine with its disks, and the replica process if it runs.
 pub(crate) struct Node {
     pub(crate) disks: SimulatedDisks,
-    /// How many times this member has lost its store (its data directory). The genesis names no
-    /// stores, so each member may vote with its first store (L2).
+    /// How many times this member has lost its store (its data directory). A member may vote only
+    /// with the store that its epoch names. The genesis names no stores, so at first each member
+    /// votes with its original store (L2).
     pub(crate) stores_before: u8,
     /// Whether the process votes even if its store is not the one registered for this member. True
     /// for Byzantine replicas.
@@ -135,7 +136,7 @@ pub(crate) struct Node {
     /// An earlier copy of the disks, which a fault may restore.
     pub(crate) backup: Option<SimulatedDisks>,
     pub(crate) tuning: Tuning,
-    /// How many blocks before its last saved state the member keeps; `None` keeps all.
+    /// How many blocks the member keeps before its last saved state; `None` keeps all.
     pub(crate) retain_blocks: Option<u64>,
     /// Records that the log should have kept but that were missing at the last start.
     pub(crate) lost: Option<LostRecords>,
@@ -143,7 +144,8 @@ pub(crate) struct Node {
     /// Whether a fault has damaged the state store. The replica must repair the damage without help
     /// from an operator.
     pub(crate) state_was_damaged: bool,
-    /// If the replica discarded blocks or an undamaged state at its last start, holds the reason.
+    /// Why the replica set aside its blocks or an undamaged state at its last start. `None` if it
+    /// did not.
     pub(crate) set_aside: Option<String>,
 }
 
@@ -307,7 +309,7 @@ fn refused<E: std::fmt::Display>(step: &str) -> impl Fn(E) -> String {
     move |error| format!("{step}: {error}")
 }
 
-/// The HELLO nonce of member `me`, derived from its start count `incarnation` (D6).
+/// The HELLO nonce of member `me` (D6). `incarnation` is how many times the member has started.
 pub(crate) fn nonce(me: ReplicaId, incarnation: u64) -> [u8; 32] {
     let mut nonce = [0; 32];
     nonce[..8].copy_from_slice(&incarnation.to_be_bytes());

@@ -9,8 +9,8 @@
 //! ```
 //!
 //! Lines that begin with `>` record the effects of the preceding command. `tests/scenarios.rs`
-//! compares these lines with a new run. With `QUORATE_REWRITE=1` it writes the new lines into the
-//! file instead, and a person reviews the diff.
+//! compares these lines with a new run. With `QUORATE_REWRITE=1`, the test writes the new lines
+//! into the scenario file instead, so that you can review the diff.
 
 mod lies;
 

@@ -219,9 +219,9 @@ impl<'d> Run<'d> {
         }
     }
 
-    /// Sometimes picks a random member as a source of handovers. Every member in an earlier epoch
-    /// then fetches its missing handovers from the source, as nodes do over the client API. A
-    /// handover proves who the members of an epoch are.
+    /// Sometimes picks a random member as a source of handovers. Every member that is in an earlier
+    /// epoch than the source then fetches its missing handovers from the source, as nodes do over
+    /// the client API. A handover proves who the members of an epoch are.
     fn follow(&mut self) {
         if !self.draw.has_epochs() || !self.cluster.random.permille(20) {
             return;
@@ -394,8 +394,8 @@ impl<'d> Run<'d> {
     }
 
     /// Checks that no member with faulty memory contradicts a statement in its log (K4). ATTESTs do
-    /// not count, because logs do not keep them. After a power cut, the member may re-execute a
-    /// lost block and get a different result.
+    /// not count, because logs do not keep them. After a power cut, the member may therefore
+    /// re-execute a lost block and attest a different result.
     fn contradiction(&self) -> Option<Violation> {
         let mut offenders = self.cluster.checkers.against_log().into_iter();
         let offender = offenders.find(|offender| self.has_faulty_memory(*offender))?;
@@ -525,8 +525,9 @@ impl<'d> Run<'d> {
     }
 
     /// Clause V13: every eligible replica eventually votes. A view change can bring one replica
-    /// back and leave another behind, so each replica has its own deadline. Within `ROUNDS` times
-    /// that limit, all replicas must be voting at the same time.
+    /// back and leave another behind. So the time limit applies to each replica separately, from
+    /// the moment it stops voting. In addition, all replicas must be voting at the same time within
+    /// `ROUNDS` times that limit.
     fn all_vote(&mut self, watch: Watcher<'_>, slowest_clock: u64) -> Result<(), Box<Failure>> {
         let bound = progress::bound_of_votes(&self.draw.parameters, slowest_clock);
         const ROUNDS: u128 = 4;
@@ -552,7 +553,7 @@ impl<'d> Run<'d> {
     }
 
     /// Property L2: whether every member that should vote has executed the highest block and is not
-    /// a non-voting learner.
+    /// a learner.
     fn converged(&self) -> bool {
         let height = self.cluster.checkers.height();
         self.who_should_vote().all(|status| status.executed.get() == height && status.phase != Phase::Learner)

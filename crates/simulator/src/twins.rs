@@ -40,8 +40,9 @@ pub struct Scenario {
     pub twinned: Twinned,
     pub variant: Variant,
     /// Three partitions for each view. The first applies to proposals, NEW-VIEWs and messages that
-    /// have no view. The second applies to PREPAREs, and the third to COMMITs. Each partition lists
-    /// the members first, then one twin for each entry of `twinned`.
+    /// have no view. The second applies to PREPAREs, and the third to COMMITs. Within a partition,
+    /// the members have the lowest process numbers. The twins follow, one for each entry of
+    /// `twinned`.
     pub views: Vec<Vec<Partition>>,
 }
 
@@ -79,7 +80,7 @@ impl Default for Walk {
 }
 
 impl Walk {
-    /// How many scenarios have four members, and how many have seven.
+    /// The number of four-member scenarios and the number of seven-member scenarios.
     pub fn sizes(&self) -> (u128, u128) {
         (self.small.size(), self.large.size())
     }

@@ -1,6 +1,6 @@
-//! Tests that clients of honest gateways keep at least half their throughput when one replica, the
-//! first primary, is Byzantine. Computation takes no virtual time, so the test measures only the
-//! effect of delays. `quorate-bench` measures floods on real processes.
+//! Tests that clients of honest gateways keep at least half their throughput when the first primary
+//! is Byzantine. Computation takes no virtual time, so the test measures only the effect of delays.
+//! `quorate-bench` measures floods on real processes.
 
 mod allocator;
 mod parallel;
@@ -97,7 +97,7 @@ impl Load {
 fn l5_one_byzantine_replica_leaves_half_of_the_throughput() {
     let fair = Load::new(&[]).run();
     println!("all replicas honest: {fair:?}");
-    assert_eq!(fair.view, 0, "without a fault no view changes");
+    assert_eq!(fair.view, 0, "the view must not change without a fault");
     for (way, got) in parallel::map(&BEHAVIOURS, |way| (*way, Load::new(&[*way]).run())) {
         println!("{way}: {got:?}, {} % of the outcomes", 100 * got.outcomes / fair.outcomes);
         assert!(2 * got.outcomes >= fair.outcomes, "{way}: {got:?} against {fair:?}");

@@ -15,14 +15,14 @@ mod memory;
 #[path = "known_failures/removed_keys.rs"]
 mod removed_keys;
 #[path = "known_failures/short_views.rs"]
-#[allow(dead_code, reason = "a test of known failures uses the rest")]
+#[allow(dead_code, reason = "only the known_failures tests use the other items")]
 mod short_views;
 #[path = "known_failures/state_store.rs"]
 mod state_store;
 #[path = "known_failures/transfer.rs"]
 mod transfer;
 #[path = "known_failures/world.rs"]
-#[allow(dead_code, reason = "the tests of known failures use the rest")]
+#[allow(dead_code, reason = "only the known_failures tests use the other items")]
 mod world;
 
 use quorate_crypto::{HashedBatch, null_batch_digest};
@@ -42,7 +42,7 @@ fn scenario_holds(name: &str) -> bool {
     let path =
         PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/scenarios").join(format!("{name}.txt"));
     let recorded = std::fs::read_to_string(path).unwrap();
-    // A panic means that the replica refused to equivocate, so the mutant was detected.
+    // A replica panics rather than equivocate. So a panic counts as detecting the mutant.
     catch_unwind(|| scenario::run(&recorded).is_ok_and(|now| now == recorded)).unwrap_or(false)
 }
 
@@ -87,8 +87,8 @@ fn keys_have_one_owner() -> bool {
     catch_unwind(epochs::no_key_in_use_joins).is_ok()
 }
 
-/// V10: the execution of other requests does not restart the request timer. Seeds seldom detect a
-/// timer that does restart, because slow-primary detection (V12) covers most cases.
+/// V10: the execution of other requests does not restart the request timer. Seeds seldom detect
+/// this mutant, because slow-primary detection (V12) usually changes the view anyway.
 fn skipped_requests_change_the_view() -> bool {
     catch_unwind(censored::a_skipped_request_changes_the_view).is_ok()
 }
@@ -145,8 +145,8 @@ fn a_quorum_answers_before_a_replica_signs() -> bool {
 }
 
 /// Table D: a COMMIT is sent only after its prepared certificate is durable. A replica that does
-/// not wait for the disk violates table D twice: first with its COMMIT, then with its ATTEST. The
-/// test therefore checks that the COMMIT causes the first violation.
+/// not wait for the disk violates table D twice: first with its COMMIT, then with its ATTEST. This
+/// test is about the COMMIT, so it checks that the COMMIT causes the first violation.
 fn commits_wait_for_their_certificates() -> bool {
     let Err(failure) = run_seed(0) else { return true };
     let what = failure.violation.what;
@@ -208,8 +208,8 @@ fn found_checkpoints_are_durable() -> bool {
 
 type Test = fn() -> bool;
 
-/// Pairs each mutant with the test that detects it. Mutant m26 has no effect on a cluster, so its
-/// test repeats the one in `crypto/src/digest/tests.rs`.
+/// Pairs each mutant with the test that detects it. Mutant m26 has no effect on a cluster. Its test
+/// here is a copy of a unit test in `crypto/src/digest/tests.rs`.
 const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::CountPrimaryPrepare, || scenario_holds("n5-primary-prepare-does-not-count")),
     (Mutant::ReproposeLowestView, || scenario_holds("v7-highest-view-wins")),

@@ -19,19 +19,19 @@ fn must_pass(seed: u64) -> quorate_simulator::Report {
 fn seeds_with_past_defects_pass() {
     let seeds = [
         9,  // If one event compacts the log and then appends records, those records are lost.
-        15, // A new primary keeps asking for a batch that it cannot hold.
+        15, // A new primary keeps asking for a batch that it is unable to keep.
         52,
         60, // A primary panics on blocks of a later view.
         156,
         348,               // A replica lacks PREPAREs of slots that it executed in an older view.
-        534,               // An uncertified state replaces the last one that peers can fetch.
+        534,               // An uncertified state replaces the last state that peers can fetch.
         566,               // A client never learns the outcome of a transaction in a pruned block.
         707,               // A restart mistakes blocks older than a fetched state for damage.
         764,               // The checker refuses a VIEW-CHANGE that is sent again after compaction.
-        915,               // No peer can send blocks that have no certificate of their own.
-        968,               // To get blocks, a replica asks only peers that lack them too.
+        915,               // Peers can send only blocks that have their own certificate.
+        968,               // A replica requests missing blocks only from peers that also lack them.
         1_403,             // The simulator leaves a replica with failed memory in an old epoch.
-        1_620,             // Reading a certificate that outlived its block stops the process.
+        1_620,             // The process stops when it reads a certificate whose block is gone.
         1_793,             // A fetched state is not a local checkpoint if a later one is certified.
         1_821,             // A state transfer drops answers that take longer than a second.
         1_843,             // Only the peer that sent the parts of a state can send its leaves.
@@ -41,11 +41,11 @@ fn seeds_with_past_defects_pass() {
         5_726,             // The declared bound on slots is too low after a restart.
         7_353,             // A fetched state brings a certificate that no current key can verify.
         10_266,            // The request timer pauses while a skipped slot blocks execution.
-        10_291,            // The checker demands a record of a COMMIT whose slot is prepared again.
+        10_291,            // The checker demands a COMMIT's record for a slot prepared again.
         11_890,            // The checker demands votes at or below a certified checkpoint.
         14_829,            // The checker mistakes a bit flip after a torn compaction for a loss.
         23_613,            // A halted replica goes on to fetch and execute blocks.
-        24_091,            // The checker refuses a state that only liars (more than f) executed.
+        24_091,            // The checker rejects a state that more than f liars made on their own.
         36_438,            // A replica panics if it has executed more than its damaged log shows.
         38_033,            // The checker expects a liar to serve receipts for a pruned block.
         74_640,            // Clients wait for ever for a block whose ATTESTs were lost.
@@ -68,7 +68,7 @@ fn seeds_with_past_defects_pass() {
         9_000_161,         // The checker forbids a new ATTEST after a power cut erased the block.
         9_000_363,         // One missing certificate makes a replica keep all later ones.
         50_002_499,        // Headers that travel with a block are left out of the repair budget.
-        50_002_629,        // The checker demands that a log with two damaged places is refused.
+        50_002_629,        // The checker expects a log that is damaged in two places not to open.
         70_000_418,        // A replica that has lost votes still sends an old VIEW-CHANGE.
         72_000_511,        // After a power loss, no timer runs for a prepared request.
         1_795_730_757_147, // Small batches skip the oldest request in one view after another.

@@ -2,8 +2,8 @@
 //! worker does the job.
 //!
 //! ```text
-//! jobs add NAME TEXT       add a job; a queue has one job of each name
-//! jobs work PROGRAM        run `PROGRAM TEXT` for each job that no other worker does
+//! jobs add NAME TEXT       add a job; NAME must be unique in the queue
+//! jobs work PROGRAM        run `PROGRAM TEXT` for each job that no other worker has taken
 //! ```
 
 use quorate_client::lease::Taken;

@@ -1,4 +1,4 @@
-//! Behaviour 14: the primary proposes batches that contain a request twice.
+//! Behaviour 14: the primary proposes batches that contain the same request twice.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId};

@@ -1,5 +1,5 @@
-//! Behaviour 21: the replica sends two different VIEW-CHANGEs for the same view. Half of the
-//! members receive one, and the rest receive the other.
+//! Behaviour 21: the replica sends two different VIEW-CHANGEs for the same view. Each version goes
+//! to half of the members.
 
 use super::b20_empty_prepared::with_prepared;
 use super::{Behaviour, Held, Liar, at_once};

@@ -1,6 +1,6 @@
 //! Behaviour 48: colluding replicas present a second ledger to half of the members. Those members
-//! get a second proposal for each slot. Up to f colluding replicas cannot fork the ledger. More
-//! than f can, but their own signed statements then prove that they are faulty.
+//! get a different proposal for each slot. The ledger can fork only if more than f replicas
+//! collude. Their own signed statements then prove that they are faulty.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_crypto::HashedBatch;

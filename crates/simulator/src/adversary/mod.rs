@@ -1,11 +1,11 @@
 //! Byzantine replicas. Each runs the honest engine, and so takes part in the whole protocol. A
-//! behaviour is one way to misbehave. It can replace, delay or re-sign the engine's messages, and
-//! can send additional messages.
+//! behaviour is one way to misbehave. A behaviour can replace, delay or re-sign the engine's
+//! messages, and can send additional messages.
 //!
-//! Each behaviour has a number, and its file begins with a description. Behaviour 30 has two files.
-//! docs/assurance.md names the behaviours that are implemented elsewhere. If a replica has several
-//! behaviours, they form a chain: each behaviour changes the messages that the previous behaviour
-//! returned.
+//! Each behaviour has a number and its own file, which begins with a description. Behaviour 30 has
+//! two files. docs/assurance.md names the behaviours that are implemented elsewhere. If a replica
+//! has several behaviours, they form a chain: each behaviour changes the messages that the previous
+//! behaviour returned.
 
 mod b01_equivocal_proposal;
 mod b02_prepare_as_primary;
@@ -138,7 +138,7 @@ pub fn numbers() -> impl Iterator<Item = u16> {
 
 /// A table for behaviour 48. A primary with that behaviour makes two proposals per slot. The table
 /// maps the first proposal's digest to the second one's. Colluding replicas share the table. A
-/// replica with a table of its own acts alone.
+/// replica that does not share its table acts alone.
 #[derive(Clone, Debug, Default)]
 pub struct Agreed(Arc<Mutex<BTreeMap<Digest, Digest>>>);
 
@@ -163,7 +163,7 @@ pub(crate) struct Liar {
     pub(crate) random: Random,
     /// The current time in microseconds.
     pub(crate) now: u64,
-    /// The table that this replica shares with the replicas that collude with it.
+    /// The digest table that all colluding replicas share (behaviour 48).
     pub(crate) agreed: Agreed,
     /// The most recent messages from the replica's honest engine.
     pub(crate) recent: VecDeque<Message>,

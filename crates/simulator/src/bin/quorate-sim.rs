@@ -31,18 +31,20 @@ quorate-sim --twins N [--from I]                  run N Twins scenarios, startin
 quorate-sim --twins-trace I                       print the events of a Twins scenario
 
 With --count:
-  --traces FILE    write the trace of each seed, a hash of its messages. Refactorings keep traces.
+  --traces FILE    write each seed's trace (a hash of its messages) to FILE. A refactoring must
+                   not change any trace.
   --campaign FILE  continue the campaign in FILE with --count more seeds. FILE is saved after every
-                   1,000 seeds. A campaign continues only on the same code.
+                   1,000 seeds. A campaign cannot continue after the simulated code has changed.
   --into FILE      also write a short result between the lines `<!-- begin campaign -->` and
-                   `<!-- end campaign -->` of FILE. With --mutants, the lines say `mutants`.
+                   `<!-- end campaign -->` of FILE. With --mutants, these markers say `mutants`
+                   instead of `campaign`.
 
-A run of 1,000 seeds or more fails if its seeds had too few faults. With the feature `probes`, a run
-of 20,000 seeds or more fails if a rare moment (crates/types/src/probes.rs) never occurred.
+A run of 1,000 seeds or more fails if it injected too few faults. With the feature `probes`, a run
+of 20,000 seeds or more also fails if an event listed in crates/types/src/probes.rs never occurred.
 
 With the feature `mutants`:
   --mutant m11     run with this deliberate mistake
-  --mutants N      for each deliberate mistake, count the seeds until one detects it, up to N
+  --mutants N      count how many seeds it takes to detect each deliberate mistake (at most N)
   --starts N       repeat --mutants with N different first seeds (default 5)";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -161,7 +163,7 @@ fn run(seed: u64) -> Ended {
 }
 
 /// Runs seeds on several threads. Returns whether all passed.
-#[expect(clippy::disallowed_types, reason = "measures the real time of the whole run, which changes no seed")]
+#[expect(clippy::disallowed_types, reason = "times the whole run; the clock does not affect any seed")]
 fn run_seeds(
     seeds: std::ops::Range<u64>,
     options: &Options,
@@ -238,8 +240,8 @@ fn run_campaign(options: &Options, path: &Path) -> io::Result<ExitCode> {
     Ok(finish(options, &campaign.total, &campaign.text(), &campaign.table()))
 }
 
-/// Prints `text` and publishes `table`. Fails if the run injected too few faults to count as a
-/// campaign.
+/// Prints `text` and publishes `table`. Fails if the run is too weak to count as a campaign, for
+/// example because it injected too few faults.
 fn finish(options: &Options, total: &Total, text: &str, table: &str) -> ExitCode {
     print_text(text);
     let missing = total.shortfalls();

@@ -36,16 +36,18 @@ impl Agreement {
             }
             Some(hash) if *hash == block.header_hash => (Ok(()), false),
             Some(hash) => {
-                let what =
-                    format!("{member} has executed {} as block {height}, others {hash}", block.header_hash);
+                let what = format!(
+                    "{member} has executed {} as block {height}, but another member executed {hash}",
+                    block.header_hash
+                );
                 (Err(Violation { property: "S1 agreement", what }), false)
             }
         }
     }
 
     /// Checks an installed state (T3). Some correct member must have executed the last block of
-    /// this state. This rule does not apply if more than `f` members are Byzantine, because they
-    /// can certify a state on their own.
+    /// this state. This rule does not apply if more than `f` members are Byzantine: such a group
+    /// can certify a state on its own.
     pub(crate) fn installed(
         &mut self,
         member: ReplicaId,
@@ -66,8 +68,10 @@ impl Agreement {
                 Ok(())
             }
             executed => {
-                let what =
-                    format!("{member} installs the state after {header:?}, others executed {executed:?}");
+                let what = format!(
+                    "{member} installs the state after {header:?}, \
+                     but the block executed at that height is {executed:?}"
+                );
                 Err(Violation { property: "S1 agreement", what })
             }
         }

@@ -1,8 +1,8 @@
 //! Property S16: a replica stops signing once it learns that its log has lost votes (D6).
 //!
-//! Peers answer a replica's HELLO with statements that the replica signed earlier. If one of them
-//! has a higher view than anything in the log, the log has lost votes. Also, after each start a
-//! replica signs nothing until q − 1 others have answered its HELLO.
+//! Peers answer a replica's HELLO with statements that the replica signed earlier. If such a
+//! statement has a higher view than anything in the replica's log, the log has lost votes. S16 also
+//! requires a replica to sign nothing after a start until q − 1 peers have answered its HELLO.
 
 use super::{Violation, own_statement};
 use quorate_pbft::{Phase, ReplicaStatus};
@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What members have learned from the answers to their HELLOs.
 #[derive(Debug, Default)]
 pub(crate) struct Amnesia {
-    /// The members that have learned of lost votes. Each entry holds the member's start count at
-    /// that time, then the epoch and view of its highest lost vote.
+    /// The members that have learned of lost votes. Each entry holds how many times the member had
+    /// started by then, and the epoch and view of its highest lost vote.
     shown: BTreeMap<ReplicaId, (u64, (Epoch, View))>,
     /// For each member: how many times it has started, and the members that have answered its HELLO
     /// since the latest start.
@@ -44,8 +44,9 @@ impl Amnesia {
         }
     }
 
-    /// Checks that `from` was allowed to sign `message`. Counting `from` itself, a quorum must have
-    /// answered its HELLO. Fewer answers might not reveal lost votes.
+    /// Checks that `from` was allowed to sign `message`. A quorum must have answered the HELLO of
+    /// `from`, and `from` itself counts towards that quorum. Fewer answers might not reveal lost
+    /// votes.
     pub(crate) fn sent(
         &self,
         (from, start): (ReplicaId, u64),
@@ -63,7 +64,8 @@ impl Amnesia {
         let answers = answered.map_or(0, |(_, by)| by.len());
         if answers + 1 < quorum {
             let what = format!(
-                "{from} has only {answers} answers to its HELLO in start {start}, but signs {statement:?}"
+                "{from} has only {answers} answers to its HELLO since start number {start}, \
+                 but signs {statement:?}"
             );
             return Err(Violation { property: "S16 silent until a quorum answers", what });
         }
@@ -71,7 +73,8 @@ impl Amnesia {
             return Ok(());
         };
         let what = format!(
-            "{from} learned in start {shown} of its lost vote in view {view} of epoch {epoch}, but signs {statement:?}"
+            "{from} learned after start number {shown} that it had lost a vote \
+             in view {view} of epoch {epoch}, but still signs {statement:?}"
         );
         Err(Violation { property: "S16 silent after lost votes", what })
     }

@@ -37,8 +37,10 @@ impl Auditor {
         if let Statement::Commit { view, seq, digest } = signed.statement {
             let (first, committed) = *self.committed_to.entry((view, seq)).or_insert((from, digest));
             if committed != digest {
-                let what =
-                    format!("view {view}, slot {seq}: {first} committed to {committed}, {from} to {digest}");
+                let what = format!(
+                    "view {view}, slot {seq}: {first} committed to {committed}, \
+                     but {from} committed to {digest}"
+                );
                 return Err(Violation { property: "S8 one prepared digest", what });
             }
         }
@@ -131,7 +133,8 @@ impl Auditor {
                 .is_some_and(|entry| entry.view > *view || (entry.view == *view && entry.digest == *digest));
             if !kept {
                 let what = format!(
-                    "{from} sent COMMIT for {digest} in slot {seq} of view {view}; its VIEW-CHANGE for view {to} has {:?} there",
+                    "{from} sent COMMIT for {digest} in slot {seq} of view {view}, \
+                     but its VIEW-CHANGE for view {to} has {:?} for that slot",
                     entry.map(|entry| (entry.view, entry.digest))
                 );
                 return Err(Violation { property: "S8 prepared slots in VIEW-CHANGE", what });

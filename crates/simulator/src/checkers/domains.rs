@@ -4,8 +4,8 @@
 use super::{Violation, signed};
 use quorate_types::{Epoch, LedgerId, Members, Message, SignedStatement, Statement};
 
-/// Builds every kind of statement that has the same fields as `statement`, including its own kind.
-/// Returns an empty list for a VIEW-CHANGE or NEW-VIEW.
+/// Copies the fields of `statement` into every kind of statement that has those fields. The result
+/// includes `statement` itself. Returns an empty list for a VIEW-CHANGE or NEW-VIEW.
 fn other_kinds(statement: &Statement) -> Vec<Statement> {
     match statement.clone() {
         Statement::PrePrepare { view, seq, digest }

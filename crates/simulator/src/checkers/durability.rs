@@ -40,8 +40,8 @@ pub(crate) fn holds(from: ReplicaId, message: &Message, records: &[Record]) -> R
 /// Besides the vote itself, a COMMIT needs two records: its prepared certificate and its batch
 /// (table D). Returns the name of the missing record, if any.
 ///
-/// The certificate and the batch may be older than the COMMIT, because a replica records each of
-/// them once. For example, a replica may log them before it is allowed to vote, and send its COMMIT
+/// A replica logs the certificate and the batch only once, so both records may be older than the
+/// COMMIT. For example, a replica may log them before it is allowed to vote, and send its COMMIT
 /// later. The batch may have come with a proposal of any view, with a certified block, or on its
 /// own. The null batch needs no record.
 ///
@@ -60,8 +60,9 @@ fn lacking_for_commit(signed: &SignedStatement, records: &[Record]) -> Option<&'
     if !records.iter().rev().any(certifies) {
         return Some("prepared certificate");
     }
-    // This check runs for every COMMIT, so it hashes batches only if no record names the digest.
-    // For a sample of messages, `holds_batches` hashes the batches of proposals too.
+    // This check runs for every COMMIT and must be cheap. So it hashes batches only if no record
+    // names the digest. For a sample of messages, `holds_batches` hashes the batches of proposals
+    // too.
     let names = |record: &Record| match record {
         Record::Proposal(proposal) => match proposal.pre_prepare.statement {
             Statement::PrePrepare { seq: of, digest: named, .. } => (of, named) == (seq, digest),
@@ -125,7 +126,7 @@ fn holds_batch(
     if held || digest == null_batch_digest() {
         return Ok(());
     }
-    let what = format!("{from} sent {:?} without the durable batch of {seq}", signed.statement);
+    let what = format!("{from} sent {:?} without the durable batch for slot {seq}", signed.statement);
     Err(Violation { property: PROPERTY, what })
 }
 
@@ -155,8 +156,9 @@ fn contradiction(statement: &Statement) -> Option<Statement> {
                 prepared: other(prepared),
             })
         }
-        // Two kinds are not checked. Execution determines an ATTEST (table D), and the listed
-        // VIEW-CHANGEs determine a NEW-VIEW.
+        // ATTESTs and NEW-VIEWs are not checked, because the replica has no choice in their
+        // content. An ATTEST follows from execution (table D), and a NEW-VIEW follows from the
+        // VIEW-CHANGEs that it lists.
         _ => None,
     }
 }
@@ -228,8 +230,9 @@ fn allows(record: &Record, signed: &SignedStatement) -> bool {
             Statement::Prepare { .. } | Statement::Commit { .. } | Statement::Checkpoint { .. },
             Record::Vote(vote),
         ) => vote == signed,
-        // The slot was prepared again in a higher view. After a crash the replica starts in that
-        // view, and its VIEW-CHANGEs name the slot (V2, N10).
+        // The slot was prepared again in a higher view, so the old COMMIT needs no vote record.
+        // After a crash the replica starts in the higher view, and its VIEW-CHANGEs name the slot
+        // (V2, N10).
         (Statement::Commit { view, seq, .. }, Record::Prepared(later)) => {
             later.seq == *seq && later.view > *view
         }

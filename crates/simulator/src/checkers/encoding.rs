@@ -9,7 +9,10 @@ pub(crate) fn canonical(from: ReplicaId, bytes: &[u8], message: &Message) -> Res
     if encode_message(message) == bytes {
         return Ok(());
     }
-    let what =
-        format!("{} bytes of {from} decode to a message with another encoding: {message:?}", bytes.len());
+    let what = format!(
+        "{from} sent {} bytes that decode to a message, \
+         but encoding it again gives different bytes: {message:?}",
+        bytes.len()
+    );
     Err(Violation { property: "M4 canonical encoding", what })
 }

@@ -1,5 +1,5 @@
-//! Property S15: no other client gets a lease while its holder may still rely on it (N11). The
-//! property holds only while clock errors stay within their bounds.
+//! Property S15: while a holder may still rely on a lease, the ledger grants that lease to no other
+//! client (N11). The property holds only while clock errors stay within their bounds.
 
 use super::Violation;
 use crate::replica::EPOCH_MS;
@@ -20,8 +20,8 @@ fn wall_clock(id: &TransactionId, asked: Duration, max_clock_skew: Duration) -> 
 }
 
 /// The earliest virtual time at which the ledger can grant the lease to another client. Correct
-/// replicas accept block times up to `max_clock_skew` ahead of their own clocks (N2). Those clocks
-/// may themselves be ahead by half of `max_clock_skew`.
+/// replicas accept a block time that is up to `max_clock_skew` ahead of their own clocks (N2).
+/// Those clocks may themselves be ahead by half of `max_clock_skew`.
 fn free_from(expires: LedgerTime, max_clock_skew: Duration) -> Duration {
     Duration::from_millis(expires.0.saturating_sub(EPOCH_MS)).saturating_sub(max_clock_skew * 3 / 2)
 }
@@ -41,8 +41,8 @@ impl Leases {
         self.clocks_err = true;
     }
 
-    /// Records that operators have revoked the lease `name`. Its holder may still be relying on it
-    /// (A8).
+    /// Records that operators have revoked the lease `name`. The ledger may then grant the lease
+    /// again, even though the old holder may still rely on it (A8).
     pub(crate) fn ended(&mut self, name: &[u8]) {
         self.held.remove(name);
     }
@@ -98,7 +98,8 @@ impl Leases {
         }
         let name = String::from_utf8_lossy(name);
         let what = format!(
-            "the holder of {name} relies on it until {until:?}, but the ledger may grant it from {free:?} on"
+            "the holder of {name} relies on the lease until {until:?}, \
+             but the ledger may grant it to another client as early as {free:?}"
         );
         Err(Violation { property: "S15 one holder", what })
     }
@@ -110,8 +111,8 @@ impl Leases {
         now: Duration,
     ) -> Result<(), Violation> {
         let before = self.held.get(&name).copied();
-        // A client's renewals may execute out of order, so the holder relies on the renewal that
-        // ends last.
+        // A client's renewals may execute out of order. The holder relies on whichever renewal ends
+        // last, so keep the later end time.
         let until =
             before.filter(|(other, _)| *other == fence).map_or(until, |(_, earlier)| until.max(earlier));
         let text = String::from_utf8_lossy(&name).into_owned();
@@ -120,7 +121,8 @@ impl Leases {
             Some((other, until)) if other != fence && until > now && !self.clocks_err => Err(Violation {
                 property: "S15 one holder",
                 what: format!(
-                    "{text} is granted with token {fence} at {now:?}, while the holder of {other} relies on it until {until:?}"
+                    "{text} is granted with token {fence} at {now:?}, \
+                     while the holder of token {other} relies on it until {until:?}"
                 ),
             }),
             _ => Ok(()),

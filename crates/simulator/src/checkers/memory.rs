@@ -1,4 +1,5 @@
-//! Property M1: no collection of a replica exceeds its declared bound, whatever its peers send.
+//! Property M1: each of a replica's in-memory collections stays within its declared size limit,
+//! whatever peers send.
 
 use super::Violation;
 use quorate_pbft::ReplicaStatus;

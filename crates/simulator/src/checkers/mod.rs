@@ -88,8 +88,8 @@ pub struct Checkers {
     pub(crate) leases: Leases,
     /// The virtual time at which each transaction was first submitted.
     submitted: BTreeMap<TransactionId, Duration>,
-    /// Whether more than `f` members are Byzantine. The ledger may then fork, but signed statements
-    /// must prove that more than `f` members are faulty (S19).
+    /// Whether more than `f` members are Byzantine. The ledger may then fork. After a fork, signed
+    /// statements must prove that more than `f` members are faulty (S19).
     too_many_faults: bool,
     pub violations: Vec<Violation>,
 }
@@ -182,15 +182,16 @@ impl Checkers {
         }
     }
 
-    /// Records a violation of S1 or S2. If more than `f` members are Byzantine, they may fork the
-    /// ledger. Signed statements must then prove that more than `f` members are faulty (S19).
+    /// Records a violation of S1 or S2. If more than `f` members are Byzantine, a fork is allowed,
+    /// but signed statements must then prove that more than `f` members are faulty (S19).
     fn note_agreement(&mut self, result: Result<(), Violation>) {
         let Err(violation) = result else { return };
         let offenders = self.offenders();
         if !self.too_many_faults {
             self.violations.push(violation);
         } else if offenders.len() < self.members.quorums().weak() {
-            let what = format!("{}, and the statements convict only {offenders:?}", violation.what);
+            let what =
+                format!("{}, but signed statements prove only {offenders:?} to be faulty", violation.what);
             self.violations.push(Violation { property: "S19 offenders", what });
         }
     }
@@ -354,7 +355,7 @@ impl Checkers {
         // messages.
         let elsewhere = self.sets.len() > 1 && *why == Malformed::OtherEpoch;
         if !self.faulty.contains(&from) && !elsewhere {
-            let what = format!("a message of {from} is rejected: {why}");
+            let what = format!("a message from {from} is rejected: {why}");
             self.note(Err(Violation { property: "S18 correct messages verify", what }));
         }
     }

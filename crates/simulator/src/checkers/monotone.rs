@@ -22,7 +22,7 @@ impl Monotone {
             return Err(Violation {
                 property: "S12 local checkpoint is executed",
                 what: format!(
-                    "{} has local checkpoint {} and has executed {}",
+                    "{} has local checkpoint {} but has executed only up to {}",
                     status.me, status.local_checkpoint, status.executed
                 ),
             });
@@ -43,9 +43,9 @@ impl Monotone {
             ("the epoch", before.epoch.get(), status.epoch.get()),
             ("the local checkpoint", before.local_checkpoint.get(), status.local_checkpoint.get()),
             ("the stable checkpoint", before.stable_checkpoint.get(), status.stable_checkpoint.get()),
-            ("the last execution", before.executed.get(), status.executed.get()),
-            ("the last decision", before.committed.get(), status.committed.get()),
-            ("the last certificate", before.certified.get(), status.certified.get()),
+            ("the executed height", before.executed.get(), status.executed.get()),
+            ("the committed height", before.committed.get(), status.committed.get()),
+            ("the certified height", before.certified.get(), status.certified.get()),
         ] {
             if to < from {
                 return fell(what, from, to);

@@ -1,5 +1,6 @@
 //! Property S9: a committed slot survives view changes. Every later NEW-VIEW either re-proposes the
-//! slot or starts above it. Property V3: accepted NEW-VIEWs contain only valid VIEW-CHANGEs.
+//! slot's batch or starts at a higher slot. Property V3: accepted NEW-VIEWs contain only valid
+//! VIEW-CHANGEs.
 
 use super::Violation;
 use quorate_types::{Digest, Message, NewView, Parameters, ReplicaId, Seq, Statement, View, ViewChange};
@@ -14,8 +15,8 @@ pub(crate) struct NewViews {
 }
 
 impl NewViews {
-    /// Counts a COMMIT from any member. Once the slot has a quorum of COMMITs, checks it against
-    /// the accepted NEW-VIEWs of later views.
+    /// Counts a COMMIT from any member. Once a quorum has sent COMMITs for one digest, checks that
+    /// digest against the accepted NEW-VIEWs of later views.
     pub(crate) fn sent(
         &mut self,
         from: ReplicaId,
@@ -63,7 +64,8 @@ fn in_order(view_change: &ViewChange, parameters: &Parameters) -> Result<(), Vio
         if seq <= last || seq > end || entry.view >= view {
             let of = view_change.statement.signer;
             let what = format!(
-                "the VIEW-CHANGE of {of} for view {view} with stable checkpoint {stable_checkpoint} has slot {seq} of view {}",
+                "the VIEW-CHANGE of {of} for view {view} with stable checkpoint {stable_checkpoint} \
+                 has an invalid entry: slot {seq}, prepared in view {}",
                 entry.view
             );
             return Err(Violation { property: "V3 valid VIEW-CHANGE", what });
@@ -88,7 +90,8 @@ fn keeps(
         return Ok(());
     }
     let what = format!(
-        "slot {seq} committed {digest} in view {view}; the NEW-VIEW of view {later}, which begins above {min}, has {:?} there",
+        "slot {seq} committed {digest} in view {view}, \
+         but the NEW-VIEW of view {later} has {:?} for that slot (its proposals begin above {min})",
         proposals.get(place)
     );
     Err(Violation { property: "S9 committed slots stay", what })

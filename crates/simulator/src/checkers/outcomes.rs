@@ -43,7 +43,7 @@ impl Outcomes {
         };
         certificate(sets, &outcome.certificate)?;
         if !proves(outcome) {
-            return violation(format!("the outcome of {} has a certificate of another block", outcome.id));
+            return violation(format!("the outcome of {} has a certificate for another block", outcome.id));
         }
         let id = transaction_id(&asked.transaction);
         if (outcome.id == id) == of_another {
@@ -57,7 +57,7 @@ impl Outcomes {
             place.map(|(_, _, result)| (outcome.block.header.height, outcome.index, result.clone()));
         if answered.as_ref() != self.ledger.get(&outcome.id) {
             return violation(format!(
-                "the answer for {} is {answered:?}, the ledger has {:?}",
+                "the answer for {} is {answered:?}, but the ledger has {:?}",
                 outcome.id,
                 self.ledger.get(&outcome.id)
             ));
@@ -66,8 +66,8 @@ impl Outcomes {
     }
 }
 
-/// M8: whether the certificate in `outcome` covers the outcome's block. It may certify that block
-/// directly, or certify a later block that links back to it.
+/// M8: whether the certificate in `outcome` covers the outcome's block. The certificate may be for
+/// that block itself, or for a later block whose chain of headers leads back to that block.
 fn proves(outcome: &CertifiedOutcome) -> bool {
     let certificate = &outcome.certificate;
     last_linked(&outcome.block.header, &outcome.links) == Some((certificate.height, certificate.header))
@@ -79,7 +79,10 @@ pub(crate) fn certificate(
     certificate: &BlockCertificate,
 ) -> Result<(), Violation> {
     let Some(members) = sets.get(&certificate.epoch) else {
-        let what = format!("block {} is certified by epoch {}", certificate.height, certificate.epoch);
+        let what = format!(
+            "block {} is certified by epoch {}, which has not begun",
+            certificate.height, certificate.epoch
+        );
         return Err(Violation { property: "S5 certificate", what });
     };
     let message = certificate.statement().signed_bytes(members.ledger(), certificate.epoch);
@@ -94,6 +97,10 @@ pub(crate) fn certificate(
     if signers.len() >= members.quorums().strong() {
         return Ok(());
     }
-    let what = format!("block {} has {} valid signatures", certificate.height, signers.len());
+    let what = format!(
+        "the certificate for block {} has only {} valid signatures",
+        certificate.height,
+        signers.len()
+    );
     Err(Violation { property: "S5 certificate", what })
 }

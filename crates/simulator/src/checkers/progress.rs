@@ -50,8 +50,8 @@ pub(crate) fn kept_waiting(bound: Duration, position: &str) -> Violation {
 }
 
 /// V13: how soon a replica must vote again after leaving its view too early. The replica may wait
-/// for one maximum view timeout on the slowest clock. The view change may take equally long. The
-/// bound is twice that sum.
+/// for one maximum view timeout on the slowest clock. The view change may take another such
+/// timeout. The bound doubles this sum, to four timeouts.
 pub(crate) fn bound_of_votes(parameters: &Parameters, slowest_clock: u64) -> Duration {
     Duration::from_millis(4 * parameters.view_timeout_max_ms * 1_000 / slowest_clock.max(1))
 }

@@ -1,6 +1,6 @@
-//! Property X1: a quorum read sees every certified block. Suppose that any q replicas report their
-//! executed heights at the same moment. The highest report must be at least the certified height,
-//! even if Byzantine replicas lie.
+//! Property X1: a quorum read sees every certified block. Take any q replicas, and let them report
+//! their executed heights at the same moment. The highest report must be at least the certified
+//! height, even if Byzantine replicas lie.
 
 use super::Violation;
 use quorate_pbft::ReplicaStatus;
@@ -29,8 +29,9 @@ impl ReadIndex {
     ) -> Result<(), Violation> {
         let correct = members.iter().filter(|status| !faulty.contains(&status.me));
         for status in correct.filter(|status| status.may_serve_read_index) {
-            // A replica that has executed the last block of its epoch must send no more READ-MARKs.
-            // Otherwise a quorum of former members could report an old height (F3).
+            // A replica that has executed the last block of its epoch must send no more READ-MARKs
+            // (signed reports of its height). Otherwise a quorum of former members could report an
+            // old height (F3).
             if end(status.epoch).is_some_and(|end| status.executed >= end) {
                 let what = format!(
                     "{} sends READ-MARKs in epoch {}, although it has executed the last block of this epoch",

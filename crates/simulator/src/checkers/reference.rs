@@ -89,7 +89,9 @@ impl Reference {
                 Ok(()) => self.run(signed, (height, index, block.header.time)),
             };
             if expected != *result {
-                return violation(format!("{id} in block {height}: {result:?}, the model says {expected:?}"));
+                return violation(format!(
+                    "{id} in block {height}: the result is {result:?}, but the model expects {expected:?}"
+                ));
             }
         }
         if let Some(change) = self.change.take() {
@@ -105,12 +107,12 @@ impl Reference {
         let epoch = self.ends.iter().filter(|end| **end < block.header.height).count() as u64;
         if block.header.epoch.get() != epoch {
             return violation(format!(
-                "block {height} is of epoch {}, the model says {epoch}",
+                "block {height} is in epoch {}, but the model expects epoch {epoch}",
                 block.header.epoch
             ));
         }
         if let Some(difference) = self.access.difference(state) {
-            return violation(format!("after block {height} the state has {difference}, unlike the model"));
+            return violation(format!("after block {height} the state differs from the model: {difference}"));
         }
         self.same_state(block.header.height, state)
     }
@@ -143,14 +145,14 @@ impl Reference {
         self.ends.get(usize::try_from(epoch.get()).ok()?).copied()
     }
 
-    /// The epoch in which all changes so far have taken effect.
+    /// The epoch that the ledger reaches once all membership changes so far have taken effect.
     pub(crate) fn latest_epoch(&self) -> Epoch {
         Epoch::new(self.ends.len() as u64)
     }
 
     /// The expected result of a governance transaction. The model does not check whether a
-    /// membership change or a rules upgrade is legal. It does check where the epoch ends. Until
-    /// then, the ledger must refuse further membership changes (G1).
+    /// membership change or a rules upgrade is legal. It does check at which block the epoch ends.
+    /// Until that block, the ledger must refuse further membership changes (G1).
     fn govern(
         &mut self,
         call: Call,
@@ -367,7 +369,8 @@ impl Reference {
         if same && self.topics.iter().all(topic) {
             return Ok(());
         }
-        let what = format!("after block {height} the state has {held:?}, the model {:?}", self.values);
+        let what =
+            format!("after block {height} the state has {held:?}, but the model has {:?}", self.values);
         Err(Violation { property: "S11 reference ledger", what })
     }
 }

@@ -1,5 +1,5 @@
-//! Injects each violation directly. The responsible checker must report the violation, and must
-//! stay silent until it occurs.
+//! Injects each violation directly. The responsible checker must report nothing beforehand, and
+//! must then report the violation.
 
 mod amnesia;
 mod leases;

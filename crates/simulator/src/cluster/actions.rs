@@ -182,8 +182,8 @@ impl Cluster {
     }
 
     /// Replaces the executed state with a fetched one (T3). The replica updates the state store
-    /// first and the block store second. If it is killed in between, it finishes the installation
-    /// when it restarts.
+    /// first and the block store second. A replica that is killed between the two updates finishes
+    /// the installation after its restart.
     fn install(&mut self, member: ReplicaId, proof: StateProof) {
         let killed = self.cut_installs > 0 && self.samples.permille(self.cut_installs);
         let node = &mut self.nodes[member.index()];
@@ -257,8 +257,8 @@ impl Cluster {
         let Some(process) = &self.nodes[member.index()].process else { return StoredOutcome::Pending };
         let asked = &asked.transaction;
         let links = self.genesis.parameters.most_links();
-        // Replicas do not read sealed block files at startup, so a running replica can have a
-        // damaged block.
+        // Replicas do not read sealed block files at startup, so damage in these files can go
+        // unnoticed until now.
         let unreadable = || {
             assert!(self.checkers.faulty.contains(&member), "{member} cannot read its blocks");
             StoredOutcome::Pending

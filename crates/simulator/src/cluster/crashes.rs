@@ -18,8 +18,8 @@ pub enum CrashPoint {
 /// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CrashKind {
-    /// Only the process ends. The next process reads everything that the killed one wrote, synced
-    /// or not.
+    /// The process ends, but the machine keeps running. After a restart, all earlier writes are
+    /// still readable, whether or not they were synced.
     Kill,
     /// The machine loses power. Unsynced writes may be lost, in whole or in part.
     PowerCut,
@@ -55,8 +55,8 @@ impl Cluster {
         self.random = random;
     }
 
-    /// Kills a member's process. The next process reads everything that the killed one wrote,
-    /// synced or not.
+    /// Kills a member's process. After a restart, all earlier writes are still readable, whether or
+    /// not they were synced.
     pub fn kill(&mut self, member: ReplicaId) {
         if self.is_up(member) {
             let node = &mut self.nodes[member.index()];

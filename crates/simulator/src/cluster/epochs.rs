@@ -13,7 +13,7 @@ use quorate_types::{
 };
 
 impl Cluster {
-    /// Restarts `member`, whose epoch has ended, in the next epoch.
+    /// Restarts `member` in the next epoch, after its current epoch has ended.
     pub(super) fn open_epoch(&mut self, member: ReplicaId, incarnation: u64) {
         if self.nodes[member.index()].incarnation == incarnation && self.is_up(member) {
             self.exit(member);
@@ -115,8 +115,8 @@ impl Cluster {
     /// If `member` is not running.
     pub fn bad_replacement(&mut self, member: ReplicaId) -> Governance {
         let other = ReplicaId::new((member.get() + 1) % self.members.count());
-        // Use the other member's genesis key. Its later keys might not be in use, because the
-        // ledger can refuse a key change.
+        // Use the other member's genesis key. That member's later keys might never have been
+        // registered, because the ledger can refuse a key change.
         let theirs = self.nodes[other.index()].keys[0].clone();
         let fresh = TestSigner::named(&format!("mallory {}", self.now));
         let vote = match self.random.below(3) {
@@ -145,8 +145,7 @@ impl Cluster {
         ready
     }
 
-    /// Replaces the disks of `member`, which must be down, with empty ones. The member loses its
-    /// log and the votes in it.
+    /// Gives `member` empty disks. The member must be down. It loses its log and the votes in it.
     pub fn replace_store(&mut self, member: ReplicaId) {
         self.damage(member, DiskFault::Lost);
         self.nodes[member.index()].stores_before += 1;

@@ -81,8 +81,8 @@ impl Cluster {
         }
     }
 
-    /// Makes `member` prune old blocks. It keeps at least `blocks` blocks that precede its last
-    /// saved state. Pruning removes only whole files, so more blocks may remain.
+    /// Makes `member` prune old blocks. The member keeps at least the last `blocks` blocks before
+    /// its last saved state. Pruning removes only whole files, so more blocks may remain.
     pub fn set_retain_blocks(&mut self, member: ReplicaId, blocks: u64) {
         self.nodes[member.index()].retain_blocks = Some(blocks);
     }
@@ -118,8 +118,8 @@ impl Cluster {
         process.machine.corrupt(key)
     }
 
-    /// Sets the batching threshold (N1). While a block is in flight, the primary proposes another
-    /// only if at least `requests` requests are waiting. All members must be down.
+    /// Sets the batching threshold (N1). While a block is in flight, the primary proposes a further
+    /// block only if at least `requests` requests are waiting. All members must be down.
     pub fn set_gather_requests(&mut self, requests: usize) {
         for node in &mut self.nodes {
             node.tuning.gather_requests = requests;
@@ -198,8 +198,8 @@ impl Cluster {
         node.backup = Some(image);
     }
 
-    /// Damages the disks of a member that is down. Also tells the model of its log (`expected_log`)
-    /// that records may be missing. Does not mark the member as faulty.
+    /// Damages the disks of a member that is down. Also tells `expected_log`, the model of the
+    /// member's log, that records may be missing. Does not mark the member as faulty.
     pub fn damage(&mut self, member: ReplicaId, fault: DiskFault) {
         let node = &mut self.nodes[member.index()];
         match fault {

@@ -42,8 +42,8 @@ impl Cluster {
         self.instances().filter(|instance| self.member_of(*instance) == member).collect()
     }
 
-    /// The processes that run as a different member than `instance`. Two processes with the same
-    /// key never connect to each other.
+    /// All processes except `instance` and its twin. Two processes with the same key never connect
+    /// to each other.
     pub(super) fn others(&self, instance: ReplicaId) -> Vec<ReplicaId> {
         let member = self.member_of(instance);
         self.instances().filter(|other| self.member_of(*other) != member).collect()

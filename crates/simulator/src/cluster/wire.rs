@@ -27,8 +27,8 @@ impl Cluster {
         self.checkers.faulty.insert(member);
     }
 
-    /// Whether the receiver has restarted since `flight` was sent. Such a message is lost, as it is
-    /// when a real connection closes.
+    /// Whether the receiver has restarted since `flight` was sent. If so, the message is lost, just
+    /// as it would be on a real connection.
     pub fn is_lost(&self, flight: &InFlight) -> bool {
         self.nodes[flight.to.index()].incarnation != flight.incarnation
     }
@@ -104,7 +104,7 @@ impl Cluster {
         }
     }
 
-    /// Charges `from` the CPU time for signing, if `message` is its own statement.
+    /// Charges `from` the CPU time for one signature, if `message` carries a statement.
     fn sign(&mut self, from: ReplicaId, message: &Message) {
         let Some(costs) = &self.costs else { return };
         if matches!(
@@ -116,8 +116,8 @@ impl Cluster {
     }
 
     /// Checks that the log holds the records that a message depends on. For a sample of messages,
-    /// also simulates a crash on a copy of the sender's disk and starts a replica from it. That
-    /// replica must refuse to contradict the message.
+    /// also simulates a crash on a copy of the sender's disk and starts a replica from that copy.
+    /// That replica must refuse to contradict the message.
     fn check_sent(&mut self, from: ReplicaId, message: &Message) {
         let incarnation = self.nodes[from.index()].incarnation;
         self.checkers.remembers((from, incarnation), message);
@@ -181,7 +181,8 @@ impl Cluster {
         }
     }
 
-    /// Keeps a message for a later replay, and replays an earlier one.
+    /// Stores `in_flight` for a later replay. If it displaces an earlier message, replays that
+    /// message.
     fn replay(&mut self, in_flight: InFlight) {
         const MAX_KEPT: usize = 64;
         let place = self.random.index(MAX_KEPT);

@@ -28,7 +28,7 @@ fn signed(number: u8) -> SignedTransaction {
 fn a_replica_handles_one_event_at_a_time() {
     let mut meter = Meter::default();
     assert_eq!(meter.work(100, 50_000), 150);
-    assert_eq!(meter.work(100, 50_000), 200, "the second work begins when the first ends");
+    assert_eq!(meter.work(100, 50_000), 200, "the second task begins when the first ends");
     assert_eq!(meter.work(1_000, 500), 1_001, "idle time is not saved up");
     assert_eq!(meter.spent, 100_500);
 }

@@ -24,9 +24,9 @@ fn s11_the_ledger_and_its_model_agree_on_who_may_do_what() {
         cluster.start(ONE);
         for _ in 0..120 {
             if cluster.rules_version() == RULES {
-                // Stop the replica, so that skipping hours of virtual time takes no real time. Keep
-                // the pauses short: sessions expire after an idle day, and the model does not
-                // simulate that.
+                // Stop the replica, so that skipping hours of virtual time takes no real time. Skip
+                // much less than a day: sessions expire after an idle day, and the model does not
+                // simulate session expiry.
                 cluster.crash(ONE);
                 let minutes = cluster.random.pick(&[0, 0, 0, 0, 1, 5, 61]);
                 cluster.run_for(Duration::from_secs(60 * minutes));

@@ -87,8 +87,8 @@ impl Runner {
         Ok(signed)
     }
 
-    /// Makes a VIEW-CHANGE without prepared slots. With `prepared=SEQ:DIGEST` the message claims
-    /// one prepared slot. The members listed in `by=` sign its PREPAREs.
+    /// Makes a VIEW-CHANGE without prepared slots. With `prepared=SEQ:DIGEST`, the message claims
+    /// one prepared slot instead. The members listed in `by=` sign the PREPAREs for that slot.
     fn view_change(&mut self, from: ReplicaId, view: View, words: &[&str]) -> Result<Message, String> {
         let mut prepared = Vec::new();
         if let Some(claim) = option(words, "prepared") {

@@ -2,7 +2,8 @@
 //! swapping the two copies of a member count as one.
 //!
 //! A script is a sequence of partitions. A swap exchanges the two copies of a member in all
-//! partitions of a script, and the scenario stays the same. To number each scenario once:
+//! partitions of a script. The copies are identical, so the swapped script describes the same
+//! scenario. To number each scenario once:
 //! - Two partitions are equivalent if a swap turns one into the other. Only one representative of
 //!   each equivalence class may begin a script.
 //! - For the second position, only the swaps that leave the first partition unchanged still count.
@@ -26,8 +27,8 @@ const MAX_PARTS: u8 = 3;
 /// the `i`-th twinned member.
 type Swaps = BTreeSet<u8>;
 
-/// One representative partition per equivalence class. Each key is the set of swaps that leave its
-/// partitions unchanged.
+/// One representative partition per equivalence class. The representatives are grouped by the set
+/// of swaps that leave them unchanged.
 type Distinct = BTreeMap<Swaps, Vec<Partition>>;
 
 /// All scenarios for one cluster size, with `f` members twinned.
@@ -126,8 +127,8 @@ fn swapped(partition: &Partition, swap: u8, members: usize, twins: usize) -> Par
 }
 
 /// The numbering of partitions assumes that the twinned members come first. This function moves
-/// them to their real positions, which `twinned` lists. The last twinned member moves first, so
-/// that no move undoes another.
+/// those members to their real positions, which `twinned` lists. The last twinned member moves
+/// first, so that no move undoes another.
 fn placed(partition: Partition, twinned: &[ReplicaId]) -> Partition {
     let places = twinned.iter().enumerate().rev();
     places.fold(partition, |partition, (at, member)| partition.swapped(at, member.index()))

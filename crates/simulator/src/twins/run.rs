@@ -14,8 +14,8 @@ use std::time::Duration;
 const STEP: Duration = Duration::from_millis(10);
 /// The initial view timeout.
 const TIMEOUT_MS: u64 = 200;
-/// How long a scripted view may last, in microseconds. After that, the messages that end the view
-/// reach all processes, whatever the partition.
+/// How long a scripted view may last, in microseconds. After this time, the messages needed to end
+/// the view reach all processes despite the partition.
 const VIEW_LIMIT_MICROS: u64 = 2 * TIMEOUT_MS * 1_000;
 /// The maximum duration of the script. Then the network heals.
 const SCRIPT_MICROS: u64 = 8_000_000;
@@ -91,8 +91,8 @@ struct Run<'s> {
     scenario: &'s Scenario,
     cluster: Cluster,
     requests: Requests,
-    /// The process that the scenario's `Variant` affects, then its stop time and start time in
-    /// virtual microseconds.
+    /// The process that the scenario's `Variant` affects, the time at which it stops, and the time
+    /// at which it starts. Both times are in virtual microseconds.
     victim: Option<(ReplicaId, u64, u64)>,
     script_ended: bool,
 }
@@ -261,7 +261,7 @@ impl<'s> Run<'s> {
     }
 
     /// Property L2: whether every correct member is running, has executed the highest block, and is
-    /// not a non-voting learner.
+    /// not a learner.
     fn converged(&self) -> bool {
         let height = self.cluster.checkers.height();
         self.correct().map(|member| self.cluster.status(member)).all(|status| {

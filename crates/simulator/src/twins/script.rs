@@ -71,10 +71,11 @@ impl Script {
         self.views.get(usize::try_from(view.get()).ok()?)?.get(phase)
     }
 
-    /// Whether the network delivers `message` if it is sent at `now`. A VIEW-CHANGE follows the
-    /// proposal partition of its target view. A message without a view follows that of the current
-    /// view. Once the current view has lasted for `view_limit`, both kinds cross every partition.
-    /// Without this exception, most scripts would never leave their first view.
+    /// Whether the network delivers `message` if it is sent at `now`. For a VIEW-CHANGE, the
+    /// proposal partition of its target view applies. For a message without a view, the proposal
+    /// partition of the current view applies. Once the current view has lasted for `view_limit`,
+    /// these two kinds of message are always delivered. Without this exception, most scripts would
+    /// never leave their first view.
     pub(crate) fn delivers(&self, now: u64, (from, to): (ReplicaId, ReplicaId), message: &Message) -> bool {
         if self.is_over() {
             return true;

@@ -41,15 +41,15 @@ fn variants_are_all_drawn() {
 
 #[test]
 fn scripts_that_differ_by_swaps_count_once() {
-    // There are 41 partitions of five processes. Swapping the two copies leaves 15 of them
-    // unchanged. In 14 of those, the copies share a part. In the last one, each copy is alone. A
-    // script has nine partitions. Scripts that differ only by the swap count as one. By Burnside's
-    // lemma, the number of distinct scripts is the average of `all` (all scripts) and `kept` (the
-    // scripts that the swap leaves unchanged).
+    // There are 41 partitions of five processes. Swapping the two copies leaves 15 partitions
+    // unchanged: 14 in which the copies share a part, and one in which each copy is alone. A script
+    // has nine partitions. Scripts that differ only by the swap count as one. By Burnside's lemma,
+    // the number of distinct scripts is the average of `all` (all scripts) and `kept` (the scripts
+    // that the swap leaves unchanged).
     let (all, kept) = (41u128.pow(9), 15u128.pow(9));
     let (whole, halved) = (all, all.midpoint(kept));
-    // Any of four members can have the twin. Two variants affect one particular copy, so every
-    // script counts separately. The other four variants treat both copies alike, so scripts that
-    // differ only by a swap count once.
+    // Any of four members can have the twin. Two variants affect one particular copy. In these
+    // variants a swap changes the scenario, so every script counts. The other four variants treat
+    // both copies alike, so scripts that differ only by a swap count once.
     assert_eq!(Space::new(4).size(), 4 * (2 * whole + 4 * halved));
 }

@@ -3,8 +3,9 @@
 use crate::world::{World, id, small};
 use quorate_types::{Message, Parameters};
 
-/// V10: the request timer tracks the oldest request. Executing other requests does not reset it. In
-/// this test the view timeout is so short that slow-primary detection (V12) does not apply.
+/// V10: the request timer tracks the oldest request. Executing other requests does not reset the
+/// timer. In this test the view timeout is so short that slow-primary detection (V12) does not
+/// apply.
 #[test]
 fn v10_a_request_that_the_primary_skips_changes_the_view() {
     a_skipped_request_changes_the_view();
@@ -29,7 +30,7 @@ pub(crate) fn a_skipped_request_changes_the_view() {
         assert!(steps < 29, "the view must change before the clients retry at the primary itself");
     }
     for number in passed_over {
-        assert!(world.waits_for(number), "only the next primary proposes it");
+        assert!(world.waits_for(number), "a skipped request must wait for the next primary");
     }
     assert!(world.answered > 3, "others were served meanwhile");
 }

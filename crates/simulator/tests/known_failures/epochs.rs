@@ -257,8 +257,8 @@ fn l2_a_member_that_lost_its_disks_votes_again_in_the_next_epoch() {
     world.cluster.crash(id(3));
     let before = world.answered;
     busy_until(&mut world, "the replica votes", |world| world.answered > before + 10);
-    // The replica loses its disks again. It cannot vote, because the current epoch admits only the
-    // lost store.
+    // The replica loses its disks again. It cannot vote with its new store, because the current
+    // epoch names the store that was just lost.
     world.cluster.start(id(3));
     world.cluster.crash(id(2));
     world.cluster.replace_store(id(2));
@@ -271,8 +271,8 @@ fn l2_a_member_that_lost_its_disks_votes_again_in_the_next_epoch() {
     world.until("all clients are answered", TIME_LIMIT, |world| world.unanswered() == 0 && world.agreed());
 }
 
-/// The peer that sends a state may be the only one that can prove the state's checkpoint. So that
-/// peer must send the proof with the state.
+/// A peer must send the proof of a state's checkpoint together with the state, because it may be
+/// the only peer that has the proof.
 #[test]
 fn t1_a_state_brings_the_proof_of_its_checkpoint() {
     let mut world = loaded(5);
@@ -300,7 +300,7 @@ fn t1_a_state_brings_the_proof_of_its_checkpoint() {
         world.load(6);
         world.step_with(&mut |in_flight| in_flight.to != id(3) || !proves(in_flight));
     }
-    panic!("the state waits for a proof: {:?}", world.status(3));
+    panic!("member 3 still waits for the proof of its fetched state: {:?}", world.status(3));
 }
 
 /// All peers have pruned the blocks of the epoch in which the replica went down. The replica must
@@ -335,7 +335,8 @@ fn t1_a_replica_that_missed_epochs_continues_from_a_fetched_state() {
         if lost {
             assert_eq!(world.status(3).phase, Phase::Learner);
             // A RECOVER call carries a READY statement, which expires after two checkpoints.
-            // Checkpoints are close together in this test, so the load must pause.
+            // Checkpoints are close together in this test. Pause the load, or READY would expire
+            // before the call executes.
             world.until("all clients are answered", TIME_LIMIT, |world| world.unanswered() == 0);
             let close = |world: &World| world.status(3).executed.plus(2) >= world.status(0).executed;
             world.until("the replica has caught up", TIME_LIMIT, close);

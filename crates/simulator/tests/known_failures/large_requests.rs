@@ -23,8 +23,8 @@ fn c5_each_request_beyond_the_quota_of_its_sender_gets_busy() {
     assert_eq!(busy.map(|(token, _)| token - first).collect::<Vec<_>>(), [16, 17]);
 }
 
-/// The primary is down. So the backup forwards the requests at once, again after some time, and
-/// once more in the next view. Each time, the messages must fit into frames.
+/// The primary is down, so the requests stay unordered. The backup therefore forwards them three
+/// times: at once, after a delay, and in the next view. Every message must fit into a frame.
 #[test]
 fn m4_forwarded_requests_fit_into_frames() {
     let mut world = World::new(4, small(), 1);

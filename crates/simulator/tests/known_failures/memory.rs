@@ -33,8 +33,9 @@ fn failing_memory() -> World {
     world
 }
 
-/// K4: only the faulty replica stops, and it never contradicts its earlier statements. It restarts,
-/// sets its wrong blocks aside, executes them again, and votes when a quorum needs it.
+/// K4: only the faulty replica stops, and it never contradicts its earlier statements. After a
+/// restart, the replica sets its wrong blocks aside and executes those slots again. It then votes,
+/// so that the others can form a quorum with it.
 #[test]
 fn k4_a_member_whose_memory_failed_is_alone_and_comes_back() {
     let mut world = failing_memory();

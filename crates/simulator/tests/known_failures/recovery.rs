@@ -52,9 +52,9 @@ fn deliver_some(world: &mut World, count: usize) -> bool {
     true
 }
 
-/// Crashes and restarts `victims` after `count` deliveries. Prepared slots must then execute
-/// without a client retry. So must any request whose gateway stayed up. After that, clients retry,
-/// and all remaining requests must execute.
+/// Crashes and restarts `victims` after `count` deliveries. Even without a client retry, the
+/// cluster must then execute all prepared slots, and all requests whose gateway stayed up. After
+/// that, clients retry, and all remaining requests must execute.
 fn restart_after(again: bool, count: usize, victims: &[ReplicaId], end: End) -> bool {
     let mut world = two_under_way(again);
     let reached = deliver_some(&mut world, count);

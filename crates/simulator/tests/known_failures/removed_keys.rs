@@ -42,7 +42,7 @@ fn removal() -> AccessChange {
 }
 
 /// The primary includes a removed client's transactions in every block. The checkers verify that
-/// these transactions have no effect. No replica leaves the view because of them.
+/// these transactions have no effect. These transactions must not cause a view change either.
 #[test]
 fn a2_a_lying_primary_cannot_write_for_a_removed_client() {
     let mut world = with_mallory(8);
@@ -60,7 +60,7 @@ fn a2_a_lying_primary_cannot_write_for_a_removed_client() {
     assert_eq!(world.status(1).view, View::ZERO);
 }
 
-/// Two gateways execute a client's removal while they still hold requests from that client. The
+/// Two gateways still hold requests from a client when they execute that client's removal. The
 /// requests reach the primary too late to be ordered. The gateways must not suspect the primary
 /// because of those requests.
 #[test]
@@ -85,8 +85,8 @@ pub(crate) fn removals_change_no_view() {
 }
 
 /// The replicas prepare a client's removal, followed by transactions from that client. Then the
-/// primary crashes, and the NEW-VIEW re-proposes all of them. The removal takes effect first, and
-/// no further view change follows.
+/// primary crashes, and the NEW-VIEW re-proposes the removal and the transactions. The removal
+/// takes effect first, and no further view change follows.
 #[test]
 fn a2_a_new_view_cannot_write_for_a_removed_client() {
     let mut world = with_mallory(1);
@@ -156,7 +156,7 @@ pub(crate) fn replaced_keys_end() {
     cluster.run_for(Duration::from_secs(5));
     assert_eq!(cluster.checkers.height(), height, "an idle ledger makes no blocks");
     cluster.run_for(Duration::from_secs(20));
-    assert_eq!(cluster.checkers.height(), height + 1, "the key's end must cause one block");
+    assert_eq!(cluster.checkers.height(), height + 1, "the key's expiry must cause one block");
     // Member 0 becomes a lying primary. As a gateway it refuses the old key's transactions, but as
     // the primary it proposes them.
     cluster.corrupt(id(0), &[55, 58]);

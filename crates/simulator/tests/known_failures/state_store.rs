@@ -35,9 +35,9 @@ fn votes(mut world: World) {
     assert!(world.cluster.checkers.violations.is_empty(), "{:?}", world.cluster.checkers.violations);
 }
 
-/// Stops the process while it writes a checkpoint, at a later write in each round. The power fails
-/// either immediately or right after the restart. The checkers report a violation if the replica
-/// finds its state damaged.
+/// Stops the process while it writes a checkpoint. Successive rounds stop it at later and later
+/// writes. The power fails either immediately or right after the restart. The checkers report a
+/// violation if the replica finds its state damaged.
 pub(crate) fn crashes_damage_no_state() {
     let mut world = filled(None);
     for (operations, restarts) in (0..24).flat_map(|operations| [(operations, false), (operations, true)]) {
@@ -61,8 +61,8 @@ fn d1_a_crash_at_any_write_leaves_a_whole_state() {
     crashes_damage_no_state();
 }
 
-/// Flips bits in member 3's state store and checks that the member recovers. It is not marked as
-/// faulty, so all properties still apply to it.
+/// Flips bits in member 3's state store and checks that the member recovers. The member is not
+/// marked as faulty, so all properties still apply to it.
 pub(crate) fn damage_is_repaired(retain_blocks: Option<u64>) {
     let mut world = filled(retain_blocks);
     assert_eq!(world.cluster.first_block(id(3)) > Some(Seq::new(1)), retain_blocks.is_some());

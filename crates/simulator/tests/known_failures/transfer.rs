@@ -1,5 +1,5 @@
 //! T1 to T3: a replica returns after a long absence. Its peers have pruned the blocks that it
-//! missed, so it catches up by state transfer.
+//! missed, so the replica must catch up by state transfer.
 
 use crate::world::{World, id, small};
 use quorate_pbft::Report;

@@ -20,8 +20,8 @@ fn active_view(world: &World) -> u64 {
     world.present().iter().map(view).min().unwrap_or(0)
 }
 
-/// Replaces the primary at each checkpoint. The test either cuts the primary off, or restarts it so
-/// that it steps down.
+/// Replaces the primary at each checkpoint. The test either cuts the primary off or restarts it. A
+/// restarted primary steps down.
 fn change_the_view_at_every_checkpoint(n: u16, changes: u64) {
     let mut world = World::new(n, small(), u64::from(n));
     let (mut view, mut last) = (0, 0);
@@ -151,8 +151,8 @@ fn v10_a_replica_that_was_cut_off_disturbs_no_other() {
     }
 }
 
-/// Drops all NEW-VIEWs for 20 seconds, so that view numbers and timeouts grow. Then either q
-/// members or all members restart at once without client traffic. V6 bounds how long they take to
+/// Drops all NEW-VIEWs for 20 seconds, so that view numbers and timeouts grow. Then client traffic
+/// stops, and either q members or all members restart at once. V6 bounds how long they take to
 /// reach the same view.
 #[test]
 fn v6_restarted_replicas_meet_in_one_view_after_failed_ones() {
@@ -192,8 +192,9 @@ fn v6_timeouts_grow_if_views_open_but_commit_nothing() {
     assert!(!short_views::are_ordered_after(longest * 3 / 2), "no timeout is long enough");
 }
 
-/// V6: if a single primary orders nothing, it may simply be faulty, so the timeout stays the same.
-/// If two primaries in a row order nothing, the timeout may be too short, so it grows.
+/// V6: the timeout stays the same if one primary orders nothing, because that primary may simply be
+/// faulty. The timeout grows if two primaries in a row order nothing, because it may then be too
+/// short.
 #[test]
 fn v6_one_faulty_primary_keeps_the_timeout() {
     let first = small().view_timeout_ms;

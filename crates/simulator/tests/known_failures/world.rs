@@ -210,7 +210,8 @@ impl World {
     }
 
     /// The number that [`Self::ask`] will give to its next call. These calls have their own
-    /// counter. Sharing the clients' counter would leave gaps in the clients' sessions.
+    /// counter. If they used the clients' counter, the clients' sessions would skip transaction
+    /// numbers.
     pub(crate) fn next_call(&self) -> u64 {
         (1 << 40) + self.governance_calls + 1
     }

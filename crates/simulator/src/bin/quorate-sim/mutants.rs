@@ -1,6 +1,6 @@
 //! Measures how many seeds it takes to detect each mutant (a deliberately injected bug). A seed
-//! detects a mutant if it violates a property with the mutant but passes without it. A panic does
-//! not count as a detection.
+//! detects a mutant if the run violates a property with the mutant active and passes on the
+//! unmodified code. A panic does not count as a detection.
 
 use crate::{Options, publish_result};
 use quorate_simulator::mutants::{Detection, noticed_by_seeds, table};

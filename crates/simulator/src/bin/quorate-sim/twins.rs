@@ -41,31 +41,32 @@ impl Total {
         let rate = self.scenarios as f64 / seconds;
         print_text(&format!("{} scenarios passed in {seconds:.0} s: {rate:.1} a second\n", self.scenarios));
         print_text(&format!(
-            "there are {small} scenarios with four members and one twin, and {large} with seven members and two\n"
+            "there are {small} scenarios with four members and one twin, \
+             and {large} with seven members and two twins\n"
         ));
         for (count, what) in [
             (self.conflict, "with a conflict: correct members got statements that contradict each other"),
             (self.convicted, "with a twinned member whose own statements prove that it equivocated"),
             (self.view_change, "with a view change"),
             (self.ended, "in which all scripted views ended within the time limit"),
-            (self.amnesia, "in which a copy learnt of votes under its key that its own log lacks"),
+            (self.amnesia, "in which a copy learned that its log lacks votes signed with its key"),
         ] {
             print_text(&format!(
                 "{count} {what} ({:.1} %)\n",
                 100.0 * count as f64 / self.scenarios.max(1) as f64
             ));
         }
-        print_text(&format!("{} conflicts, {} entries into a view\n", self.conflicts, self.view_changes));
+        print_text(&format!(
+            "{} conflicts, {} view changes (counted per replica)\n",
+            self.conflicts, self.view_changes
+        ));
         print_text(&format!("{} blocks agreed\n", self.blocks));
         print_text(&format!("{} seconds of virtual time\n", self.virtual_time / 1_000_000));
     }
 }
 
 /// Runs `count` scenarios, starting at number `from`.
-#[expect(
-    clippy::disallowed_types,
-    reason = "measures the real time of the whole run, which changes no scenario"
-)]
+#[expect(clippy::disallowed_types, reason = "times the whole run; the clock does not affect any scenario")]
 pub(crate) fn run_all(from: u64, count: u64, jobs: usize, prepare: &(dyn Fn() + Sync)) -> ExitCode {
     let walk = Walk::default();
     let (next, end) = (AtomicU64::new(from), from.saturating_add(count));

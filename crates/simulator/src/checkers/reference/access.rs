@@ -25,7 +25,7 @@ const SHORTEST_CAP_MS: u64 = 1_000;
 /// A client and every key it has ever had, oldest key first.
 #[derive(Clone, Debug)]
 struct Client {
-    /// The client's keys. Each key that has been replaced comes with its expiry time.
+    /// The client's keys. A replaced key is paired with the time at which it expires.
     keys: Vec<(PublicKey, Option<LedgerTime>)>,
     /// When the client last replaced its key.
     replaced: Option<LedgerTime>,
@@ -169,8 +169,8 @@ impl Access {
         persons.len() >= usize::from(self.approvals)
     }
 
-    /// Whether the sender may make one more proposal. The limit applies only to proposals that must
-    /// wait for the approval of other operators.
+    /// Whether the sender may make one more proposal. The limit `MAX_WAITING` applies only to
+    /// proposals that must wait for the approval of other operators.
     fn may_propose(&self, call: Call) -> bool {
         let person = |key: &PublicKey| self.persons.get(key);
         let own = |proposal: &&Proposal| {
@@ -371,18 +371,19 @@ impl Access {
         let mut keys = keys.chain(self.persons.keys()).chain(&self.member_keys);
         let time = state.time();
         if let Some(key) = keys.find(|key| state.is_registered(key) != self.may_send(key, time)) {
-            return Some(format!("{key:?} may send: {}", state.is_registered(key)));
+            return Some(format!("may {key:?} send? The state says {}", state.is_registered(key)));
         }
         let operators: BTreeSet<PublicKey> = state.operators().map(|(key, _, _)| key).collect();
         let settings = (state.approvals(), state.registry_mode());
         if operators != self.operators || settings != (self.approvals, self.registry) {
-            return Some(format!("the operators {operators:?} with {settings:?}"));
+            return Some(format!("the state has the operators {operators:?} and the settings {settings:?}"));
         }
         let waiting: BTreeSet<TransactionId> = state.access_proposals().map(|(id, _)| id).collect();
         let about_access =
             |(_, proposal): &(&TransactionId, &Proposal)| matches!(proposal.asked, Asked::Access(_));
         let model: BTreeSet<TransactionId> =
             self.proposals.iter().filter(about_access).map(|(id, _)| *id).collect();
-        (waiting != model).then(|| format!("the proposals {waiting:?}, the model {model:?}"))
+        (waiting != model)
+            .then(|| format!("the state has the proposals {waiting:?}, but the model has {model:?}"))
     }
 }
