@@ -85,8 +85,8 @@ pub fn decode<T: bincode::Decode<()>>(bytes: &[u8]) -> Result<T, DecodeError> {
 /// Decodes a value under a memory limit. The limit is at most about 256 bytes per encoded byte, or
 /// 64 KiB for a short input. A valid value needs about four bytes of memory for each encoded byte.
 /// `bincode` checks the claimed length of a list against the limit before it allocates the list. So
-/// a short message that claims a long list is refused at once. `bincode` needs the limit as a
-/// compile-time constant, so this function picks one of a few fixed limits.
+/// a short message that claims a long list is refused at once. This function picks one of a few
+/// fixed limits, because `bincode` needs the limit as a compile-time constant.
 fn read_within_memory<T: bincode::Decode<()>>(
     bytes: &[u8],
 ) -> Result<(T, usize), bincode::error::DecodeError> {

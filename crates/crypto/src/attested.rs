@@ -260,8 +260,8 @@ impl Claims<'_> {
         if certificate.header != header_hash(header) || certificate.height != header.height {
             return Err(Malformed::DigestMismatch);
         }
-        // Even a forged certificate can make this check compute thousands of hashes. The forgery is
-        // detected only later, when the signatures of many items are verified in one batch.
+        // This check can compute thousands of hashes, even for a message with a forged certificate.
+        // Signatures are verified only later, in one batch for many items.
         if root_of(parts) != Some(header.state_root) {
             return Err(Malformed::DigestMismatch);
         }

@@ -9,7 +9,8 @@ use std::collections::HashSet;
 use std::sync::{Mutex, PoisonError};
 
 /// Remembers valid signatures in two sets of limited size, the young and the old generation. When
-/// the young generation is full, it replaces the old one, and a new, empty generation begins.
+/// the young generation is full, it replaces the old generation, and an empty young generation
+/// begins.
 #[derive(Debug)]
 pub struct Cache {
     per_generation: usize,

@@ -88,7 +88,7 @@ fn verify_batch(claims: &[&Claim]) -> bool {
         let key = VerificationKeyBytes::from(claim.key.0);
         verifier.queue((key, ed25519_zebra::Signature::from(claim.signature.0), &claim.message[..]));
     }
-    // The coefficients of the equation must be random: if a signer could guess them, it could make
+    // The coefficients of the equation must be random: a signer who could guess them could make
     // invalid signatures whose errors cancel each other out. One random seed is enough for all
     // coefficients.
     let mut seed = [0; 32];

@@ -198,8 +198,8 @@ fn has_private_key(path: &Path) -> bool {
 
 /// Whether a file with `mode` and `owner` is private enough for a secret. Normally only the owner
 /// may have access. But Kubernetes and systemd mount secrets as root-owned files, which the process
-/// reads through group permissions. So a root-owned file may also be group-readable. The mode of
-/// such a file must grant no write or execute permission.
+/// reads through group permissions. So a root-owned file may also be group-readable, provided that
+/// its mode grants no write or execute permission.
 fn is_private(mode: u32, owner: u32) -> bool {
     const ROOT: u32 = 0;
     mode & 0o077 == 0 || (owner == ROOT && mode & 0o337 == 0)

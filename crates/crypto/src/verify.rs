@@ -11,7 +11,7 @@ use std::ops::{Deref, Range};
 pub enum Malformed {
     /// A signer is not a member of the epoch.
     NotAMember,
-    /// The item was checked against the members of a different epoch.
+    /// The item belongs to a different epoch than the members that it was checked against.
     OtherEpoch,
     /// The item belongs to another ledger.
     OtherLedger,
@@ -35,7 +35,7 @@ impl std::fmt::Display for Malformed {
             Self::OtherLedger => "it belongs to another ledger",
             Self::TooLarge => "it exceeds a limit",
             Self::DigestMismatch => "a digest does not match",
-            Self::BadList => "a list is unsorted, has duplicates or the wrong length",
+            Self::BadList => "a list is unsorted, has duplicates, or has the wrong length",
             Self::WrongKind => "a statement has the wrong kind",
             Self::BadSignature => "a signature is invalid",
         })

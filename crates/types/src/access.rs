@@ -89,7 +89,7 @@ pub enum AccessChange {
         /// The longest view timeout, in milliseconds.
         longest_ms: u64,
     },
-    /// Ends the named lease. Any client can then acquire it.
+    /// Ends the named lease. Any client can then acquire the name.
     EndLease(Vec<u8>),
 }
 
@@ -420,8 +420,8 @@ impl PendingAccess {
         writer.finish()
     }
 
-    /// Reads a leaf, but skips `changes`. The ledger needs that list only when it applies the
-    /// proposal.
+    /// Decodes a leaf, but leaves `changes` empty. The ledger needs that list only when it applies
+    /// the proposal.
     ///
     /// # Errors
     /// If the fields before `changes` are truncated or invalid.

@@ -138,8 +138,8 @@ pub struct Parameters {
     pub view_timeout_max_ms: u64,
     /// How far a batch's timestamp may be ahead of a backup's clock (N2).
     pub max_clock_skew_ms: u64,
-    /// The interval between empty batches. The state can need a block even when no requests are
-    /// waiting, for example to let a key expire. The primary then proposes empty batches (K6).
+    /// The interval between empty batches. The primary proposes them when no requests are waiting
+    /// but the state needs a block, for example to let a key expire (K6).
     pub tick_ms: u64,
     /// How far a transaction's `valid_until` may be ahead of the block time (C1).
     pub max_validity_ms: u64,
@@ -178,7 +178,7 @@ impl Default for Parameters {
 /// Why a genesis is invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GenesisError {
-    /// The members are too few to tolerate `faults` faults, or exceed the member limit.
+    /// There are too few members to tolerate `faults` faults, or more than the member limit.
     Quorum(QuorumError),
     /// `faults` is 0, but `allow_crash_only` is not set (Q6).
     CrashOnlyNotAllowed {
@@ -248,18 +248,19 @@ impl Parameters {
         u64::from(limits::LINK_WINDOWS) * self.window
     }
 
-    /// Whether the state at `time` is sure to remember an executed transaction that expires at
-    /// `valid_until`. The transaction cannot execute before `valid_until − max_validity_ms`. After
-    /// it executes, the state keeps its session for at least `evict_after_ms` (C3, F5).
+    /// Whether the state at `time` would still show that a transaction was executed, given the
+    /// transaction's `valid_until`. The earliest possible execution is at
+    /// `valid_until − max_validity_ms`, and the ledger keeps the session for at least
+    /// `evict_after_ms` after the execution (C3, F5).
     pub fn remembers(&self, valid_until: LedgerTime, time: LedgerTime) -> bool {
         let forgotten =
             valid_until.0.saturating_sub(self.max_validity_ms).saturating_add(self.evict_after_ms);
         time.0 < forgotten || mutant(Mutant::ProveExpiryTooLate)
     }
 
-    /// Whether transaction B proves that transaction A has not executed and never will (C3). The
-    /// two transactions have the same session and number. A expires at `valid_until`, and B
-    /// executed at ledger time `used_at`.
+    /// Suppose that transactions A and B have the same session and number, A expires at
+    /// `valid_until`, and B executed at ledger time `used_at`. Returns whether this proves that A
+    /// has not executed and never will (C3).
     pub fn excludes(&self, valid_until: LedgerTime, used_at: LedgerTime) -> bool {
         self.remembers(valid_until, used_at) && valid_until < used_at.plus_millis(self.evict_after_ms)
     }
@@ -447,7 +448,7 @@ impl Genesis {
             return Err(GenesisError::Name("app must have 1 to 32 bytes".to_owned()));
         }
         if self.app == governance::APP {
-            let why = format!("app {:?} is the ledger's own: choose another name", governance::APP);
+            let why = format!("app {:?} is a reserved name: choose another name", governance::APP);
             return Err(GenesisError::Name(why));
         }
         for named in self.clients.iter().chain(&self.operators) {

@@ -25,8 +25,8 @@ pub enum Governance {
     Propose {
         /// The proposed change.
         change: Change,
-        /// The READY of the joining member. Required if the change adds a member and needs only the
-        /// proposer's approval.
+        /// The joining member's [`Ready`] message. Required if the change adds a member and needs
+        /// only the proposer's approval.
         ready: Option<Ready>,
     },
     /// An operator approves a proposed change. When enough operators have approved, the ledger
@@ -57,7 +57,8 @@ pub enum Governance {
 pub struct Change {
     /// The name of the member that leaves, if any.
     pub remove: Option<String>,
-    /// The member that joins, if any. The joining member gets the index of the member that leaves.
+    /// The member that joins, if any. If another member leaves in the same change, the joining
+    /// member takes over that member's index.
     pub add: Option<Joiner>,
     /// How many members may be Byzantine after the change.
     pub faults: u16,
@@ -123,8 +124,9 @@ pub enum Refusal {
     NoSuchMember,
     /// The name is taken, empty or too long, or has control characters.
     BadName,
-    /// The key or data directory is not new. A key must never have belonged to a member, client or
-    /// operator (A3). A data directory must never have belonged to a member (G5).
+    /// The key or data directory is not new. The ledger refuses a key that has ever belonged to a
+    /// member, client or operator (A3), and a data directory that has ever belonged to a member
+    /// (G5).
     KeyInUse,
     /// The ledger would have too many members, or too few to tolerate `faults` faults.
     BadQuorum,

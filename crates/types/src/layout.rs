@@ -106,7 +106,7 @@ pub enum LayoutError {
 impl std::fmt::Display for LayoutError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Short => write!(f, "the bytes end within a field"),
+            Self::Short => write!(f, "the input ends in the middle of a field"),
             Self::Trailing => write!(f, "bytes are left after the last field"),
             Self::Invalid(what) => write!(f, "invalid {what}"),
         }

@@ -20,9 +20,9 @@ pub fn margin(lasts: Duration, max_clock_skew: Duration) -> Duration {
 }
 
 /// How long a holder may use its lease (N11). The holder measures the time on its own clock,
-/// starting when it sent the request. Usually the result is `lasts` minus the [`margin`]. But a
-/// lying primary can backdate the block that grants the lease, so that `expires` comes earlier. The
-/// result is then shorter.
+/// starting when it sent the request. Usually the result is `lasts` minus the [`margin`]. The
+/// result can be shorter if a lying primary backdates the block that grants the lease, because
+/// `expires` then comes earlier.
 pub fn holds_for(
     lasts: Duration,
     asked: LedgerTime,

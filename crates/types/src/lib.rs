@@ -44,7 +44,7 @@
 //!   computed for a block.
 //! - **certificate**: the signatures of a quorum on the same batch or the same header.
 //! - **checkpoint**: a block whose height is a multiple of K, the genesis parameter
-//!   `checkpoint-every`. A member signs the block's header once the member can restore that block's
+//!   `checkpoint-every`. A member signs a CHECKPOINT for the block once it can restore the block's
 //!   state from disk.
 //! - **stable checkpoint**: the highest checkpoint with a certificate.
 //! - **local checkpoint**: the highest certified block whose state this replica can restore from

@@ -18,7 +18,7 @@ pub struct Member {
     /// The key that identifies the member's QUIC endpoint.
     pub transport: PublicKey,
     /// The id of the member's data directory. The member may vote only while it uses that
-    /// directory. `None` for the initial members, who must use a directory created by
+    /// directory. The field is `None` for the initial members, who must use a directory created by
     /// `quorate node init` (L2).
     pub store: Option<StoreId>,
 }

@@ -56,8 +56,8 @@ pub struct CommitCertificate {
     pub commits: Vec<(ReplicaId, Signature)>,
 }
 
-/// Proves a checkpoint. A VIEW-CHANGE has this proof for its sender's stable checkpoint, and
-/// `docs/protocol.md` calls it C (V2).
+/// Proves a checkpoint. A VIEW-CHANGE carries such a proof for its sender's stable checkpoint.
+/// `docs/protocol.md` calls that proof C (V2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum CheckpointProof {
     /// The checkpoint is block 0, which needs no proof.
@@ -125,8 +125,9 @@ impl StateLeaves {
     const TOO_LARGE: u32 = 1 << 31;
 
     /// Creates a reply saying that part `index` is too large for one network frame. The receiver
-    /// should request the part in slices instead. The reply sets the top bit of `index`. A replica
-    /// without support for slices never requests such an index, so it ignores the reply.
+    /// should request the part in slices instead. The reply sets the top bit of `index`. An older
+    /// replica that does not support slices sees an index that it never requested, and so ignores
+    /// the reply.
     pub fn too_large(height: Seq, index: u32) -> Self {
         Self { height, index: index | Self::TOO_LARGE, leaves: Vec::new() }
     }
@@ -157,8 +158,8 @@ impl StateSlice {
     pub const MAX_DEPTH: usize = 256;
 }
 
-/// A message from one replica to another. Each connection starts with a preface and then carries
-/// messages.
+/// A message from one replica to another. On each connection, the messages follow a preface that
+/// identifies the format and the ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Message {
     /// A PRE-PREPARE with its batch.

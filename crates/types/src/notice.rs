@@ -63,12 +63,11 @@ pub struct Status {
     /// member set in this file, the field is a bitmap with one bit per member index.
     pub view_changes: u128,
     /// The status of the slots that follow `executed`. The NEW-VIEW for `view` may re-propose slots
-    /// that the sender has already executed. The list also includes each such slot until the sender
-    /// has sent a COMMIT for it in `view` (R1). The list is sorted by slot and has at most
+    /// that the sender has already executed. Such a slot is listed too, until the sender has sent a
+    /// COMMIT for it in `view` (R1). The list is sorted by slot and has at most
     /// [`crate::limits::STATUS_SLOTS`] entries.
     pub slots: Vec<SlotStatus>,
-    /// The members from which the sender has a CHECKPOINT. Only the lowest uncertified checkpoint
-    /// counts.
+    /// The members from which the sender has a CHECKPOINT for its lowest uncertified checkpoint.
     pub checkpoints: u128,
     /// The members from which the sender has an ATTEST for block `certified + 1`.
     pub attests: u128,
@@ -189,7 +188,8 @@ pub struct HelloReply {
     /// The asking replica's PRE-PREPARE, PREPARE or COMMIT with the highest epoch, view and slot.
     pub vote: Option<SignedStatement>,
     /// All of the asking replica's COMMITs that the answering replica still has, sorted by slot.
-    /// The highest COMMIT would not be enough, since a replica can commit slots out of order. If
-    /// any of the COMMITs is missing from the asking replica's log, that replica has lost votes.
+    /// If any of them is missing from the asking replica's log, that replica has lost votes.
+    /// Checking only the highest COMMIT would not be enough: a replica can commit slots out of
+    /// order, so a lost COMMIT may be for a lower slot.
     pub commits: Vec<SignedStatement>,
 }

@@ -15,7 +15,7 @@ pub const TRIAL_KIND: u8 = 12;
 /// The value that the trial operation sets.
 #[cfg(feature = "trial-rules")]
 pub const TRIAL_VALUE: &[u8] = b"set by the trial operation";
-/// A put is encoded as the trial operation if its key starts with this prefix.
+/// A `Put` whose key starts with this prefix is encoded as the trial operation.
 #[cfg(feature = "trial-rules")]
 pub const TRIAL_PREFIX: &[u8] = b"trial:";
 

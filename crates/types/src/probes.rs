@@ -71,7 +71,7 @@ thread_local! {
 /// If `name` is not one of [`ALL`].
 #[cfg(feature = "probes")]
 pub fn hit(name: &'static str) {
-    assert!(ALL.contains(&name), "{name:?} is no probe");
+    assert!(ALL.contains(&name), "{name:?} is not a probe");
     HITS.with_borrow_mut(|hits| *hits.entry(name).or_default() += 1);
 }
 

@@ -1,10 +1,10 @@
 //! A raise is a transaction that upgrades a ledger to the next version of its rules. This module
 //! defines the payload of a raise, and the statements that operators and members sign for it.
 //!
-//! A program that does not support raises records every raise as malformed. A newer program records
-//! the same result if a precondition fails. One precondition is that every member has signed a
-//! declaration of support. An old program signs no declaration. So while any member runs an old
-//! program, a raise changes nothing and all programs agree on the result.
+//! A program that does not support raises records every raise as malformed. A newer program also
+//! records a raise as malformed if one of the raise's preconditions fails. One precondition is that
+//! every member has signed a declaration of support. An old program signs no declaration. So while
+//! any member runs an old program, a raise changes nothing and all programs agree on the result.
 
 use crate::bytes::{LedgerId, PublicKey, Signature, StoreId};
 use crate::ids::Epoch;

@@ -14,8 +14,8 @@ use std::sync::Arc;
 /// Allows a replica to send PRE-PREPAREs and PREPAREs before they are durable. A reservation
 /// applies to one view (D7).
 ///
-/// After a restart, the replica sends a PRE-PREPARE or PREPARE for a reserved slot only if it finds
-/// the same statement in its log.
+/// A crash can therefore lose statements that were already sent. So after a restart, the replica
+/// sends a PRE-PREPARE or PREPARE for a reserved slot only if it finds that statement in its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct Reservation {
     /// The epoch of the reserved statements.

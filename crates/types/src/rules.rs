@@ -61,8 +61,8 @@ pub struct RuleSet {
     /// How long a proposal stays open for approval, in milliseconds of ledger time.
     pub proposal_lasts_ms: u64,
     /// How many times in a row a member may change its data directory (L2). Such a change needs no
-    /// approval, but it ends an epoch. Each epoch adds work for every client that verifies the
-    /// ledger, so the changes need a limit.
+    /// approval, but it ends an epoch. The changes are limited because each epoch adds work for
+    /// every client that verifies the ledger.
     pub recoveries_in_a_row: u64,
     /// The wait between data directory changes once a member has used up `recoveries_in_a_row`, in
     /// milliseconds of ledger time.
@@ -156,8 +156,8 @@ const VERSION_3: RuleSet = RuleSet {
         max_changes: 1_024,
         max_proposals_each: 4,
         max_operators: 1_000,
-        // The old key expires before the new one can be replaced, so a client has at most two keys
-        // at any time.
+        // The old key has expired by the time the client may replace the new key. So a client has
+        // at most two keys at any time.
         rotation_interval_ms: 3_600_000,
         replaced_key_lasts_ms: 3_600_000,
         // `max_key_ends` exceeds the number of keys that clients can replace in one block.

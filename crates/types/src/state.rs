@@ -59,7 +59,7 @@ pub enum StateKey<'a> {
     KeyRecord(PublicKey),
     /// A proposed change of clients and operators (A); the leaf is a [`crate::PendingAccess`].
     AccessProposal(TransactionId),
-    /// The time at which a replaced key expires; the leaf is empty.
+    /// The scheduled expiry of a replaced client key, at the given ledger time. The leaf is empty.
     KeyEnd(LedgerTime, PublicKey),
     /// The owner and status of an operator key (A). The leaf is a [`crate::OperatorRecord`].
     OperatorRecord(PublicKey),
@@ -73,8 +73,8 @@ pub enum StateKey<'a> {
     /// leaf is absent, the timeouts in the genesis apply.
     ViewTimeouts,
     /// One operator's proposals to change clients and operators. An operator with several keys is
-    /// identified by its first key. The leaf lists the ids of all the operator's open proposals,
-    /// and may still list some that have ended.
+    /// identified by its first key. The leaf lists the ids of all the operator's open proposals. It
+    /// may also list proposals that have ended.
     OwnProposals(PublicKey),
     /// A key of the built-in application; the leaf is a [`operation::StoredValue`].
     Kv(&'a [u8]),

@@ -1,5 +1,6 @@
 //! Timestamp types. The protocol and the ledger read no clock: their callers pass the time in.
-//! Timers use the monotonic clock and batches use the wall clock, so each clock has its own type.
+//! Timers use the monotonic clock and batches use the wall clock. Each clock has its own type, so
+//! the two cannot be mixed up.
 
 use bincode::{Decode, Encode};
 use std::time::Duration;

@@ -126,8 +126,8 @@ impl Transaction {
 }
 
 impl SignedTransaction {
-    /// The length of the signed bytes plus the signature. Batches and the request pool count this
-    /// size against their limits.
+    /// The length of the signed bytes plus the signature. This size counts against the byte limits
+    /// of batches and of the request pool.
     pub fn size(&self) -> usize {
         self.transaction.signed_len() + Signature::LEN
     }

@@ -31,8 +31,8 @@ fn joined(left: Part, right: Part) -> Part {
 /// of at most [`MAX_DEPTH`]. A single-leaf part must be at the index that `part_of_key` gives for
 /// its key. Returns `None` if either condition fails.
 ///
-/// If the result matches a known root, every part has the same hash as the corresponding subtree
-/// under that root.
+/// If the result equals the root of a known tree, every part has the same hash as the corresponding
+/// subtree of that tree.
 pub fn root_of(parts: &[Part]) -> Option<Digest> {
     if !parts.len().is_power_of_two() || parts.len() > 1 << MAX_DEPTH {
         return None;
