@@ -183,7 +183,7 @@ impl GovernanceCall<'_> {
         Ok(changes)
     }
 
-    /// Applies `changes` in order to a draft of the state, and returns the changed leaves.
+    /// Applies `changes`, in the given order, to a draft of the state. Returns the changed leaves.
     fn make(
         &self,
         changes: &[AccessChange],
@@ -214,9 +214,9 @@ impl GovernanceCall<'_> {
         if old.ends.is_some() {
             return Err(Refusal::NotNewestKey);
         }
-        // The genesis can list one key as both a client and an operator. Rotating that key would
-        // leave the operator unable to approve anything. Yet the ledger would still count the
-        // operator as an available approver.
+        // The genesis can list one key as both a client and an operator. After rotating that key,
+        // the operator could not approve anything, but the ledger would still count them as an
+        // available approver.
         if is_operator(&self.sender, state) {
             return Err(Refusal::StillOperator);
         }

@@ -103,9 +103,9 @@ impl AdmissionControl {
         }
     }
 
-    /// Applies the changes of `block`, which must be the next block. Checks each sender whose
-    /// registry entry changed, and returns those that may not send. The list omits senders that are
-    /// locked out only by a new registry mode; see [`AdmissionControl::changes_mode`].
+    /// Applies the changes of `block`, which must be the next block. Returns the senders whose
+    /// registry entry changed and who may not send after the block. A new registry mode can lock
+    /// out other senders too, which the list omits; see [`AdmissionControl::changes_mode`].
     pub fn executed(&mut self, block: &ExecutedBlock) -> Vec<PublicKey> {
         self.time = block.header.time;
         let mut concerned = BTreeSet::new();
@@ -153,10 +153,10 @@ impl AdmissionControl {
     }
 
     /// Whether `transaction` needs newer rules than the ledger follows. A gateway refuses such a
-    /// transaction, because it would fail and use up its transaction number. Replicas must still
-    /// accept the transaction from their peers. A peer that runs an older release cannot detect the
-    /// problem, and forwards the transaction. That peer would suspect the primary if the
-    /// transaction were never ordered.
+    /// transaction, because it would fail and use up its transaction number. But a peer that runs
+    /// an older release cannot detect the problem, and forwards the transaction. Replicas must
+    /// accept the forwarded transaction. Otherwise it would never be ordered, and that peer would
+    /// suspect the primary.
     pub fn needs_later_rules(&self, transaction: &Transaction) -> bool {
         let (active, newest) = (self.active(), rules::newest());
         if transaction.app == governance::APP {

@@ -27,7 +27,8 @@ pub(crate) struct BlockEffects {
     /// The nonces that transactions of this block have used up, in order.
     pub(crate) consumed: Vec<TransactionNonce>,
     pub(crate) changes: Changes,
-    /// The puts whose outputs in `results` are not final yet.
+    /// The puts that did not read the old value. Their outputs in `results` may still need
+    /// correcting.
     pub(crate) blind_puts: BlindPuts,
     pub(crate) panics: Vec<ApplicationPanic>,
 }
@@ -78,8 +79,9 @@ impl<'a> BlockExecution<'a> {
             results: Vec::new(),
             consumed: Vec::new(),
             output_left: active.ledger.max_block_output_bytes,
-            // Readers wait while the tree applies a block. So a large state must load its pages
-            // from disk before that.
+            // A blind put delays reading the key's pages until the tree applies the block, which
+            // locks out readers. So allow blind puts only if those reads are unlikely to wait for
+            // the disk.
             allows_blind_puts: Arc::ptr_eq(&program.application, &kv::BUILT_IN)
                 && before.tree.is_probably_cached(),
             blind_puts: BlindPuts::default(),

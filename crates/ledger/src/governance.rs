@@ -119,7 +119,7 @@ impl GovernanceCall<'_> {
         }
         // A raise (a rules upgrade) that failed its preconditions falls through to this line. It
         // does not decode as `Governance`, so the transaction fails as malformed. Older programs,
-        // which do not know raises, record the same result.
+        // which cannot decode a raise, record the same result.
         let Ok(asked) = Governance::from_payload(payload) else {
             return failed(FailReason::Malformed, Vec::new());
         };

@@ -20,7 +20,8 @@ use std::sync::{Arc, LazyLock};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kv;
 
-/// The only instance that makes blind puts. An application that wraps [`Kv`] may look at outputs.
+/// The only instance of [`Kv`] that makes blind puts (see `blind_puts`). Other instances may be
+/// wrapped by an application, which could read a put's output before the machine corrects it.
 pub(crate) static BUILT_IN: LazyLock<Arc<dyn Application>> = LazyLock::new(|| Arc::new(Kv));
 
 /// Why an operation failed. If the operation found an unexpected value or lease, `found` holds it.
@@ -249,7 +250,7 @@ fn write(
     remove_expired(context, state);
     remove_ended_leases(context, state);
     let entry = entry_key(key);
-    // The flag `existed` follows the byte with the kind of the output.
+    // An encoded output begins with one byte for its kind. The flag `existed` is the next byte.
     let existed = !state.add_blind_put(&entry, offset + 1) && read(context, state, key).is_some();
     let stored = StoredValue { value, height: context.height.get(), index: context.index, expires: None };
     state.put(&entry, stored.to_bytes());
@@ -279,7 +280,7 @@ fn expire(
     OperationOutput::Done { existed: true }
 }
 
-/// Processes the earliest expiry entry if it is due. Removes the entry's key unless a client has
+/// Processes the earliest expiry entry if it is due. Removes the expired key, unless a client has
 /// set that key again. A cursor under the one-byte key [`KV_EXPIRY`] records the last entry
 /// processed. The next search starts after the cursor, which avoids scanning the entries that this
 /// block has removed. New entries always sort after the cursor.

@@ -382,7 +382,7 @@ fn stored_state(
     Ok(state)
 }
 
-/// Finds the work in `state` that needs more blocks even if no client sends a transaction (K6). An
+/// Determines whether `state` needs more blocks even if no client sends a transaction (K6). An
 /// epoch may be about to end, a replaced key may have to expire, or the application may ask for a
 /// block.
 fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> io::Result<PendingWork> {

@@ -24,12 +24,13 @@ pub(crate) struct BlockState<'a> {
     leaves: &'a Leaves,
     tree: &'a Tree,
     changes: Changes,
-    /// The first read from `tree` that failed. The block then has no result.
+    /// The error from the first failed read of `tree`. If it is set, the block is discarded.
     failure: OnceCell<io::Error>,
     /// Recent results of [`BlockState::first_stored`].
     searches: RefCell<BTreeMap<Vec<u8>, Option<Vec<u8>>>>,
-    /// The first key that `tree` did not have. Each write of the built-in application begins by
-    /// reading the same key, which a ledger without leases lacks.
+    /// Caches the first key that a lookup did not find in `tree`. Each write of the built-in
+    /// application first reads the cursor of the lease scan. On a ledger without leases, that key
+    /// is always absent.
     absent: OnceCell<Vec<u8>>,
     /// The cached result of [`BlockState::persons`], computed on first use.
     persons: OnceCell<BTreeMap<PublicKey, i64>>,
@@ -73,8 +74,9 @@ impl<'a> BlockState<'a> {
         }
     }
 
-    /// The value of a key, for reads outside an application, where nothing catches an unwind.
-    /// A failed read returns `None`, and [`BlockState::into_changes`] then discards the block.
+    /// Reads a key on behalf of the ledger itself. Unlike an application's read, this one must not
+    /// unwind, because nothing would catch the panic. A failed read returns `None`, and
+    /// [`BlockState::into_changes`] then discards the block.
     pub(crate) fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
         self.try_get(key).unwrap_or_else(|error| {
             self.failure.get_or_init(|| error);
@@ -96,8 +98,9 @@ impl<'a> BlockState<'a> {
         found
     }
 
-    /// Unwinds out of the application if `read` has failed, since a failed read is not an absent
-    /// key. [`BlockState::into_changes`] reports the failure, even if the application catches it.
+    /// Unwinds out of the application if `read` has failed, so that the application cannot mistake
+    /// the failure for an absent key. [`BlockState::into_changes`] reports the failure, even if the
+    /// application catches the unwind.
     fn or_abort<T>(&self, read: io::Result<T>) -> T {
         read.unwrap_or_else(|error| {
             self.failure.get_or_init(|| error);
@@ -124,7 +127,8 @@ impl<'a> BlockState<'a> {
     }
 
     /// Like [`BlockState::merge`], for the ledger's own leaves. If the block adds a leaf and then
-    /// removes it, no entry remains, so [`BlockState::prefixed`] need not look at such leaves.
+    /// removes it, this method drops the change instead of recording a removal. That leaves fewer
+    /// changes for [`BlockState::prefixed`] to scan.
     pub(crate) fn merge_own(&mut self, changes: Changes) {
         let proposals = [StateKey::PROPOSALS, StateKey::ACCESS_PROPOSALS, StateKey::OWN_PROPOSALS];
         for (key, value) in changes {
@@ -237,8 +241,8 @@ impl<'a> Namespace<'a> {
         self.get_full(&self.full_key(key))
     }
 
-    /// Registers a blind put of `key`, if that is allowed and this block has not changed `key`.
-    /// Returns whether it did so.
+    /// Registers a blind put of `key`, and returns `true`. Returns `false` instead if blind puts
+    /// are disabled or this block has already changed `key`.
     pub(crate) fn add_blind_put(&mut self, key: &[u8], flag_offset: usize) -> bool {
         let key = self.full_key(key);
         let is_unchanged = !self.changes.contains_key(&key) && !self.block.changes.contains_key(&key);

@@ -14,8 +14,8 @@ impl GovernanceCall<'_> {
     /// next block, or `None` if a precondition fails.
     ///
     /// The preconditions are the same in every version of the rules. Replicas with older programs
-    /// cannot verify the signatures in a raise. All replicas therefore skip those signatures before
-    /// ordering, and newer programs verify them during execution. This function checks the
+    /// cannot verify the signatures in a raise. So no replica verifies those signatures before
+    /// ordering. Instead, newer programs verify them during execution. This function checks the
     /// signatures last, so that an impossible raise costs little time.
     pub(crate) fn raise(&self, asked: &Raise, state: &BlockState<'_>) -> Option<Changes> {
         let target = &asked.target;

@@ -148,7 +148,7 @@ impl Sessions {
 
     /// Evicts the sessions that have been idle for `evict-after` at the block's time. Each block
     /// examines a limited number of sessions. This limit is greater than the number of sessions
-    /// that one block can open. Any remaining reviews wait for the next block.
+    /// that one block can open. Any remaining idle checks wait for the next block.
     pub(crate) fn evict_idle(&mut self, leaves: &Leaves, time: LedgerTime, parameters: &Parameters) {
         for (due, sender, id) in due_reviews(leaves, time).take(self.active.max_session_reviews) {
             self.reviews.push((StateKey::Review(due, sender, id).to_bytes(), false));

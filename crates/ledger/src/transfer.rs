@@ -121,13 +121,13 @@ fn borrowed(leaves: &PartLeaves) -> impl Iterator<Item = (&[u8], &[u8])> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
     /// The parts do not hash to the certified state root, so the sender lied.
-    #[error("the parts do not lead to the state root in the header")]
+    #[error("the parts do not hash to the state root in the header")]
     OtherRoot,
     /// The state has no part with the given index.
     #[error("there is no part {0}")]
     NoSuchPart(usize),
     /// The leaves do not match the part with the given index, so the sender lied.
-    #[error("part {0} does not consist of these leaves")]
+    #[error("the received leaves do not match part {0}")]
     OtherPart(usize),
 }
 
@@ -180,8 +180,8 @@ impl Assembly {
         self.missing.iter().map(|(index, cursor)| (*index, *cursor))
     }
 
-    /// The key hash where the next slice of part `index` begins. `None` unless the part is
-    /// incomplete.
+    /// The key hash where the next slice of part `index` begins. `None` if the part is complete, is
+    /// empty or does not exist.
     pub fn cursor(&self, index: usize) -> Option<Digest> {
         self.missing.get(&index).copied()
     }
@@ -196,8 +196,8 @@ impl Assembly {
     /// # Errors
     /// If `leaves` does not match part `index`.
     pub fn accept(&mut self, index: usize, leaves: &PartLeaves) -> Result<(), TransferError> {
-        // Only the hashes are compared, since a peer may have listed a single-leaf part as
-        // [`StatePart::Many`].
+        // Compare hashes, not variants: a peer may have listed a single-leaf part as
+        // [`StatePart::Many`], with the same hash.
         self.compare(index, part_with(self.depth(), index, borrowed(leaves)).as_ref().map(hash_of))?;
         self.complete(index);
         Ok(())

@@ -1,15 +1,17 @@
 //! The data structure of the state: a map from keys to values, with a Merkle root.
 //!
 //! A [`Tree`] has two indexes. The Merkle tree orders the leaves by key hash, and provides values,
-//! the root and proofs. A B-tree orders the keys, for lists and expiries.
+//! the root and proofs. A B-tree keeps the keys in order, for listing keys and finding expired
+//! ones.
 //!
-//! Both are copy-on-write, so a clone of a tree is a cheap snapshot. The tree appends changed nodes
-//! to a [`PageLog`] as pages: at a checkpoint, or earlier if they take much memory. A parent has
-//! the checksum of each page below it, so a read notices a damaged, missing or outdated page.
+//! Both are copy-on-write, so a clone of a tree is a cheap snapshot. At each checkpoint, the tree
+//! encodes the changed nodes as pages and appends them to a [`PageLog`]. It does so earlier if the
+//! changed nodes take too much memory. A parent stores the checksum of each child page, so a read
+//! detects a damaged, missing or outdated page.
 //!
-//! Replaced pages are garbage. Once the log is two to three times as long as the live pages, each
-//! change also moves some of the oldest live pages to the end. The store then removes the start of
-//! the log.
+//! Pages that the tree still uses are *live*; replaced pages are garbage. Compaction begins once
+//! the log is two to three times the size of the live pages. Each change then also moves some of
+//! the oldest live pages to the end of the log, so that the store can remove the start.
 
 mod builder;
 mod cache;
@@ -39,10 +41,11 @@ pub use pages::{PageLog, PageReader, TreeSizes};
 /// A key with its value.
 pub type Leaf = (Vec<u8>, Vec<u8>);
 
-/// How many changes the tree applies between two checks of its memory.
+/// How many changes the tree applies between two checks of its memory use.
 const CHANGES_PER_STEP: usize = 1_024;
 
-/// One version of the state. The default tree is empty, and stays in memory however it grows.
+/// One version of the state. The default tree is empty, and stays in memory no matter how large it
+/// grows.
 ///
 /// # Errors
 /// A method that returns a `Result` fails if the disk fails. The error has the kind
@@ -66,14 +69,14 @@ fn damaged(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.into())
 }
 
-/// What the B-tree keeps beside `key`. It has a copy of the ledger's own values, since a replica
-/// reads all of them when it starts.
+/// The value that the B-tree stores for `key`. For the ledger's own keys, this is a copy of
+/// `value`, because a replica reads all those values at startup. For other keys, it is empty.
 fn copied_value<'a>(key: &[u8], value: &'a [u8]) -> &'a [u8] {
     if StateKey::is_own(key) { value } else { &[] }
 }
 
 impl Tree {
-    /// An empty tree that writes to `log`. All trees that derive from it share one cache.
+    /// An empty tree that writes to `log`. All trees derived from this tree share one cache.
     pub fn empty_in(log: Arc<dyn PageLog>, sizes: TreeSizes) -> Self {
         Self { pages: Pages::new(log, sizes), ..Self::default() }
     }
@@ -96,7 +99,7 @@ impl Tree {
         (self.unsaved_bytes() == 0).then(|| page::encode_roots(&self.merkle, &self.keys))
     }
 
-    /// The part of the log that contains all pages of a saved tree.
+    /// The address range in the log that contains all pages of this tree. The tree must be saved.
     pub fn addresses(&self) -> Range<u64> {
         self.merkle.link.oldest.min(self.keys.oldest)..self.merkle.link.end().max(self.keys.end())
     }
@@ -106,19 +109,19 @@ impl Tree {
         self.pages.has_log()
     }
 
-    /// The memory of the nodes that are not in the log.
+    /// How much memory is used by nodes that have not been written to the log.
     fn unsaved_bytes(&self) -> usize {
         self.merkle.link.memory() + self.keys.memory()
     }
 
-    /// Returns the tree after `changes`.
+    /// Returns a copy of the tree with `changes` applied.
     pub fn changed(&self, changes: &Changes) -> io::Result<Self> {
         let mut tree = self.clone();
         tree.apply(changes).map(|()| tree)
     }
 
-    /// Applies `changes`. Copies only the nodes that a snapshot shares. After an error, every read
-    /// from this tree fails.
+    /// Applies `changes`. Changes nodes in place, unless they are shared with a snapshot. After an
+    /// error, every read from this tree fails.
     pub fn apply(&mut self, changes: &Changes) -> io::Result<()> {
         self.replace(changes, |_, _| {})
     }
@@ -166,7 +169,8 @@ impl Tree {
         Ok(())
     }
 
-    /// Compacts in proportion to the `rows` that have changed, and frees memory if necessary.
+    /// Advances compaction in proportion to `rows`, the number of changed rows. Writes the changed
+    /// nodes to the log if they take too much memory.
     fn tidy(&mut self, rows: usize) -> io::Result<()> {
         if !self.has_log() {
             return Ok(());
@@ -198,13 +202,14 @@ impl Tree {
         self.renew_reader()
     }
 
-    /// Returns the tree after [`Tree::save`].
+    /// Like [`Tree::save`], but returns a saved copy and leaves this tree unchanged.
     pub fn saved(&self) -> io::Result<Self> {
         let mut tree = self.clone();
         tree.save().map(|()| tree)
     }
 
-    /// Writes all nodes to the log. The store makes them durable. Fails like [`Tree::apply`].
+    /// Writes all unsaved nodes to the log. Making them durable is left to the store. Fails like
+    /// [`Tree::apply`].
     pub fn save(&mut self) -> io::Result<()> {
         let TreeSizes { min_garbage_bytes, row_bytes, .. } = self.pages.sizes;
         // Compaction must also advance on a ledger that changes few keys.
@@ -212,8 +217,8 @@ impl Tree {
         self.compact(rows).and_then(|()| self.write()).inspect_err(|_| self.spoil())?;
         let Range { start, end } = self.addresses();
         let (length, live) = (end.saturating_sub(start), self.merkle.link.page_bytes + self.keys.page_bytes);
-        // The longer the log, the fewer of its oldest pages are still live. A small state can
-        // afford more space.
+        // A longer log makes compaction cheaper, because fewer of the oldest pages are still live.
+        // So let the log grow to twice the live size, or up to three times for a small state.
         let wanted = 2 * live + live.min(16 * min_garbage_bytes as u64);
         if start >= self.compact_below && length > wanted + min_garbage_bytes as u64 {
             hit("the pages of a state are compacted");
@@ -271,9 +276,10 @@ impl Tree {
         self.merkle.parts(&self.pages, depth)
     }
 
-    /// The leaves of the largest subtree at `depth` or below that begins at the key hash `from`,
-    /// and that has at most `max_bytes` or a single leaf. Also returns the subtree's siblings, from
-    /// `depth` down. `None` if no subtree begins at `from`.
+    /// Returns the sibling hashes and the leaves of a subtree that begins at the key hash `from`.
+    /// Chooses the largest such subtree at `depth` or deeper that fits into `max_bytes`. A single
+    /// leaf may exceed that limit. The sibling hashes run from `depth` down to the subtree. Returns
+    /// `None` if no subtree begins at `from`.
     pub fn slice(
         &self,
         depth: usize,
@@ -286,7 +292,8 @@ impl Tree {
     /// Reads every page. Checks that the keys and values hash to [`Tree::root`], and that the
     /// B-tree lists the same keys.
     pub fn verify(&self) -> io::Result<()> {
-        // The two indexes have different orders, so they are compared by a sum of hashes.
+        // The two indexes list the keys in different orders. So compare the sums of their entries'
+        // hashes, which do not depend on the order.
         let term = |key: &[u8], value: &[u8]| {
             let hash = sha256_of(&[&(key.len() as u64).to_be_bytes(), key, copied_value(key, value)]);
             u128::from_be_bytes(*hash.0.first_chunk().expect("a hash has 32 bytes"))

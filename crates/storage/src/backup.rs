@@ -1,5 +1,5 @@
 //! Backups of a ledger. A backup contains all blocks up to the newest certified block, and the
-//! handovers between epochs. It also contains the state at the last checkpoint, with a proof.
+//! handovers between epochs. A backup also contains the state at the last checkpoint, with a proof.
 //! Before the first checkpoint, a backup has the state after block 0 instead. A backup has no keys
 //! and no log, so it has none of a member's votes.
 //!
@@ -66,10 +66,10 @@ pub enum BackupError {
         state: Seq,
     },
     /// The state does not match the block that the backup holds at the same height.
-    #[error("the state belongs to a block {0} that differs from block {0} of the backup")]
+    #[error("the state does not match block {0} of the backup")]
     OtherState(Seq),
     /// The source or the backup has no state with a checkpoint certificate.
-    #[error("there is no state with the certificate of its checkpoint")]
+    #[error("there is no state with a checkpoint certificate")]
     NoCheckpoint,
     /// The ledger has no checkpoint yet, but its first blocks are missing.
     #[error("the blocks begin at {0}, and there is no state of an earlier block")]
@@ -85,10 +85,12 @@ pub enum BackupError {
     #[error("{0} has files, but no readable backup of this ledger")]
     NoBackup(PathBuf),
     /// The first backup into this directory was interrupted, and its blocks are damaged.
-    #[error("{0} has the damaged beginning of a backup: {1}")]
+    #[error("{0} has an unfinished backup that is damaged: {1}")]
     Unfinished(PathBuf, AuditError),
     /// The state in the backup is newer than the state that would replace it.
-    #[error("the backup has the state of block {held}; the new state is older, of block {given}")]
+    #[error(
+        "the backup has the state of block {held}, which is newer than the offered state of block {given}"
+    )]
     Older {
         /// The height of the state in the backup.
         held: Seq,
@@ -196,9 +198,9 @@ impl Backup {
         };
         let blocks = disk("blocks")?;
         // On opening, the block store treats any damage above block `durable` as an interrupted
-        // write. It discards the damaged block and all later ones. A backup could thus lose blocks
-        // that the source has already pruned. So this function reads all blocks first, and fails on
-        // any damage other than an incomplete frame at the end.
+        // write. It discards the damaged block and all later ones. The source may have pruned those
+        // blocks already, so the backup could lose them for good. So this function reads all blocks
+        // first, and fails on any damage other than an incomplete frame at the end.
         let durable = state.position()?.unwrap_or(Seq::ZERO);
         match read_entries(&blocks, ledger, |_, _| true) {
             Ok(_) => {}

@@ -61,7 +61,7 @@ pub struct BlockStore<D> {
     offset: usize,
     /// The position up to which all frames are durable.
     synced: Position,
-    /// The sealed files, in order. They precede all other files.
+    /// The sealed files, in order; see `sealing`. They precede all other files.
     sealed: Vec<places::Head>,
     /// The end position of each unsealed file before `file`, in order.
     closed: VecDeque<Position>,
@@ -138,9 +138,10 @@ impl<D: Disk> BlockStore<D> {
 
     /// Like [`BlockStore::open`], but begins a new file after `file_bytes` bytes. The caller
     /// guarantees that the blocks up to `durable` were synced, so damage to them cannot come from
-    /// an interrupted write. All blocks above `durable` are rewritten, since the process that wrote
-    /// them may have ended before a sync. Sealed files are not scanned, so damage to a sealed block
-    /// shows up only when the block is read; see [`remove_places`].
+    /// an interrupted write. This function rewrites all blocks above `durable`, because the
+    /// previous process may have exited before syncing them. It does not scan sealed files (old
+    /// files whose block locations are saved in a `*.places` file). Damage to a sealed block
+    /// therefore shows up only when the block is read; see [`remove_places`].
     ///
     /// # Errors
     /// As [`BlockStore::open`], and `InvalidData` if a block up to `durable` is damaged or missing.

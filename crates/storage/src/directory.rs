@@ -169,7 +169,7 @@ impl DirectoryError {
     }
 }
 
-/// The description of a data directory. It can be read even while a node uses the directory.
+/// The description of a data directory, which is readable even while a node uses the directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreAt {
     /// The id of the directory.
@@ -422,8 +422,8 @@ impl DataDirectory {
 
     /// Locks the log folder to show other processes that a node is running. Dropping the returned
     /// file releases the lock. Other processes must not probe the directory's main lock, because a
-    /// probe could keep a node from acquiring it. Returns `None` if the file system cannot lock
-    /// folders.
+    /// probe holds the lock briefly and could keep a node from starting. Returns `None` if the file
+    /// system cannot lock folders.
     pub fn show_running(&self) -> Option<File> {
         File::open(self.log()).ok().filter(|log| log.lock_shared().is_ok())
     }

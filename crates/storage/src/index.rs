@@ -1,9 +1,9 @@
-//! The transaction index. It can look up a transaction by id, by session and number, or by a topic
-//! entry that the transaction appended.
+//! The transaction index. It finds a transaction by its id, or by its session and number. It also
+//! finds the transaction that appended a given topic entry.
 //!
 //! New records stay in memory until the next checkpoint. The index then writes them to a sorted
-//! file, called a run. It merges runs of similar size, up to a size limit. It deletes a run once
-//! all the blocks that the run covers are pruned.
+//! file, called a run. Runs of similar size are merged, up to a size limit. A run is deleted once
+//! all the blocks that it covers are pruned.
 
 mod entries;
 mod run;

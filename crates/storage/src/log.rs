@@ -1,13 +1,13 @@
 //! The write-ahead log. It stores the votes and proofs that a replica must not contradict after a
 //! restart (D).
 //!
-//! Segments are created at their full size, since a sync is cheaper if the file does not grow. Each
-//! segment begins with a header frame. A *Continue* header means that the segment continues the
-//! log, and records where the previous segment ends. A *Begin* header means that the segment starts
-//! a compacted log, and gives the number of records in that log. The count reveals an interrupted
-//! compaction, so a restarted replica uses either the old log or the complete new one. Each frame
-//! also carries a *mark*: the position up to which the log was synced when the frame was written
-//! (D4).
+//! The log consists of files called segments. Segments are created at their full size, since a sync
+//! is cheaper if the file does not grow. Each segment begins with a header frame. A *Continue*
+//! header means that the segment continues the log, and records where the previous segment ends. A
+//! *Begin* header means that the segment starts a compacted log, and gives the number of records in
+//! that log. The count reveals an interrupted compaction, so a restarted replica uses either the
+//! old log or the complete new one. Each frame also carries a *mark*: the position up to which the
+//! log was synced when the frame was written (D4).
 
 mod segment;
 
@@ -87,7 +87,7 @@ pub struct SegmentedLog<D> {
     synced: Position,
     /// Whether an operation has failed.
     poisoned: bool,
-    /// Whether there are synced frames that no mark on disk covers yet.
+    /// Whether some frames are synced, but no mark on disk records this yet.
     unmarked: bool,
     /// The size of new segments.
     segment_size: usize,
@@ -170,8 +170,8 @@ impl<D: Disk> SegmentedLog<D> {
                 self.disk.remove(&name)?;
             }
             // The removals must be durable before this function creates the next segment. Otherwise
-            // an unfinished segment could reappear before the new one, and recovery would report it
-            // as damaged.
+            // a crash could bring back an unfinished segment. That segment would no longer be the
+            // last one, so recovery would report it as damaged.
             self.disk.sync_directory()?;
         }
         self.segment = highest;
@@ -191,8 +191,8 @@ impl<D: Disk> SegmentedLog<D> {
     /// must call this function before it marks the frames as synced or removes obsolete files. The
     /// previous process may have been killed before it synced the frames, or its sync may have
     /// failed. After a failed sync, the operating system treats the unwritten pages as clean, so
-    /// simply syncing again would write nothing. This function therefore repeats the last write to
-    /// each segment, because no later mark covers that write.
+    /// simply syncing again would write nothing. So this function repeats the last write to each
+    /// segment. Marks prove that all earlier writes were synced.
     fn make_durable(&mut self, segments: &[Segment]) -> Result<(), LogError> {
         for segment in segments.iter().filter(|_| !mutant(Mutant::TrustUnsyncedLog)) {
             let name = name_of(segment.number);
@@ -215,8 +215,8 @@ impl<D: Disk> SegmentedLog<D> {
         }
         let mut segments: Vec<Segment> = Vec::new();
         let mut obsolete = Vec::new();
-        // Segments of an older log, left behind because a crash interrupted their removal. They can
-        // be ignored if a complete log follows them.
+        // Segments of an older log, left behind because a crash interrupted their removal. Recovery
+        // ignores these segments if a complete log follows them.
         let mut remains = Vec::new();
         for number in numbers {
             let last = number == highest;
@@ -252,7 +252,7 @@ impl<D: Disk> SegmentedLog<D> {
 
     /// Reads a segment; `None` if its header was never completely written.
     ///
-    /// `alone` means that no earlier segment exists. Such a segment begins either a new log or a
+    /// `alone` means that no earlier segment exists. The segment then begins either a new log or a
     /// compacted one. A new log syncs the header before it writes any other frame. A compaction
     /// syncs the header before it removes the older log. So if the header is damaged and intact
     /// frames follow it, the cause is corruption, not an interrupted write.

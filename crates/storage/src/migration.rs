@@ -118,7 +118,8 @@ fn copy_state(
     Ok(state)
 }
 
-/// Opens the store on `disk`. Empties the store unless its state matches `position`.
+/// Opens the store on `disk`. Keeps the store's contents if its state matches `position`, and
+/// empties the store otherwise.
 fn open_at(
     disk: &Arc<dyn SharedDisk>,
     (ledger, sizes): (LedgerId, TreeSizes),

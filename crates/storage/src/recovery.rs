@@ -130,9 +130,10 @@ pub fn open_blocks<D: Disk>(
 /// Whether the state stored at height `position` was fetched from other replicas rather than
 /// computed locally. When a replica computes a state itself, it logs the local checkpoint before it
 /// stores the state (K2). So a stored state above the local checkpoint was fetched. The exception
-/// is a replica that has missed the end of an epoch. Its log belongs to a later epoch and has no
-/// local checkpoint. `opening` is the last block before that later epoch. Such a replica has
-/// executed only blocks below `opening` (G2). So a stored state at or above `opening` was fetched.
+/// is a replica that has missed the end of an epoch. That replica's log belongs to a later epoch
+/// and has no local checkpoint. The replica has executed only blocks below `opening`, the last
+/// block before the log's epoch (G2). So in this case, the stored state was fetched if it is at or
+/// above `opening`.
 fn was_fetched(records: &[Record], opening: Seq, position: Seq) -> bool {
     match local_checkpoint_in(records) {
         Seq::ZERO if opening > Seq::ZERO => position >= opening,
@@ -170,8 +171,8 @@ pub struct Replayed {
 /// these blocks to the index. `local` is the local checkpoint, and `certificate` proves it.
 ///
 /// If a block's recomputed header differs from its stored header, one of the two executions was
-/// wrong. Unless a certificate proves the stored header, this function then sets aside that block
-/// and all later ones. The replica fetches them again from the members (K4).
+/// wrong. If no certificate proves the stored header, this function sets aside that block and all
+/// later ones. The replica then fetches these blocks again from the members (K4).
 ///
 /// # Errors
 /// If a store cannot be read, or if a recomputed header differs from the certified one.
@@ -256,7 +257,7 @@ fn stored_machine<D: Disk>(
         Some(stored) if stored.height == Seq::ZERO => Some(genesis_header(genesis)?),
         Some(stored) => Some(blocks.header(stored.height)?.ok_or_else(|| {
             RecoveryError::Corrupt(format!(
-                "the stored state is that after block {}, but this block is missing",
+                "the stored state is the state after block {}, but this block is missing",
                 stored.height
             ))
         })?),
@@ -277,8 +278,9 @@ fn stored_machine<D: Disk>(
 ///
 /// # Errors
 /// If a record fails verification, or the blocks end below the local checkpoint. Also fails if a
-/// stored block is more than `window` blocks above the log's stable checkpoint. A replica logs a
-/// later checkpoint before it executes such a block, so the end of the log must be lost (D4).
+/// stored block is more than `window` blocks above the log's stable checkpoint. The replica must
+/// have logged a later checkpoint before executing that block. Since that record is missing, the
+/// end of the log has been lost (D4).
 pub fn recover<D: Disk>(
     members: &Members,
     window: u64,
@@ -295,12 +297,12 @@ pub fn recover<D: Disk>(
     }
     not_cut_short(&records, machine.height(), window)?;
     let verified = verify_records(members, verifier, records)?;
-    // The replica has finished voting on the blocks up to `settled`, which is normally the local
-    // checkpoint. However, the replica may still lack blocks from before this epoch. All its
-    // executed blocks then belong to earlier epochs and need no more votes.
+    // The replica has finished voting on the blocks up to `settled`. Normally `settled` is the
+    // local checkpoint. If the replica still lacks blocks from before this epoch, `settled` is the
+    // last executed block, because blocks of earlier epochs need no more votes.
     let settled = if machine.height() < members.after() { machine.height() } else { local };
     // Blocks far below the local checkpoint count as certified even without their own certificates,
-    // since the headers up to the checkpoint prove them (M8).
+    // because the chain of headers links them to the certified checkpoint (M8).
     let far_below = local.minus(limits::RECENT_BLOCKS as u64);
     // The members of this epoch cannot certify blocks of earlier epochs. The handovers prove these
     // blocks.

@@ -43,9 +43,9 @@ pub fn proof_of_state<D: Disk>(
 }
 
 /// Takes the state for the local checkpoint `seq` out of `machine`, so that the caller can store
-/// it. While the replica catches up, `seq` can be any height. The returned state may then belong to
-/// the last checkpoint before `seq`. Returns `None` if `store` already has a proven state at or
-/// above `seq`.
+/// it. While the replica catches up, `seq` need not be a multiple of `checkpoint-every`. The
+/// returned state may then belong to the last such multiple below `seq`. Returns `None` if `store`
+/// already has a proven state at or above `seq`.
 ///
 /// # Errors
 /// If the state cannot be written; the process must then stop (D3).
@@ -63,8 +63,9 @@ pub fn state_to_store(
 
 /// Removes or seals old block files, and returns whether any were removed. A restart needs the
 /// blocks above `durable_state`, and the blocks that the replica must still certify or vote on.
-/// These blocks are neither removed nor sealed. The store also keeps the `retain` blocks that
-/// precede them, and all blocks above `held`. If `retain` is `None`, no blocks are removed.
+/// These blocks are neither removed nor sealed. The store also keeps a further `retain` blocks
+/// below the needed ones, and all blocks above the height `held`. If `retain` is `None`, no blocks
+/// are removed.
 ///
 /// # Errors
 /// If the disk fails; the process must then stop (D3).

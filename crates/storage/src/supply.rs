@@ -19,9 +19,8 @@ use std::time::Duration;
 /// The maximum number of snapshots kept for peers. Each snapshot keeps old page files on disk.
 const MAX_STATES: usize = 2;
 
-/// How long a slow peer needs to fetch a state whose size is `bytes`. A replica keeps the snapshot
-/// and all later blocks for that long. Requests from peers can neither extend nor shorten the
-/// period.
+/// How long a slow peer needs to fetch a state of `bytes` bytes. A replica keeps the snapshot and
+/// all later blocks for that long. Requests from peers can neither extend nor shorten the period.
 pub fn transfer_time(bytes: u64) -> Duration {
     const MIN_BYTES_PER_SECOND: u64 = 2_000_000;
     Duration::from_secs(bytes / MIN_BYTES_PER_SECOND)
@@ -34,7 +33,7 @@ pub struct StateSupply {
     /// The snapshots, the newest one last.
     kept: VecDeque<ServedState>,
     now: Duration,
-    /// The size limit for the leaves of a part that is sent in one message, in bytes.
+    /// A part is sent in one message if its leaves take at most this many bytes.
     part_bytes: usize,
     /// The size limit for the leaves of one slice, in bytes.
     slice_bytes: usize,
@@ -123,8 +122,8 @@ impl StateSupply {
                 Ok(newest.map(ServedState::parts))
             }
             Fetch::StateLeaves { height, index } | Fetch::StateSlice { height, index, .. } => {
-                // The peer may have the list of parts from another replica. All members store the
-                // same states, so this replica can still send the leaves.
+                // The peer may have received the list of parts from another replica. All members
+                // store the same states, so this replica can still send the leaves.
                 if !self.heights().any(|kept| kept == *height) && store.position() == Some(*height) {
                     self.load(blocks, store)?;
                 }

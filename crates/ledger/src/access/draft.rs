@@ -336,9 +336,9 @@ impl<'s, 'b> Draft<'s, 'b> {
 }
 
 /// Whether a name or address has control characters, which could hide other text on a terminal.
-/// Execution must refuse the same characters in every release. Unicode's set of control characters
-/// is fixed, so this check never changes. The program that signs a request is stricter, and refuses
-/// some other characters too.
+/// Every release must refuse the same characters during execution. This check does, because
+/// Unicode's set of control characters is fixed. The program that signs a request is stricter, and
+/// refuses some other characters too.
 fn has_controls(text: &str) -> bool {
     text.chars().any(char::is_control)
 }

@@ -1,4 +1,4 @@
-//! Puts that do not read the value that they replace.
+//! Blind puts: puts that do not read the value that they replace.
 //!
 //! The output of a put says whether its key existed, and nothing else depends on the old value. The
 //! tree finds the old value anyway when it applies the block. So a put first reports "did not
@@ -15,7 +15,7 @@ pub(crate) type BlindPut = (Vec<u8>, usize);
 /// The blind puts of a block. Only the first change of a key in a block can be blind.
 #[derive(Debug, Default)]
 pub(crate) struct BlindPuts {
-    /// The index of the transaction and the offset of the flag, by key.
+    /// Maps each key to the index of its transaction and the offset of the flag `existed`.
     flags: BTreeMap<Vec<u8>, (usize, usize)>,
 }
 
@@ -29,7 +29,8 @@ impl BlindPuts {
         self.flags.is_empty()
     }
 
-    /// Corrects `results`, given that `key` had the value `old` before the block at `time`.
+    /// Corrects the flag `existed` in `results` if `key` had a blind put. `old` is the key's value
+    /// before the block, and `time` is the block's time.
     pub(crate) fn correct(
         &self,
         results: &mut [TransactionResult],

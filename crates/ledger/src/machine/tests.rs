@@ -21,7 +21,7 @@ fn history(ledger: &Ledger, blocks: u64) -> Vec<Option<Arc<HashedBatch>>> {
     let mut all = Vec::new();
     for block in 0..blocks {
         let time = CREATED + block * 7;
-        // One block in five has the null batch. In another of the five, sender 3 reuses a
+        // In each group of five blocks, one has the null batch. In another block, sender 3 reuses a
         // transaction number.
         let number = block - block / 5;
         let transactions: Vec<SignedTransaction> = (1..5)

@@ -1,4 +1,4 @@
-//! Builds a tree of any size from a stream of leaves, within the memory of the cache.
+//! Builds a tree of any size from a stream of leaves. Memory use stays within the cache's budget.
 
 use super::merkle::Change;
 use super::node::Link;
@@ -7,14 +7,14 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::io;
 
-/// The memory of an unsorted key, without its bytes.
+/// The memory overhead of each entry in `unsorted`, beyond its key and value bytes.
 const KEY_OVERHEAD_BYTES: usize = size_of::<Leaf>() + 16;
 
-/// Builds a tree from batches of leaves. If the batches ascend by key hash, the builder writes
-/// almost every page of the Merkle tree only once.
+/// Builds a tree from batches of leaves. If the batches arrive in ascending order of key hash, the
+/// builder writes almost every page of the Merkle tree only once.
 ///
-/// The keys then arrive in random order. The builder writes them as sorted runs, and merges these
-/// runs at the end.
+/// The B-tree needs the keys in key order, which is unrelated to hash order. So the builder writes
+/// the keys as sorted runs, and merges these runs into the B-tree at the end.
 pub struct TreeBuilder {
     tree: Tree,
     unsorted: Vec<Leaf>,

@@ -1,4 +1,4 @@
-//! A cache of decoded pages, limited in bytes.
+//! A cache of decoded pages, with a limit on its memory use.
 //!
 //! The cache is set-associative: the address of a page selects one small set of slots. A lookup
 //! therefore reads one place in memory, and no choice of addresses makes it slower.
@@ -10,7 +10,8 @@ use super::node::Node;
 
 /// The number of slots in a set.
 const WAYS: usize = 8;
-/// A table that has just grown has three slots for each page. It never shrinks.
+/// The table memory that is charged to each cached page. Right after growing, the table has three
+/// slots per page. The table never shrinks.
 const TABLE_BYTES_PER_PAGE: usize = 3 * size_of::<Option<Entry>>();
 
 struct Entry {
@@ -43,7 +44,7 @@ impl Cache {
         &mut self.sets[index]
     }
 
-    /// Loads the set of `address` into the processor's cache.
+    /// Loads the set of slots that `address` selects into the processor's cache.
     pub(super) fn prefetch(&self, address: u64) {
         std::hint::black_box(self.sets[self.index_of(address)].iter().filter(|slot| slot.is_some()).count());
     }
@@ -85,11 +86,12 @@ impl Cache {
         }
         self.pages += 1;
         self.bytes += bytes as usize;
-        // An inner page serves many more keys than a row, so it survives at least one round.
+        // An inner page serves many more keys than a row does. So mark an inner page as read, which
+        // lets it survive at least one round of the clock hand.
         self.place(Entry { address, was_read: !matches!(node, Node::Row(_)), node, bytes });
     }
 
-    /// Puts `entry` into its set. A full set evicts a page, if possible an unread one.
+    /// Puts `entry` into its set. If the set is full, evicts a page, preferably an unread one.
     fn place(&mut self, entry: Entry) {
         let slots = self.set_of(entry.address).iter_mut();
         let slot = slots.min_by_key(|slot| slot.as_ref().map(|other| other.was_read));

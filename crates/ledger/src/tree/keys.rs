@@ -1,5 +1,6 @@
-//! The B-tree that has the keys in order. A full node splits, and an empty node goes away. Nodes
-//! do not merge: each one has at least one key, which limits the waste.
+//! The B-tree, which keeps the keys in order. A full node splits, and an empty node is removed.
+//! Underfull nodes are never merged. The wasted space is still limited, because each node has at
+//! least one key.
 
 use super::node::{Bounded, Link, Node};
 use super::pages::Pages;
@@ -7,7 +8,7 @@ use super::{Leaf, damaged, row};
 use std::io;
 use std::sync::Arc;
 
-/// A key with what the B-tree keeps beside it, or with `None` if the key is removed.
+/// A key and the value to store for it in the B-tree. `None` removes the key.
 pub(super) type Change<'a> = (&'a [u8], Option<&'a [u8]>);
 
 fn misplaced() -> io::Error {
@@ -41,14 +42,16 @@ fn changed_level(pages: &Pages, link: &Link, mut changes: &[Change<'_>]) -> io::
             continue;
         }
         let mut replaced = changed_level(pages, child, own)?.into_iter();
-        // The first node may have keys below the bound that it reports, so it keeps the old bound.
+        // The first replacement node may hold keys below the lower bound that `changed_level`
+        // returned for it. So give that node the bound of the child that it replaces.
         level.extend(replaced.next().map(|(_, first)| (bound.clone(), first)));
         level.extend(replaced);
     }
     Ok(branches(pages, &level))
 }
 
-/// The size of each share if `total` is divided evenly into the fewest shares of at most `most`.
+/// Divides `total` evenly into as few shares as possible, none larger than `most`. Returns the size
+/// of one share.
 fn even_share(total: usize, most: usize) -> usize {
     total.div_ceil(total.div_ceil(most).max(1)).max(1)
 }

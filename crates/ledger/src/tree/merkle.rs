@@ -1,8 +1,9 @@
 //! The sparse Merkle tree, in which the hash of a key determines the place of its leaf.
 //! `quorate_crypto::sparse` defines the hashes.
 //!
-//! A small subtree is one row of leaves, sorted by key hash. A row keeps no hashes: computing them
-//! again is cheaper than storing them. A large value has a row of its own.
+//! A small subtree is stored as one *row*: a buffer of leaves, sorted by key hash. A larger subtree
+//! is a *fork*, which has two children. A row keeps no hashes: computing them again is cheaper than
+//! storing them. A large value has a row of its own.
 
 use super::node::{Link, Node, Subtree, Target};
 use super::pages::{Pages, TreeSizes};
@@ -16,10 +17,11 @@ use std::sync::Arc;
 
 /// The number of bits in a key hash.
 pub(super) const MAX_DEPTH: usize = 256;
-/// What a message adds to each key and value.
+/// The encoding overhead of each leaf in a message.
 const LEAF_ENCODING_BYTES: u64 = 16;
 
-/// How many paths the tree prefetches at once. Their forks fit into the processor's cache.
+/// How many paths the tree prefetches at once. The forks on that many paths fit into the
+/// processor's cache.
 const PREFETCH_PATHS: usize = 48;
 /// A subtree with fewer leaves gains nothing from prefetching.
 const MIN_LEAVES_TO_PREFETCH: u64 = 1_024;
@@ -59,7 +61,8 @@ fn hash_of(depth: usize, leaves: &[Leaf<'_>]) -> Digest {
     match leaves {
         [] => EMPTY,
         [(key_hash, (_, value))] => leaf_hash(key_hash, &sha256(value)),
-        // Only a forged row has leaves that no bit separates. Its hash then matches no root.
+        // These leaves have the same key hash, which happens only in a forged row. The row's hash
+        // will then fail verification.
         _ if depth >= MAX_DEPTH => EMPTY,
         _ => {
             let [left, right] = split(depth, leaves);
@@ -77,7 +80,7 @@ fn fits_row(sizes: &TreeSizes, leaves: u64, bytes: u64) -> bool {
 }
 
 fn misplaced() -> io::Error {
-    damaged("a page does not belong to its place in the tree")
+    damaged("a page does not match its position in the Merkle tree")
 }
 
 /// The value of `key`, whose hash is `wanted`. `node` is on the key's path, at `depth`.
@@ -150,7 +153,8 @@ impl Subtree {
                 }
                 (self.leaves, self.bytes) = (left.leaves + right.leaves, left.bytes + right.bytes);
                 if !fits_row(&pages.sizes, self.leaves, self.bytes) {
-                    // The children stay separate, so their rows are final.
+                    // The children will not be merged into one row, so their rows can be written
+                    // now.
                     pages.write_early(&mut left.link)?;
                     pages.write_early(&mut right.link)?;
                     self.hash = node_hash(&left.hash, &right.hash);
@@ -214,8 +218,8 @@ impl Subtree {
         }
     }
 
-    /// The child on the path to `wanted`. Adds the other child's hash to `siblings`, which has the
-    /// siblings from the root to this subtree.
+    /// Returns the child on the path to `wanted`, and appends the other child's hash to `siblings`.
+    /// `siblings` must already hold the sibling hashes from the root down to this subtree.
     fn towards(&self, pages: &Pages, wanted: &Digest, siblings: &mut Vec<Digest>) -> io::Result<Self> {
         let [left, right] = self.halves(pages, siblings.len())?;
         let (next, sibling) = if bit(wanted, siblings.len()) { (right, left) } else { (left, right) };
@@ -266,7 +270,7 @@ impl Subtree {
         from: &Digest,
         max_bytes: u64,
     ) -> io::Result<Option<(Vec<Digest>, Vec<super::Leaf>)>> {
-        // Only the subtrees at this depth or below begin at `from`.
+        // A subtree can begin at `from` only if its depth is at least `begins`.
         let begins = (0..MAX_DEPTH).rfind(|at| bit(from, *at)).map_or(0, |at| at + 1);
         let (mut subtree, mut siblings) = (self.clone(), Vec::new());
         let fits = |subtree: &Self| subtree.bytes + LEAF_ENCODING_BYTES * subtree.leaves <= max_bytes;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 /// What an `Arc` and the allocator add to each allocation.
 const ALLOCATION_BYTES: usize = 32;
 
-/// A child in the B-tree, after the lower bound of its keys. The first child of a branch also
-/// takes all lower keys.
+/// The lower bound of a B-tree child's keys, and the link to that child. The first child of a
+/// branch also holds all keys below its bound.
 pub(super) type Bounded = (Arc<[u8]>, Link);
 
 #[derive(Clone)]
@@ -51,7 +51,7 @@ pub(super) enum Target {
     Page(Place),
 }
 
-/// Leads to a node, and sums up the pages of the node and its descendants.
+/// A pointer to a node. It also summarises the pages that store the node and its descendants.
 #[derive(Clone)]
 pub(super) struct Link {
     pub(super) target: Target,
@@ -93,7 +93,7 @@ impl Link {
         link
     }
 
-    /// Computes the sums again, after the node in memory has changed.
+    /// Recomputes `oldest`, `page_bytes` and the memory use after the node in memory has changed.
     pub(super) fn sum_up(&mut self) {
         let Self { target: Target::Memory { node, bytes }, oldest, page_bytes } = self else { return };
         (*oldest, *page_bytes, *bytes) = (u64::MAX, 0, 0);
@@ -124,7 +124,8 @@ impl Link {
         }
     }
 
-    /// The address after the linked page, or zero. A page follows all pages below it.
+    /// The end address of the linked page, or zero if the node is in memory. In the log, a page
+    /// comes after the pages of all its descendants.
     pub(super) fn end(&self) -> u64 {
         match self.target {
             Target::Memory { .. } => 0,
@@ -134,8 +135,8 @@ impl Link {
 }
 
 impl Node {
-    /// Lets `relink` replace each link by another one to the same content. Copies the node first if
-    /// a snapshot shares it.
+    /// Calls `relink` on the link to each child. `relink` may move the child, but must not change
+    /// the child's content. If this node is shared with a snapshot, it is copied first.
     pub(super) fn relink(&mut self, mut relink: impl FnMut(&mut Link) -> io::Result<()>) -> io::Result<()> {
         match self {
             Self::Empty | Self::Row(_) => Ok(()),

@@ -7,7 +7,8 @@
 //! roots   = subtree link
 //! ```
 //!
-//! A link of length zero leads to an empty index. A checksum is XXH3-64, in big-endian order.
+//! A link with length zero stands for an empty Merkle tree or B-tree. A checksum is XXH3-64, in
+//! big-endian order.
 
 use super::node::{Link, Node, Place, Subtree, Target};
 use super::row::{put_field, put_number, take_field, take_number};
@@ -27,7 +28,8 @@ pub(super) fn checksum(page: &[u8]) -> [u8; 8] {
     twox_hash::XxHash3_64::oneshot(page).to_be_bytes()
 }
 
-/// Encodes `node`. Its descendants must be in the log, except forks of the same page.
+/// Encodes `node`. Its descendants must already be in the log, except for the forks that go into
+/// the same page as `node`.
 pub(super) fn encode(node: &Node, out: &mut Vec<u8>) {
     match node {
         Node::Empty => out.push(EMPTY),

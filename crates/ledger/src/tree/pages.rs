@@ -19,8 +19,8 @@ pub trait PageLog: Send + Sync {
     /// If the disk fails.
     fn append(&self, page: &[u8]) -> io::Result<u64>;
 
-    /// A reader of all pages appended so far, from the address `oldest` on. The reader keeps
-    /// working after the log has removed these pages.
+    /// A reader of all pages appended so far, from the address `oldest` on. The reader can still
+    /// read these pages after the log has removed them.
     ///
     /// # Errors
     /// If the disk fails.
@@ -41,13 +41,13 @@ pub trait PageReader: Send + Sync {
 pub struct TreeSizes {
     /// The memory for cached pages and for changed nodes.
     pub cache_bytes: usize,
-    /// The most leaves in a row of the Merkle tree.
+    /// The maximum number of leaves in a row of the Merkle tree.
     pub row_leaves: u64,
-    /// The most bytes in a row, unless it has a single leaf.
+    /// The maximum size of a row in bytes. A row with a single leaf may be larger.
     pub row_bytes: usize,
-    /// The most children of a node in the B-tree.
+    /// The maximum number of children of a node in the B-tree.
     pub branch_children: usize,
-    /// Less garbage than this never starts a compaction.
+    /// A compaction starts only if the log has at least this much garbage.
     pub min_garbage_bytes: usize,
 }
 
@@ -73,14 +73,16 @@ impl TreeSizes {
         min_garbage_bytes: 4_096,
     };
 
-    /// The tier of a Merkle subtree. Each tier has subtrees up to eight times as large as the one
-    /// below. Neighbouring forks of one tier share a page, so pages are similar in size.
+    /// The tier, or size class, of a Merkle subtree. The size limit grows eightfold from one tier
+    /// to the next. A fork shares its parent's page if both are in the same tier, which keeps pages
+    /// similar in size.
     fn tier(&self, leaves: u64, bytes: u64) -> u32 {
         let rows = (leaves / self.row_leaves).max(bytes / self.row_bytes as u64).min(leaves);
         rows.max(1).ilog2() / 3
     }
 
-    /// The share of changed nodes in the cache. The upper limit keeps each write short.
+    /// How much of `cache_bytes` is reserved for changed nodes. The cap limits how long it takes to
+    /// write these nodes to the log.
     pub(super) fn unsaved_bytes(&self) -> usize {
         (self.cache_bytes / 3).min(64 << 20)
     }
@@ -141,13 +143,13 @@ impl Pages {
         Ok(())
     }
 
-    /// Appends the nodes below `link` that are in memory to the log. The caller must call
+    /// Writes the unsaved nodes of the subtree at `link` to the log. The caller must call
     /// [`Pages::read_from`] before it follows the link again.
     pub(super) fn write(&self, link: &mut Link) -> io::Result<()> {
         self.write_below(link, None, false)
     }
 
-    /// `above` is the tier of the parent, if that is a fork.
+    /// `above` is the parent's tier, or `None` if there is no parent fork.
     fn write_below(&self, link: &mut Link, above: Option<u32>, is_prefetched: bool) -> io::Result<()> {
         let (Some(backing), Target::Memory { node, bytes }) = (&self.backing, &mut link.target) else {
             return Ok(());
@@ -217,7 +219,8 @@ impl Pages {
         Ok(node)
     }
 
-    /// The linked node, for a caller that replaces it. The page leaves the cache.
+    /// Returns the linked node and removes its page from the cache. Use this method when the node
+    /// is about to be replaced.
     pub(super) fn take(&self, link: &Link) -> io::Result<Node> {
         let (Target::Page(place), Some(backing)) = (&link.target, &self.backing) else {
             return self.read(link);
@@ -226,7 +229,7 @@ impl Pages {
         cached.map_or_else(|| self.read(link), Ok)
     }
 
-    /// The linked node, for a caller that changes it and then calls [`Link::sum_up`].
+    /// Returns the linked node for editing. The caller must call [`Link::sum_up`] after the edit.
     pub(super) fn edit<'a>(&self, link: &'a mut Link) -> io::Result<&'a mut Node> {
         if let Target::Page(_) = link.target {
             *link = Link::to(self.take(link)?);
@@ -237,8 +240,9 @@ impl Pages {
         }
     }
 
-    /// Moves pages with an address under `below` to the end of the log, or into memory. Moves at
-    /// most `rows` rows, and counts them down.
+    /// Moves the pages whose address is less than `below`. Rows go to the end of the log, and inner
+    /// nodes go into memory. `rows` is the budget: each moved row reduces it, and the method stops
+    /// at zero.
     pub(super) fn lift(&self, link: &mut Link, below: u64, rows: &mut usize) -> io::Result<()> {
         if link.oldest >= below || *rows == 0 {
             return Ok(());

@@ -17,7 +17,7 @@ pub(super) fn paths(cache: &Cache, top: &Link, depth: usize, changes: &[&Change<
     let (mut links, mut nodes) = (Vec::with_capacity(changes.len()), Vec::with_capacity(changes.len()));
     links.push((top, changes));
     for depth in depth..MAX_DEPTH {
-        // The loops that load are short, so the processor runs many of their iterations at once.
+        // Keep the loops that load memory short, so that the processor can overlap many iterations.
         for (link, _) in &links {
             if let Target::Page(place) = link.target {
                 cache.prefetch(place.address);

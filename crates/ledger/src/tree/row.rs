@@ -1,6 +1,7 @@
-//! Rows: a few keys with their values in one buffer. Both indexes end in rows.
+//! A row holds a few keys with their values in one buffer. Rows form the bottom level of both the
+//! Merkle tree and the B-tree.
 //!
-//! Each key and each value follows its length. Numbers are in unsigned LEB128.
+//! Each key and each value is prefixed with its length. Numbers are in unsigned LEB128.
 
 use std::cell::Cell;
 use std::sync::Arc;

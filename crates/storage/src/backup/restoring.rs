@@ -59,9 +59,9 @@ pub fn restore(backup: &Path, data: &Path, (ledger, window): (LedgerId, u64)) ->
     Ok(upto)
 }
 
-/// Returns the initial epoch and checkpoint for a restored node's log. Normally the log begins at
-/// the checkpoint of the stored state. If the newest block belongs to a later epoch, the log begins
-/// with the last block before that epoch.
+/// Returns the initial epoch and checkpoint for a restored node's log. Normally this is the
+/// checkpoint of the stored state. If the newest block belongs to a later epoch, the log begins in
+/// that epoch. Its checkpoint is then the last block of the preceding epoch.
 fn log_begin(
     checkpoint: Option<BlockCertificate>,
     newest: Option<&BlockCertificate>,

@@ -26,8 +26,9 @@ pub(super) struct Head {
     pub(super) count: usize,
     /// The height of the file's last block that has its own certificate, or zero.
     pub(super) proven: Seq,
-    /// The end of the block file or of its blocks' certificates, whichever comes later. A
-    /// certificate can be in a later file than its block.
+    /// The furthest position to which the `*.places` file refers. This is the end of the block
+    /// file, unless one of its blocks has a certificate in a later file. Then it is the end of the
+    /// last such certificate.
     pub(super) reach: Position,
 }
 
@@ -130,8 +131,8 @@ impl Head {
 }
 
 /// Durably removes each `*.places` or `*.places.new` file whose number satisfies `unwanted`.
-/// Removes the oldest file first. After a crash, the store then finds a gap and ignores the later
-/// files.
+/// Removes the oldest file first. So if a crash interrupts the removal, the restarted store finds a
+/// gap and ignores the remaining files.
 pub(super) fn remove<D: Disk>(disk: &mut D, unwanted: impl Fn(u64) -> bool) -> io::Result<()> {
     let mut names = disk.list()?;
     names.retain(|name| number_of(name).is_some_and(&unwanted));

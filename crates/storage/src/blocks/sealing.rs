@@ -9,10 +9,10 @@ use quorate_types::Seq;
 use std::io;
 
 impl<D: Disk> BlockStore<D> {
-    /// Seals the oldest closed files that contain only heights less than `below`. The file and its
-    /// blocks' certificates must be synced, and must precede block `below` on disk. Sealed blocks
-    /// count as certified, and the store ignores further certificates for them. The store does not
-    /// touch the disk if there is nothing to seal.
+    /// Seals closed files, oldest first, as long as all their blocks are below the height `below`.
+    /// A file is sealed only if the file and its blocks' certificates are synced and precede block
+    /// `below` on disk. Sealed blocks count as certified, and the store ignores further
+    /// certificates for them. The store does not touch the disk if there is nothing to seal.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).

@@ -2,8 +2,8 @@
 //! the data directory.
 //!
 //! Only a directory without marks can go back to format 1, which older programs can open. A node
-//! marks its directory before it declares support for the next rules version. It also does so
-//! before it stores blocks that follow newer rules.
+//! marks its directory before declaring support for the next rules version, and before storing
+//! blocks that follow newer rules.
 
 use super::{DataDirectory, DirectoryError, Meta};
 use quorate_ledger::{UnknownRules, applications};
@@ -58,9 +58,9 @@ impl DataDirectory {
 
     /// Durably marks the directory with the version that the raise `target` proposes. A raise is a
     /// proposed upgrade of the ledger to a newer rules version. As long as the raise can take
-    /// effect, only programs that know the new version can open the directory. If that version is
-    /// already marked, the later deadline wins. The member may have declared its support for both
-    /// raises.
+    /// effect, only programs that know the new version can open the directory. If an earlier raise
+    /// has already marked that version, the mark keeps the later of the two deadlines, because the
+    /// member may have declared its support for both raises.
     ///
     /// # Errors
     /// If the disk fails.

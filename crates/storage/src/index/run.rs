@@ -23,8 +23,8 @@ const MAX_GUESSES: usize = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct RunInfo {
     pub(super) number: u64,
-    /// The value that the frame checksums use as the file number. It distinguishes this file from
-    /// one that had the same name before a crash.
+    /// The value that the frame checksums use as the file number. With this salt, frames from an
+    /// earlier file of the same name, written before a crash, fail their checksums.
     salt: u64,
     pub(super) records: usize,
     /// The highest block with a record in this run.

@@ -23,8 +23,9 @@ pub struct OpenedEpoch {
 
 /// Opens the log's epoch, or the next epoch if the log's epoch has ended for this replica (G2). An
 /// epoch has ended for a replica once two conditions hold. First, the replica can restore the
-/// epoch's final state from its disk. Second, the executed state names the next members. This
-/// function then stores the handover, and replaces the log with a new one for the next epoch.
+/// epoch's final state from its disk. Second, the replica's current state lists the next epoch's
+/// members. This function then stores the handover, and replaces the log with a new one for the
+/// next epoch.
 ///
 /// A replica can receive an epoch's handover from its peers before it has that epoch's blocks. In
 /// that case, this function replaces the log with a new one for the latest known epoch. The replica
@@ -106,7 +107,7 @@ fn handover<D: Disk>(
     let missing = || RecoveryError::Corrupt(format!("block {last}, the last of epoch {epoch}, is missing"));
     let header = blocks.header(last)?.ok_or_else(missing)?;
     if header_hash(&header) != certificate.header || certificate.kind != CertificateKind::Checkpoint {
-        let why = format!("the stored block {last} is not the block {last} with which epoch {epoch} ended");
+        let why = format!("the stored block {last} does not match the certificate that ended epoch {epoch}");
         return Err(RecoveryError::Corrupt(why));
     }
     // Peers that are still in the old epoch accept its last block only with a certificate signed by

@@ -181,8 +181,8 @@ impl<D: Disk> LedgerSource<'_, D> {
         let opening = self.handovers.opening(records)?;
         let (mut blocks, opened) =
             open_blocks(self.blocks, (self.ledger, self.block_file_bytes), &state, (records, opening))?;
-        // Read this block early to detect damage. It is the only sealed block that the rest of
-        // recovery may read.
+        // Read the block at height `certified` now, to detect damage early. The rest of recovery
+        // reads no other sealed block.
         blocks.header(blocks.certified())?;
         let certificate = self.local_certificate(records)?;
         let Replayed { machine, disputed } = replay(

@@ -8,9 +8,10 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub(super) const SUFFIX: &str = ".pages";
-/// How many bytes of pages the log gathers for one write.
+/// How many bytes of pages the log buffers before it writes them.
 const WRITE_BYTES: usize = 256 << 10;
-/// A file takes at least this fraction of the log, which limits the number of open files.
+/// The log begins a new file only when the current file holds at least `1 / FILES_PER_LOG` of the
+/// log. This rule limits the number of open files.
 const FILES_PER_LOG: u64 = 24;
 
 pub(super) fn name_of(start: u64) -> String {
@@ -22,7 +23,7 @@ pub(super) fn name_of(start: u64) -> String {
 struct Files(Vec<(u64, Arc<dyn OpenFile>)>);
 
 impl Files {
-    /// The index of the file with `address`, or zero if the files begin above it.
+    /// The index of the file that contains `address`, or zero if all files begin above `address`.
     fn index_of(&self, address: u64) -> usize {
         self.0.partition_point(|(start, _)| *start <= address).saturating_sub(1)
     }
@@ -49,7 +50,7 @@ struct Tail {
     files: Files,
     /// The address of the next page.
     end: u64,
-    /// The pages below this address are durable, or a sync of them is under way.
+    /// The pages below this address are durable or are being synced.
     synced: u64,
     /// The last pages, which are not in the file yet.
     unwritten: Vec<u8>,
@@ -115,8 +116,8 @@ impl PageFiles {
         files.0.iter().try_for_each(|(_, file)| file.sync())
     }
 
-    /// Removes the files that end at or below `address`. Their space is free once no snapshot
-    /// reads them.
+    /// Removes the files that end at or below `address`. Their disk space is freed once no snapshot
+    /// has them open.
     pub(super) fn remove_below(&self, address: u64) -> io::Result<()> {
         let old: Vec<_> = {
             let files = &mut self.tail().files;

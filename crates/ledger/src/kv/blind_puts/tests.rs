@@ -3,7 +3,7 @@ use crate::{Application, Execution, Namespace, TransactionContext, kv::Kv};
 use proptest::prelude::*;
 use quorate_types::{Operation, OperationOutput};
 
-/// Operations on few keys. They produce every kind of output, and some of them fail.
+/// Generates operations on a few keys. The operations produce every kind of output, and some fail.
 fn any_operation() -> impl Strategy<Value = Operation> {
     (0..12, prop::sample::select(&["a", "b", "c", "d"][..]), 1..4_u64).prop_map(|(kind, name, ms)| {
         let (key, value) = (Vec::from(name), Vec::from("1"));
@@ -41,7 +41,7 @@ proptest! {
 
 #[test]
 fn an_application_that_wraps_kv_sees_final_outputs() {
-    /// Panics unless the key exists from the second block on.
+    /// Wraps `Kv`. From the second block on, panics unless the output says that the key existed.
     struct Wrapper;
 
     impl Application for Wrapper {

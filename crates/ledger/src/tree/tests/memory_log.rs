@@ -1,4 +1,4 @@
-//! A log of pages in memory, whose faults a test controls.
+//! An in-memory page log into which tests can inject faults.
 
 use crate::tree::{PageLog, PageReader, Tree, TreeSizes, damaged};
 use std::io;
@@ -10,7 +10,7 @@ pub(crate) struct Disk {
     pub(crate) bytes: Vec<u8>,
     /// The number of reads so far.
     pub(crate) reads: usize,
-    /// The numbers of the reads that fail, counted from zero.
+    /// Which reads fail. The first read has number zero.
     pub(crate) failing_reads: Range<usize>,
     /// Whether appends fail.
     pub(crate) full: bool,
@@ -51,7 +51,7 @@ impl PageLog for MemoryLog {
     }
 }
 
-/// Reads only the pages that [`PageLog::reader`] promises.
+/// A strict reader: it fails for any page outside the range that [`PageLog::reader`] guarantees.
 struct Reader {
     log: MemoryLog,
     readable: Range<u64>,

@@ -151,7 +151,8 @@ fn the_log_stays_within_a_multiple_of_the_live_data() {
             tree = tree.saved().unwrap();
             longest = longest.max(log_length(&tree));
         }
-        // With few hot keys, all other rows must move, and the log grows meanwhile.
+        // If only a few keys change, compaction must move all the other rows. The log keeps growing
+        // during that time, so allow a larger factor.
         let factor = if hot_keys <= 4 { 6 } else { 4 };
         assert!(longest < factor * fresh, "{hot_keys} hot keys: {longest} bytes for {fresh} live bytes");
         assert!(tree.addresses().end > 10 * fresh, "the test writes too little");
