@@ -26,8 +26,9 @@ pub enum Action {
     /// this action.
     Core(Effect),
     /// Once all earlier slots are executed, durably replace the executed state with the fetched
-    /// state. Then report [`crate::Event::Installed`]. The state's leaves are in the records stored
-    /// for `KeepTransfer`. The host issues no further records until the installation is reported.
+    /// state. Then report [`crate::Event::Installed`]. Read the state's leaves from the records
+    /// that earlier `KeepTransfer` actions stored. The host issues no further `KeepTransfer` until
+    /// it receives that event.
     Install(Box<StateProof>),
     /// Store the record before performing any later action. The records are the only copy of the
     /// fetched leaves, so the process must stop if the write fails.
@@ -46,8 +47,8 @@ pub enum Answer {
     Refused(Refusal),
 }
 
-/// Why a gateway refused a transaction. The gateway may be lying. A client can rely on the reason
-/// only if the transaction's own bytes confirm it (C3).
+/// Why a gateway refused a transaction. The gateway may be lying. A client can trust the reason
+/// only if it can confirm the reason by inspecting the transaction itself (C3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
     pub code: ErrorCode,

@@ -66,8 +66,9 @@ pub enum Event {
         to: ReplicaId,
         first: Seq,
     },
-    /// The core has asked for the installation of a fetched state ([`Effect::InstallState`]). All
-    /// earlier records are durable, and all earlier slots were handed to execution.
+    /// The core has asked for the installation of a fetched state ([`Effect::InstallState`]). By
+    /// now, all earlier log records are durable, and all earlier slots have been handed to
+    /// execution.
     InstallState {
         seq: Seq,
     },
@@ -122,8 +123,8 @@ pub struct Host<S> {
     replica: Replica<S>,
     /// The replica's status after its last input.
     status: ReplicaStatus,
-    /// The view in which the host last checked the pool for unregistered senders. The flag says
-    /// whether the replica was active in that view.
+    /// The replica's view, and whether that view was active, when `forget_proposed` last ran. When
+    /// the pair changes to an active view, the host checks the pool for unregistered senders.
     checked_view: (View, bool),
     admission: AdmissionControl,
     recent: RecentBlocks,
@@ -283,12 +284,14 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// Whether the admission rules let a forwarded transaction pass. A transaction whose number is
-    /// used up, or whose sender is unregistered, is not worth ordering, because it would be void.
+    /// Whether the admission rules let a forwarded transaction pass. If the transaction's number is
+    /// used up or its sender is unregistered, the transaction would be void and is not worth
+    /// ordering.
     fn is_worth_ordering(&self, now: Now, transaction: &HashedTransaction) -> bool {
-        // Accept a transaction that opens a session too soon. Once ordered, it becomes void and
-        // leaves every replica's pool. If the primary dropped it instead, the peer that forwarded
-        // it would keep waiting and would suspect the primary.
+        // Accept the transaction even if it opens a session too soon after the sender's previous
+        // ones. Once ordered, the transaction is void and leaves every replica's pool. If the
+        // primary dropped the transaction instead, the forwarding peer would keep waiting and would
+        // suspect the primary.
         let transaction = &transaction.signed().transaction;
         match self.admission.check(transaction, now.wall) {
             Admission::Ok | Admission::NextSessionLater => true,
@@ -322,7 +325,7 @@ impl<S: Signer> Host<S> {
         status.waiting && status.active && status.primary != status.me
     }
 
-    /// When the next [`Event::Deadline`] is due. Only an event can bring the deadline forward, so
+    /// When the next [`Event::Deadline`] is due. Only an event can make the deadline earlier, so
     /// the caller need not ask again before the next event.
     pub fn next_deadline(&self, now: Now) -> Monotonic {
         let look = self.peers.next_look(self.backup_waits(), now.monotonic);

@@ -13,22 +13,23 @@ const IDLE_PING_INTERVAL: Duration = Duration::from_secs(1);
 /// The minimum time that the primary must be silent before it is suspected. On a busy machine, a
 /// working primary can wait nearly this long for the CPU.
 const MIN_SILENCE: Duration = Duration::from_millis(200);
-/// The minimum silence before this replica suspects a primary that another member already suspects.
-/// Two members are rarely wrong at once, so this limit can be shorter than [`MIN_SILENCE`]. A short
+/// The minimum time that the primary must be silent if another member already suspects it. Two
+/// members are rarely wrong at once, so this limit can be shorter than [`MIN_SILENCE`]. A short
 /// limit matters, because clients wait at least this long when the primary dies.
 const MIN_SECONDED_SILENCE: Duration = Duration::from_millis(100);
-/// The longest normal gap between two checks, in [`PING_INTERVAL`]s. During a longer gap, this
-/// process may have been suspended or not watching the primary. Silence in such a gap therefore
-/// says nothing about the peers.
+/// The longest normal gap between two checks, in [`PING_INTERVAL`]s. A longer gap means that this
+/// process may have been suspended, or was not watching the primary. Silence during such a gap
+/// therefore says nothing about the peers.
 const MAX_INTERVALS_BETWEEN_LOOKS: u32 = 2;
-/// How recently this replica must have heard from a peer to count on it for a view change. The
-/// limit is two round trips if that is longer. While the primary is silent, the replica pings quiet
-/// peers every [`PING_INTERVAL`], so a working peer answers in time.
+/// This replica counts on a peer for a view change only if it has heard from the peer within this
+/// time, or within two round trips if that is longer. While the primary is silent, the replica
+/// pings quiet peers every [`PING_INTERVAL`], so a working peer answers in time.
 const HEARD_RECENTLY: Duration = Duration::from_millis(75);
 /// How many unanswered PINGs the replica tracks per peer.
 const MAX_UNANSWERED_PINGS: usize = 64;
 /// How long a replica keeps watching the primary once no requests are waiting. If the primary dies
-/// in this time, its silence counts from its last message and not from the next request.
+/// during this time, the silence is measured from the primary's last message rather than from the
+/// arrival of the next request.
 const WATCH_AFTER_WORK: Duration = Duration::from_secs(1);
 /// The age at which measurements expire. Once the worst round-trip time is this old, the next
 /// sample replaces it. Once an unanswered PING is this old, the replica forgets it.
@@ -144,8 +145,8 @@ impl PeerHealth {
     }
 
     /// The PINGs that are due. `watched` is the primary, if this replica watches it (see
-    /// [`Self::watches`]). While the primary is silent, all other silent peers get PINGs too. Their
-    /// answers show whether only the primary is silent.
+    /// [`Self::watches`]). While the primary is silent, all other silent peers get PINGs too. If
+    /// those peers answer, the silence is the primary's alone.
     pub(crate) fn pings(&mut self, now: Monotonic, watched: Option<ReplicaId>) -> Vec<(ReplicaId, Message)> {
         let mut pings = Vec::new();
         self.look(now);
@@ -200,11 +201,11 @@ impl PeerHealth {
     /// silence has just ended. Returns `None` if nothing has changed.
     ///
     /// The primary is silent if requests are waiting and the primary has sent nothing for longer
-    /// than a limit. The limit is the longest of [`MIN_SILENCE`], 8 times the smoothed round trip
-    /// and 4 times the worst recent one. If another member suspects the primary too (`doubted`),
-    /// the limit is shorter: the minimum is [`MIN_SECONDED_SILENCE`], and the factors are 4 and 1.
-    /// Silence counts only while this process runs and hears from enough other members for a view
-    /// change.
+    /// than a limit. The limit is the longest of these durations: [`MIN_SILENCE`], 8 times the
+    /// smoothed round trip, and 4 times the worst recent round trip. If another member suspects the
+    /// primary too (`doubted`), the limit is shorter: the minimum is [`MIN_SECONDED_SILENCE`], and
+    /// the factors are 4 and 1. Silence counts only while this process runs and hears from enough
+    /// other members for a view change.
     pub(crate) fn silence_changed(
         &mut self,
         primary: ReplicaId,

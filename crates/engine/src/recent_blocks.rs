@@ -6,7 +6,8 @@ use quorate_types::{BlockCertificate, Header, Seq, TransactionId, TransactionNon
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Ids are random, so an ordered map would miss the processor's cache at every level.
+/// A hash map, for speed. Ids are random, so a lookup in a `BTreeMap` would cause a CPU cache miss
+/// at every level of the tree.
 #[expect(clippy::disallowed_types, reason = "nothing iterates over this map")]
 type ById = std::collections::HashMap<TransactionId, (Seq, u32)>;
 

@@ -12,8 +12,8 @@ use quorate_types::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// How long a peer may take to answer before the host asks another one. This time doubles after
-/// each round without answers, because the network may be slow.
+/// How long a peer may take to answer before the host asks another one. The network may just be
+/// slow, so this timeout doubles each time the host has tried all peers without getting an answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_ANSWER_TIMEOUT: Duration = Duration::from_secs(32);
 
@@ -48,8 +48,8 @@ pub(crate) struct Transfer {
     /// For each part, the peer that was asked for its leaves, and when.
     leaves_asked: BTreeMap<usize, (ReplicaId, Monotonic)>,
     /// For each requested part, the peer that is assigned to send it, and since when. An assignment
-    /// lasts for only one timeout. A peer therefore cannot stall a part by trickling out tiny
-    /// slices.
+    /// (a turn) ends after one answer timeout. A peer therefore cannot stall a part by trickling
+    /// out tiny slices.
     turns: BTreeMap<usize, (ReplicaId, Monotonic)>,
     /// Peers that are known to support sending a part in slices. Other peers may reject a slice
     /// request as invalid.
@@ -188,8 +188,8 @@ impl Transfer {
                 hit("a transfer goes on with a later state");
                 assembly.retarget(&header, parts).map(|()| assembly)
             }
-            // The peer offers an older state than the one that is being fetched. The host lets the
-            // request time out, and then asks the next peer.
+            // The offered state is no newer than the one being fetched. The host lets the request
+            // time out, and then asks the next peer.
             Some(former) => {
                 self.target = Some(former);
                 return Taken::Unasked;
@@ -274,9 +274,9 @@ impl Transfer {
         Taken::Lie
     }
 
-    /// Drops the list of parts after f + 1 peers have contradicted it. At least one of these peers
-    /// is correct, so the sender of the list lied. Its parts hash to the right root, but correct
-    /// members split the state differently.
+    /// Drops the list of parts after f + 1 peers have sent leaves that contradict it. At least one
+    /// of these peers is correct, so the sender of the list lied. A false list can still hash to
+    /// the right root, if it splits the state differently than correct members do.
     fn reject_source(&mut self) {
         let Some(Target { source, others, .. }) = self.target.take() else { return };
         self.liars.retain(|peer| !others.contains(peer));

@@ -61,10 +61,10 @@ struct Failures {
 }
 
 impl Failures {
-    /// Records a failed attempt, and returns `reason` if the node should report it. A report is due
-    /// only once the member has been unreachable for [`HANDSHAKE_TIMEOUT`]. So a member that starts
-    /// slightly later than this node causes no report. The same reason is not reported twice in a
-    /// row.
+    /// Records a failed attempt, and returns `reason` if the node should report it. The node
+    /// reports a failure only once the member has been unreachable for [`HANDSHAKE_TIMEOUT`]. This
+    /// delay avoids a report when the member merely starts a little later than this node. The same
+    /// reason is not reported twice in a row.
     fn add(&mut self, reason: String, began: Instant, now: Instant) -> Option<String> {
         let since = *self.since.get_or_insert(began);
         if now.duration_since(since) < HANDSHAKE_TIMEOUT || self.reported.as_ref() == Some(&reason) {
@@ -130,7 +130,7 @@ async fn handshake(
 ) -> Result<Connection, String> {
     let connecting = endpoint.connect_with(config, address, "quorate").map_err(|error| match error {
         quinn::ConnectError::InvalidRemoteAddress(address) if address.is_ipv6() => {
-            "this node listens on an IPv4 address, so it reaches no IPv6 address".to_owned()
+            "this node listens on an IPv4 address, so it cannot reach an IPv6 address".to_owned()
         }
         error => error.to_string(),
     })?;

@@ -54,7 +54,7 @@ impl MemberVerifier {
     ) -> Result<(), Error> {
         let refused = |why: &str| Err(Error::General(why.to_owned()));
         if !intermediates.is_empty() {
-            return refused("the peer sent a certificate chain and not a raw public key");
+            return refused("the peer sent a certificate chain instead of a raw public key");
         }
         let member = key_of(end_entity.as_ref()).and_then(|key| self.members.by_transport_key(&key));
         match (member, self.expected) {

@@ -1,10 +1,10 @@
 //! Finds out whether another node uses this node's keys.
 //!
 //! Members with lower indices dial this node. If another node has the same keys, these members may
-//! dial the other node and never notice this one. So if such a member stays disconnected, this node
-//! *knocks*: it opens a probe connection, which the member closes at once. A member that is already
-//! connected to the other node then sees the same keys twice. It reports the conflict in the error
-//! code with which it closes the probe connection.
+//! dial the other node and never notice this one. So if one of these members stays disconnected,
+//! this node *knocks*: it opens a probe connection, which the member closes at once. If the member
+//! is already connected to the other node, it now sees the same keys at two addresses. The member
+//! reports this conflict through the error code with which it closes the probe connection.
 
 use crate::dial::connect;
 use crate::link::HANDSHAKE_TIMEOUT;
@@ -24,9 +24,9 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 const LOOKS_BEFORE_KNOCK: u32 = 15;
 /// After a knock, this node waits for this many further checks before it knocks again.
 const LOOKS_BETWEEN_KNOCKS: u32 = 10;
-/// A node knocks only after it has been disconnected for longer than `MIN_AGE`. The member that
-/// receives the knock may still have a connection with the same keys. If that connection is older
-/// than `MIN_AGE`, it must belong to another node.
+/// A node knocks only after it has been disconnected for longer than `MIN_AGE`. So a live
+/// connection that is at least this old cannot belong to the knocking node. If such a connection
+/// uses the same keys as the knock, a second node has those keys.
 const MIN_AGE: Duration = Duration::from_secs(10);
 
 /// Knocks at `peer`, a member with a lower index, whenever `peer` has been disconnected for some

@@ -76,8 +76,8 @@ enum PrefaceError {
     Broken(String),
 }
 
-/// Exchanges prefaces on a bidirectional stream, which the dialling side opens. The other side
-/// sends its preface only if it accepts the peer.
+/// Exchanges prefaces on a bidirectional stream, which the dialling side opens. The listening side
+/// sends its own preface only after it has accepted the dialler's.
 async fn exchange_prefaces(
     shared: &Shared,
     connection: &Connection,

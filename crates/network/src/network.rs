@@ -35,8 +35,8 @@ const EVENT_QUEUE_LEN: usize = 1_024;
 /// or another node with the peer's keys is connected.
 pub(crate) const REPLACED: u8 = 2;
 
-/// The maximum number of unhandled frames per peer. With this limit, a flood from one peer does not
-/// delay the frames of other peers.
+/// The maximum number of unhandled frames per peer. The limit keeps one flooding peer from delaying
+/// the frames of other peers.
 const MAX_FRAMES_PER_PEER: usize = 32;
 /// The longest time that reading from a peer can be paused.
 const MAX_READ_PAUSE: Duration = Duration::from_secs(2);
@@ -106,8 +106,8 @@ pub enum NetworkEvent {
         peer: ReplicaId,
         reason: String,
     },
-    /// Two nodes with the peer's keys compete for the connection to this node. This event repeats
-    /// as long as they compete.
+    /// Two nodes use the peer's keys, and both try to hold the one connection to this node. This
+    /// event repeats as long as the conflict lasts.
     Rivals {
         peer: ReplicaId,
         addresses: [SocketAddr; 2],
@@ -381,19 +381,20 @@ impl Network {
         self.statistics().of(peer)
     }
 
-    /// Leaves all further packets to the next endpoint on the same socket. This endpoint still
-    /// sends its queued frames.
+    /// Stops reading from the socket, so that the next endpoint on the same socket receives all
+    /// further packets. The old endpoint still sends its queued frames.
     pub fn stop_receiving(&self) {
         self.socket.stop_receiving();
     }
 
-    /// Closes all connections and stops listening. Tasks in the background tell the peers.
+    /// Closes all connections and stops listening. Returns at once, while background tasks notify
+    /// the peers.
     pub fn close_in_background(&self) {
         self.shared.closing.send_replace(true);
         self.endpoint.close(0u8.into(), STOPPING);
     }
 
-    /// Closes all connections, stops listening, and gives the peers time to learn of it.
+    /// Closes all connections and stops listening. Waits briefly so that the peers can be notified.
     pub async fn close(&self) {
         self.close_in_background();
         let _ = tokio::time::timeout(Duration::from_millis(500), self.endpoint.wait_idle()).await;
@@ -425,11 +426,11 @@ impl Statistics {
 }
 
 /// Makes the endpoint. Its connection ids and stateless resets (RFC 9000, 10.3) are derived from
-/// the transport key. So a node that restarts after being killed can reset the connections of its
-/// previous process. Without the reset, peers that dial the node would notice the restart only at
-/// the idle timeout. Until then, they could not exchange messages with the node, and a view change
-/// could lack a quorum. A shorter idle timeout is no remedy, since it would close working
-/// connections.
+/// the transport key. A node that is killed and restarted therefore derives the same secrets, and
+/// can reset the connections of its previous process. Without the reset, peers that dial the node
+/// would notice the restart only at the idle timeout. Until then, they could not exchange messages
+/// with the node, and a view change could lack a quorum. A shorter idle timeout is no remedy, since
+/// it would close working connections.
 fn endpoint(
     config: &Config,
     server: quinn::ServerConfig,
@@ -479,8 +480,8 @@ async fn accept(endpoint: Endpoint, shared: Arc<Shared>) {
     while let Some(incoming) = endpoint.accept().await {
         let is_busy = handshakes.available_permits() < MAX_HANDSHAKES - HANDSHAKES_BEFORE_RETRY;
         if is_busy && incoming.may_retry() && !incoming.remote_address_validated() {
-            // The peer proves its address by returning a token, so this node keeps no state for the
-            // peer in the meantime.
+            // Send the peer a token, which the peer must return to prove its address. Until the
+            // token comes back, this node keeps no state for the peer.
             let _ = incoming.retry();
             continue;
         }

@@ -1,4 +1,4 @@
-//! Notices that two nodes use the keys of one member.
+//! Detects when two nodes use the keys of one member.
 //!
 //! The newest connection of a member replaces the previous one. So two nodes with the same keys
 //! keep displacing each other. In contrast, a node that has restarted or moved replaces the

@@ -17,9 +17,9 @@ struct World {
     addresses: Vec<SocketAddr>,
     /// For each member, a wrong address that the others try first, if any.
     wrong_addresses: Vec<Option<SocketAddr>>,
-    /// The member whose program the others refuse.
+    /// The member that runs an outdated version, which the others refuse.
     outdated: Option<u16>,
-    /// The other members get an address without a port for this member.
+    /// The member whose address is given to the others without a port.
     unnamed: Option<u16>,
     /// An optional address that replaces all addresses of member 1, and a count of how often the
     /// others have looked up member 1.

@@ -128,16 +128,17 @@ impl<S: Signer> Replica<S> {
     }
 
     /// N2: how many milliseconds the timestamp of a new proposal may lag behind this replica's
-    /// clock. The clocks of the primary and of this replica may both be wrong. Under load, a
-    /// correct primary's proposal may also wait up to the view timeout (V6) before this replica
-    /// checks the proposal.
+    /// clock. The primary's clock and this replica's clock may each be off by the allowed skew.
+    /// Under load, a correct primary's proposal may also wait up to the view timeout (V6) before
+    /// this replica checks the proposal.
     fn allowed_lag_ms(&self) -> u64 {
         let timeout = u64::try_from(self.view.timeout().as_millis()).unwrap_or(u64::MAX);
         (2 * self.config.parameters.max_clock_skew_ms).saturating_add(timeout)
     }
 
-    /// The highest slot other than `seq` that has a proposal. A replica uses only the newest
-    /// proposal to decide whether the primary's clock is behind (N2).
+    /// The highest slot other than `seq` that has a proposal. Used to tell whether `seq` is the
+    /// newest proposal, because only the newest one counts as evidence that the primary's clock is
+    /// behind (N2).
     fn highest_other_proposal(&self, seq: Seq) -> Seq {
         let others =
             self.slots.iter().rev().find(|(other, slot)| **other != seq && !slot.pre_prepares.is_empty());
@@ -175,8 +176,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// K6: suspects a primary whose empty batches arrive less than half a tick (`tick_ms`) apart. A
-    /// correct primary proposes at most one empty batch per tick, but network delays can bring two
-    /// such batches closer together.
+    /// correct primary proposes at most one empty batch per tick. The threshold is only half a tick
+    /// because network delays can bring two such batches closer together.
     fn note_empty_batch(&mut self, now: Now, batch: &HashedBatch, out: &mut Outbox) {
         if !batch.batch().transactions.is_empty() {
             return;
@@ -346,8 +347,8 @@ impl<S: Signer> Replica<S> {
         self.send_vote(Statement::Commit { view, seq, digest }, out);
     }
 
-    /// Sends the outstanding votes in all slots. Called after the handshake, during which the
-    /// replica cannot vote.
+    /// Sends the outstanding votes in all slots. Called when the startup handshake ends, because
+    /// the replica could not vote until then.
     pub(crate) fn advance_all(&mut self, now: Now, out: &mut Outbox) {
         let seqs: Vec<Seq> = self.slots.keys().copied().collect();
         for seq in seqs {
@@ -401,8 +402,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// D7: reserves the next slots. In a reserved slot, the replica may send a PRE-PREPARE or
-    /// PREPARE before the vote is durable. The replica extends the reservation long before it runs
-    /// out.
+    /// PREPARE before the vote is durable. The replica extends the reservation well before the
+    /// reserved slots are used up.
     ///
     /// After a restart, the replica must abstain in all reserved slots. It therefore reserves only
     /// a few slots at a time, rather than the whole window. In a one-member cluster it reserves

@@ -68,12 +68,13 @@ impl Attestations {
 
     /// M8: treats a block as certified if it is [`limits::RECENT_BLOCKS`] or more blocks below
     /// `checkpoint`. The certificate of the checkpoint proves such a block through the chain of
-    /// headers in between. Without this rule, a replica that lacks one certificate would keep all
-    /// later ones in memory.
+    /// headers in between. Without this rule, one missing certificate would make the replica keep
+    /// all later certificates in memory.
     pub(crate) fn prove_by_links(&mut self, checkpoint: Seq) {
         let far_below = checkpoint.minus(limits::RECENT_BLOCKS as u64);
         // Drops the certificates up to `far_below`, even if `certified` is lower. Only a peer that
-        // is far behind can lack them. Such a peer gets them when it fetches the blocks.
+        // is far behind could still need these certificates, and such a peer receives them with the
+        // blocks that it fetches.
         self.certificates.retain(|height, _| *height > far_below);
         if far_below <= self.certified {
             return;
@@ -222,8 +223,8 @@ impl<S: Signer> Replica<S> {
         certificate: BlockCertificate,
         out: &mut Outbox,
     ) -> Verdict {
-        // M8: a checkpoint certificate proves its block just as q ATTESTs do. For some blocks, it
-        // is the only certificate that a member has.
+        // M8: a checkpoint certificate proves its block just as q ATTESTs do. A member may have no
+        // other certificate for that block.
         let as_block = self.certify_by(&certificate, out);
         if certificate.kind == CertificateKind::Attest {
             return as_block;

@@ -55,8 +55,8 @@ impl<S: Signer> Replica<S> {
     /// to collect requests, whereas an idle primary proposes even a single request at once.
     pub(crate) fn propose(&mut self, now: Now, out: &mut Outbox) {
         self.batch_timer.note_committed(self.progress.committed(), now.monotonic);
-        // Certified blocks from a later view may arrive before the NEW-VIEW of that view. The slots
-        // of those blocks are already committed and need no proposal.
+        // Skip the slots that are already committed. This replica may have received them as
+        // certified blocks from a later view, before receiving that view's NEW-VIEW.
         self.next_proposal = self.next_proposal.max(self.progress.committed().next());
         if self.is_primary()
             && self.view.is_active()
@@ -83,9 +83,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Whether the primary may propose some of the waiting requests now. Requests that exceed their
-    /// sender's fair share of a batch go into separate blocks. The primary proposes those blocks
-    /// one at a time, to avoid delaying other senders (C5).
+    /// Whether the primary may propose some of the waiting requests now. Requests beyond their
+    /// sender's fair share of a batch justify a new block only when no proposal is uncommitted.
+    /// This keeps one busy sender from delaying the others (C5).
     fn has_more_to_propose(&self) -> bool {
         self.pool.count_within_share() > 0 || (self.pool.has_ready() && self.uncommitted_proposals() == 0)
     }
@@ -119,7 +119,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// The primary proposes when no request has arrived for this long.
+    /// How long a pause between requests must be before the primary stops collecting and proposes.
     fn gather_quiet(&self) -> Duration {
         let tuning = &self.config.tuning;
         (self.batch_timer.commit_time / 4).clamp(tuning.gather_quiet, tuning.gather_most)

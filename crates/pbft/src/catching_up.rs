@@ -66,8 +66,8 @@ impl<S: Signer> Replica<S> {
             self.progress.committed().next()
         };
         // A STATUS from a peer that is ahead is a hint to fetch blocks from that peer. However, the
-        // peer may have pruned the blocks. If this replica always followed the hint, it would never
-        // ask another peer.
+        // peer may have pruned the blocks. Ignore the hint in that case, or this replica would keep
+        // asking the same peer in vain.
         let hint = self.peers.fetch.hint.take().filter(|peer| !self.peers.lacks(*peer, from));
         // If no block has arrived since the last FETCH, ignore a hint to ask the same peer again.
         // Following the hint could leave this replica stuck on one peer.
@@ -105,8 +105,8 @@ impl<S: Signer> Replica<S> {
         self.catching_up && gone >= self.quorums().weak()
     }
 
-    /// Whether this replica lacks blocks of earlier epochs. It does not fetch these blocks, because
-    /// it can verify only certificates of its own epoch. It fetches a state instead.
+    /// Whether this replica lacks blocks of earlier epochs. The replica can verify only
+    /// certificates of its own epoch, so it fetches a state instead of those blocks.
     fn is_before_epoch(&self) -> bool {
         self.progress.committed() < self.config.members.after()
     }

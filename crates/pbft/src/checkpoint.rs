@@ -1,6 +1,6 @@
 //! Checkpoints: how members sign them, and what a replica forgets after them (K1 – K5). A
-//! checkpoint is stable once q members have signed it. It becomes the local checkpoint once this
-//! replica can restore the checkpoint's state from disk.
+//! checkpoint is stable once q members have signed it. A stable checkpoint becomes the local
+//! checkpoint once this replica can restore its state from disk.
 
 use crate::attestation::Tally;
 use crate::outbox::{Effect, Outbox, Report};
@@ -231,11 +231,11 @@ impl<S: Signer> Replica<S> {
         self.close_epoch(out);
     }
 
-    /// The proof of the next local checkpoint, if this replica has reached one. Normally the next
-    /// local checkpoint is the stable checkpoint. During a catch-up it may be any certified block
-    /// of this epoch, since no member votes below the stable checkpoint. If the replica waited for
-    /// the stable checkpoint, a long catch-up would keep all fetched blocks in memory and in the
-    /// log (T1).
+    /// The proof of the next local checkpoint, if this replica has reached one. Normally that is
+    /// the stable checkpoint. During a catch-up, it may also be a certified block of this epoch
+    /// below the stable checkpoint. Forgetting the slots up to such a block is safe, because no
+    /// member votes below the stable checkpoint. If the replica waited until it reached the stable
+    /// checkpoint, a long catch-up would keep all fetched blocks in memory and in the log (T1).
     fn next_local_checkpoint(&self) -> Option<CheckpointProof> {
         if self.halted {
             return None;
@@ -271,7 +271,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// The header hash of the block that `proof` proves, if this replica knows the hash. The
-    /// genesis has no header hash, since no block comes before it.
+    /// genesis has no header hash, because it is not the result of any block.
     pub(crate) fn header_of(&self, proof: &CheckpointProof) -> Option<Digest> {
         match proof {
             CheckpointProof::Checkpoint(certificate) => Some(certificate.header),
@@ -345,8 +345,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Asks the host again to make a checkpoint durable. The earlier request may have been lost in
-    /// a restart.
+    /// Asks the host again to make the last executed checkpoint durable. The earlier request may
+    /// have been lost in a restart.
     pub(crate) fn ask_durable(&mut self, out: &mut Outbox) {
         let every = self.config.parameters.checkpoint_every;
         let latest = Seq::new(self.progress.executed().get() - self.progress.executed().get() % every);

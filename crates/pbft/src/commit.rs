@@ -52,19 +52,20 @@ impl<S: Signer> Replica<S> {
         self.safety.executed_digest(seq).or(committed).is_some_and(|known| known != *digest)
     }
 
-    /// The view in which slot `seq` was committed. `None` without a commit certificate, since a
-    /// block certificate names no view. Callers need the view to detect contradictions. A different
-    /// batch does not contradict the commit if it was prepared in an earlier view (N9).
+    /// The view in which slot `seq` was committed. Returns `None` if this replica has no commit
+    /// certificate for the slot, because a block certificate names no view. Callers need the view
+    /// to detect contradictions: a different batch that was prepared before that view does not
+    /// contradict the commit (N9).
     pub(crate) fn view_of_commit(&self, seq: Seq) -> Option<View> {
         let certificate = self.slots.get(&seq).and_then(|slot| slot.commit_certificate.as_ref());
         certificate.map(|certificate| certificate.view)
     }
 
-    /// N9: whether a NEW-VIEW proposes a different batch for a slot that this replica has executed.
-    /// If so, this replica does not enter the view. If the slot was committed in an earlier view,
-    /// more than f members are faulty, and this replica halts. If this replica knows of no commit
-    /// in an earlier view, it does not halt. The slot may then have been committed in a later view.
-    /// It may even have been committed in `view`, if a faulty primary sent two NEW-VIEWs.
+    /// N9: whether the NEW-VIEW for `view` proposes a different batch for a slot that this replica
+    /// has executed. If so, this replica does not enter the view. It also halts if it knows that
+    /// the slot was committed before `view`, because then more than f members are faulty. Otherwise
+    /// the mismatch does not prove that too many members are faulty: the slot may have been
+    /// committed after `view`, or in `view` itself if a faulty primary sent two NEW-VIEWs.
     pub(crate) fn reproposes_another(
         &mut self,
         view: View,

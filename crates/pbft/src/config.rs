@@ -9,8 +9,8 @@ use std::time::Duration;
 pub struct Config {
     pub me: ReplicaId,
     pub members: Members,
-    /// Whether this replica's data directory is admitted for voting in this epoch (L2). If not, the
-    /// replica follows the ledger without voting.
+    /// Whether the members allow this replica to vote in this epoch with its current data directory
+    /// (L2). If not, the replica follows the ledger without voting.
     pub may_vote: bool,
     pub parameters: Parameters,
     pub tuning: Tuning,
@@ -31,8 +31,8 @@ pub struct Tuning {
     pub stall: Duration,
     /// How often a replica repeats HELLO until enough peers have answered (D6).
     pub hello: Duration,
-    /// How long a request waits before a replica forwards it to all members, and how often the
-    /// replica forwards it again (C2).
+    /// How long a request waits before a replica forwards it to all members. The replica then
+    /// repeats the forwarding at the same interval (C2).
     pub forward: Duration,
     /// How long a replica waits for requested blocks before it asks the next peer (T1).
     pub fetch: Duration,

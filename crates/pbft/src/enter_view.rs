@@ -84,8 +84,9 @@ impl<S: Signer> Replica<S> {
             .map(|(seq, digest)| self.safety.sign(Statement::PrePrepare { view, seq, digest }, out).signature)
             .collect();
         let new_view = NewView { statement, proposals: signatures, view_changes: chosen };
-        // The broadcast contains only the digests of the VIEW-CHANGEs, since the senders have
-        // already broadcast the full messages. A replica that lacks a VIEW-CHANGE sends FETCH (V8).
+        // The NEW-VIEW that is broadcast names the VIEW-CHANGEs only by digest, because each member
+        // has already broadcast its full VIEW-CHANGE. A replica that lacks a VIEW-CHANGE sends
+        // FETCH (V8).
         let brief = NewView { view_changes: Vec::new(), ..new_view.clone() };
         self.enter_view(now, Arc::new(new_view), &reproposals, out);
         out.broadcast(Message::NewView(Arc::new(brief)));
@@ -207,7 +208,8 @@ impl<S: Signer> Replica<S> {
         self.replay_buffered(now, out);
     }
 
-    /// Tells the simulator's probes which rare cases the NEW-VIEW triggers.
+    /// Records which rare cases this NEW-VIEW triggers, so that the simulator can count how often
+    /// its runs reach them.
     fn note_adoption(&self, reproposals: &Reproposals) {
         if reproposals.proposals.contains(&null_batch_digest()) {
             hit("a NEW-VIEW has a null slot");

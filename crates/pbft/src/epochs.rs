@@ -3,9 +3,10 @@
 //!
 //! A replica learns the last slot of its epoch when it executes the block that changes the members.
 //! The last slot is the first checkpoint at or above that block. Members that do not know the last
-//! slot yet may vote on later slots, and even commit them. Such votes are void (F1). A replica
-//! executes a slot only after it has executed all slots up to the preceding checkpoint. By then the
-//! replica knows whether the epoch ended at that checkpoint.
+//! slot yet may vote on later slots, and even commit them. Such votes have no effect (F1), because
+//! no replica executes those slots. Before a replica executes a slot, it waits until all slots up
+//! to the preceding checkpoint have been executed. By then the replica knows whether the epoch
+//! ended at that checkpoint.
 
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
@@ -32,10 +33,10 @@ impl<S: Signer> Replica<S> {
         self.close_epoch(out);
     }
 
-    /// Voids the commits beyond the epoch's last slot. This replica keeps the prepared certificates
-    /// of those slots, and lists them in its VIEW-CHANGEs until it ends the epoch. Other members
-    /// may not know yet where the epoch ends. Without the certificates, they could see two batches
-    /// committed in one slot (V2, V7).
+    /// Discards the commits beyond the epoch's last slot, but keeps the prepared certificates of
+    /// those slots. This replica must list the certificates in its VIEW-CHANGEs until it ends the
+    /// epoch, because other members may not know yet where the epoch ends. If the certificates were
+    /// omitted, those members could see two batches committed in one slot (V2, V7).
     pub(crate) fn void_slots_beyond_end(&mut self) {
         let Some(last) = self.closes else { return };
         for (_, slot) in self.slots.range_mut(last.next()..) {
@@ -60,8 +61,8 @@ impl<S: Signer> Replica<S> {
             || (self.progress.executed() >= checkpoint && self.closes.is_none_or(|last| seq <= last))
     }
 
-    /// This replica ends the epoch once its local checkpoint is the epoch's last block. It can then
-    /// prove the end of the epoch to peers that are behind (K2).
+    /// Ends the epoch once the local checkpoint is the epoch's last block. At that point, this
+    /// replica can prove to lagging peers that the epoch has ended (K2).
     pub(crate) fn close_epoch(&mut self, out: &mut Outbox) {
         if let Some(last) = self.closes
             && self.progress.local_checkpoint() == last
@@ -73,8 +74,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Stores this epoch's initial state, in case an earlier run stopped before storing it. New
-    /// members need that state. They cannot verify older states or blocks, whose certificates
-    /// belong to earlier epochs (T1).
+    /// members need that state, because they cannot verify older states or blocks, which were
+    /// certified in earlier epochs (T1).
     pub(crate) fn store_opening(&self, out: &mut Outbox) {
         let seq = self.config.members.after();
         if seq > Seq::ZERO && self.progress.local_checkpoint() == seq && self.progress.executed() >= seq {
@@ -82,8 +83,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Handles the STATUS of a peer in another epoch. A peer in an older epoch gets the proof that
-    /// its epoch has ended. If the peer is in a later epoch, this replica fetches blocks from it.
+    /// Handles the STATUS of a peer in another epoch. If the peer is in an older epoch, sends it
+    /// the proof that the older epoch has ended. If the peer is in a later epoch, fetches blocks
+    /// from the peer.
     pub(crate) fn on_status_of_other_epoch(
         &mut self,
         now: Now,

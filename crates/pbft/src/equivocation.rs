@@ -7,7 +7,7 @@ use quorate_crypto::Signer;
 use quorate_types::probes::hit;
 use quorate_types::{Message, SignedStatement, Statement, Suspicion};
 
-/// Whether `first` and `second` prove that their signer equivocated, because no correct replica
+/// Whether `first` and `second` prove that their signer equivocated. They do if no correct replica
 /// would sign both statements.
 pub(crate) fn is_equivocation(first: &SignedStatement, second: &SignedStatement) -> bool {
     use Statement::{Attest, Checkpoint, Commit, NewView, PrePrepare, Prepare, ViewChange};
@@ -28,8 +28,8 @@ pub(crate) fn is_equivocation(first: &SignedStatement, second: &SignedStatement)
 }
 
 impl<S: Signer> Replica<S> {
-    /// Keeps the first proof of equivocation against each member and broadcasts it once. Suspects
-    /// the view if its primary is the offender.
+    /// Keeps and broadcasts the proof in `pair`, unless this replica already has proof that the
+    /// same member equivocated. Suspects the view if its primary is the offender.
     pub(crate) fn report_equivocation(
         &mut self,
         pair: (SignedStatement, SignedStatement),

@@ -35,8 +35,9 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// Drops the requests of senders that lost their right to send transactions. Primaries do not
-    /// order such requests, so a replica that kept them would suspect one primary after the other.
+    /// Drops the requests of senders that lost their right to send transactions. No primary orders
+    /// such requests. If this replica kept them, they would time out in every view, and the replica
+    /// would suspect one primary after another.
     pub(crate) fn on_senders_removed(&mut self, senders: &[PublicKey], out: &mut Outbox) -> Verdict {
         if mutant(Mutant::KeepRemovedRequests) {
             return Verdict::Accepted;
@@ -86,9 +87,9 @@ impl<S: Signer> Replica<S> {
         self.attestations.tallies.retain(|seq, _| !overtaken.contains(seq));
     }
 
-    /// The slots up to the stable checkpoint that this replica will not execute soon. These slots
-    /// have not been handed to execution, and they lie beyond the blocks that the next two FETCHes
-    /// can return.
+    /// The slots up to the stable checkpoint that this replica will not execute soon. Such a slot
+    /// has not been handed to execution, and is more than two FETCH responses ahead of the last
+    /// executed block.
     pub(crate) fn overtaken(&self) -> std::ops::RangeInclusive<Seq> {
         let near =
             self.progress.executed().plus(2 * limits::FETCH_BLOCKS as u64).max(self.progress.committed());
@@ -143,9 +144,9 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Whether the number of committed slots that wait for execution has reached its limit. Without
-    /// this limit, slots would pile up in a replica with a slow disk. If the stable checkpoint
-    /// moves past slots that were not handed to execution, this replica fetches them later as
-    /// blocks (N9).
+    /// this limit, slots would pile up in a replica with a slow disk. The stable checkpoint may
+    /// meanwhile move past slots that were held back. This replica then fetches those slots later
+    /// as certified blocks (N9).
     pub(crate) fn execution_is_full(&self) -> bool {
         let most = self.config.parameters.window.max(2 * limits::FETCH_BLOCKS as u64);
         self.progress.committed().above(self.progress.executed()) >= most

@@ -34,9 +34,9 @@ impl<S: Signer> Replica<S> {
                 whole.map(|whole| (size_of(&whole), Message::NewView(whole)))
             }
             Fetch::Blocks { from: first } => {
-                // Only the block store knows the size of the answer. Most answers are far smaller
-                // than `limits::FETCH_BYTES`, so charge the peer's budget only a quarter of that
-                // limit.
+                // The size of the answer is not known here, because the block store builds the
+                // answer. Most answers are far smaller than `limits::FETCH_BYTES`, so charge the
+                // peer's budget only a quarter of that limit.
                 if !self.may_give(now, from, limits::FETCH_BYTES / 4) {
                     return Verdict::Ignored(Ignored::OverBudget);
                 }

@@ -129,10 +129,10 @@ impl<S: Signer> Replica<S> {
     }
 
     /// D6: whether this replica's own statement `signed` proves that part of the log was lost. A
-    /// statement from a later epoch or a higher view always proves a loss. So does a vote of the
-    /// current view that is neither logged nor covered by a reservation. The vote's slot must be
-    /// above both [`Self::settled`] and `given_up`, because the replica itself drops older votes
-    /// from the log (F11).
+    /// statement from a later epoch or a higher view always proves a loss. A vote of the current
+    /// view proves a loss if it is neither logged nor covered by a reservation. The exception is a
+    /// vote in a slot at or below [`Self::settled`] or `given_up`, because the replica drops such
+    /// votes from the log on purpose (F11).
     fn has_forgotten(&self, signed: &SignedStatement) -> bool {
         match signed.epoch.cmp(&self.epoch()) {
             Ordering::Greater => return true,
@@ -154,8 +154,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// D6: ends the handshake, since enough peers have answered. After the handshake, this replica
-    /// may sign statements.
+    /// D6: ends the handshake. Called once enough peers have answered. After the handshake, this
+    /// replica may sign statements.
     fn complete_handshake(&mut self, now: Now, out: &mut Outbox) {
         self.handshake.complete = true;
         self.timers.cancel(Timer::Hello);

@@ -50,8 +50,8 @@ pub struct ExecutedSlot {
     pub time: LedgerTime,
     /// The transaction numbers that this block used up (C1).
     pub consumed: Vec<TransactionNonce>,
-    /// When the state needs its next block, if ever (K6). Also names the epoch's last slot once a
-    /// membership change has fixed it (G1).
+    /// The ledger time at which the state needs another block, if any (K6). Also names the epoch's
+    /// last slot once a membership change has determined that slot (G1).
     pub pending_work: PendingWork,
 }
 
@@ -74,14 +74,14 @@ pub struct Recovered {
     /// `certified` and the log's local checkpoint. The replica uses the hashes to attest
     /// uncertified blocks again (M8), and to compare its blocks with checkpoints (K4).
     pub headers: Vec<(Seq, Digest)>,
-    /// When the executed state needs its next block, if ever (K6). Also names the epoch's last
-    /// slot, if known (G1). `pending_work.closes` must not refer to an earlier epoch.
+    /// The ledger time at which the executed state needs another block, if any (K6). Also names the
+    /// epoch's last slot, if known (G1). `pending_work.closes` must not refer to an earlier epoch.
     pub pending_work: PendingWork,
     /// This replica may have signed wrong headers up to this height. It signs no ATTEST or
     /// CHECKPOINT at or below this height (K4).
     ///
     /// If the replica has discarded a damaged state, this field holds its stable checkpoint. The
-    /// replica may already have reported the blocks up to that checkpoint. It has also dropped its
-    /// votes for some of those blocks (D4).
+    /// replica may already have reported the blocks up to that checkpoint as executed. It has also
+    /// dropped its votes for some of those blocks (D4).
     pub disputed: Seq,
 }

@@ -1,9 +1,9 @@
 //! V13: handles members that left the current view too early and are waiting alone in the next
 //! view.
 //!
-//! A replica can leave view v just before the other members accept the NEW-VIEW for v. It then
-//! waits in v+1, and its vote is missing in v. After the longest view timeout the others suspect v,
-//! so that all members meet in v+1.
+//! A replica can leave view v just before the other members accept the NEW-VIEW for v. That replica
+//! then waits in v+1 and casts no votes in v. Once it has waited for the maximum view timeout, the
+//! others suspect v, so that all members meet in v+1.
 
 use crate::outbox::Outbox;
 use crate::replica::Replica;
@@ -18,8 +18,8 @@ use std::time::Duration;
 /// the replica may suspect only one more view per interval (see [`INTERVAL_TIMEOUTS`]). The cap
 /// limits the harm that a faulty member can do by pretending to wait.
 const MAX_VIEW_CHANGES: u32 = 4;
-/// How long a replica that has reached `MAX_VIEW_CHANGES` must wait to suspect another view. The
-/// unit is the maximum view timeout.
+/// The length of an interval, as a multiple of the maximum view timeout. After reaching
+/// `MAX_VIEW_CHANGES`, a replica must wait this long before it suspects another view.
 const INTERVAL_TIMEOUTS: u32 = 16;
 
 /// The members that are waiting in the next view. Records each member's view and when its wait

@@ -1,7 +1,7 @@
-//! A macro for types that hold measured times. The model check compares the states of replicas, and
-//! measured times must not make two states differ.
+//! A macro for types that hold measured times. The model checker compares the states of replicas,
+//! and must treat two states as equal if they differ only in measured times.
 
-/// Makes all values of `$measured` compare equal, so that the model check ignores them when it
+/// Makes all values of `$measured` compare equal, so that the model checker ignores them when it
 /// compares the states of two replicas.
 macro_rules! alike {
     ($measured:ty) => {

@@ -42,8 +42,9 @@ pub enum Effect {
         to: ReplicaId,
         message: Message,
     },
-    /// Execute the next slot. A `batch` of `None` is the null batch. A view change uses it to fill
-    /// slots that have no prepared batch. The host answers with [`crate::Input::Executed`].
+    /// Execute the next slot. A `batch` of `None` is the null batch. A view change uses the null
+    /// batch to fill slots that have no prepared batch. The host answers with
+    /// [`crate::Input::Executed`].
     Execute {
         seq: Seq,
         batch: Option<Arc<HashedBatch>>,
@@ -227,8 +228,8 @@ pub fn release<L: Log>(log: &mut L, mut outboxes: Vec<Outbox>) -> Result<Release
             log.append(record)?;
         }
         urgent |= outbox.urgent;
-        // A reservation always sets `urgent`, which forces a sync. So the reservation is durable
-        // when this function returns.
+        // It is safe to note a reservation before the sync. Recording a reservation always sets
+        // `urgent`, which forces a sync before this function returns.
         released.note(&outbox.records);
         released.effects.extend(outbox.effects);
     }
@@ -342,8 +343,8 @@ impl Outbox {
         self.records.push(record);
     }
 
-    /// D7: adds `record` without forcing a sync, because its message may be sent before the record
-    /// is durable. At the latest, the record is synced together with the next urgent one.
+    /// D7: adds `record` without forcing a sync, because the corresponding message may be sent
+    /// before the record is durable. The record becomes durable with the next sync at the latest.
     pub(crate) fn record_in_time(&mut self, record: Record) {
         self.records.push(record);
     }

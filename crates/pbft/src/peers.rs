@@ -18,8 +18,8 @@ pub(crate) struct Peers {
     pub(crate) status: BTreeMap<ReplicaId, Status>,
     /// When this replica last resent missing messages to each peer.
     pub(crate) repaired: BTreeMap<ReplicaId, Monotonic>,
-    /// The FETCH budget of each peer: the start of the current interval, and how many bytes this
-    /// replica has since sent in answer to the peer's FETCHes.
+    /// For each peer, how much of its FETCH budget is used: the start of the current interval, and
+    /// the bytes sent in answer to the peer's FETCHes during that interval.
     pub(crate) fetched: BTreeMap<ReplicaId, (Monotonic, usize)>,
     /// Each peer's deferred state-transfer requests. They wait until the peer's byte budget is
     /// refilled.
@@ -39,7 +39,7 @@ pub(crate) struct Peers {
     pub(crate) fetch: BlockFetch,
 }
 
-/// Tracks which peer this replica asks for blocks, and whether any have arrived. At most one
+/// Tracks which peer this replica asks for blocks, and whether any blocks have arrived. At most one
 /// request for blocks is in flight (T1).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct BlockFetch {

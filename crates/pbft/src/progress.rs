@@ -146,7 +146,7 @@ impl Progress {
         );
         assert!(
             stable <= *executed || catching_up,
-            "only a replica that catches up can have its stable checkpoint {stable} above the last executed slot {executed}"
+            "the stable checkpoint {stable} may be above the last executed slot {executed} only during a catch-up"
         );
     }
 

@@ -59,8 +59,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// N9: whether this replica still has to prepare the executed slot `seq`, because the current
-    /// view re-proposed it. Other members may need this replica's COMMIT to execute the slot. To
-    /// send that COMMIT, this replica needs their PREPAREs.
+    /// view re-proposed it. Other members may be unable to execute the slot without this replica's
+    /// COMMIT. This replica can send that COMMIT only after it has received their PREPAREs.
     fn owes_commit(&self, seq: Seq, slot: &Slot) -> bool {
         let prepared =
             slot.prepared.as_ref().is_some_and(|certificate| certificate.view == self.view.number());
@@ -190,7 +190,7 @@ impl<S: Signer> Replica<S> {
             return;
         }
         let lacks_mine = status.view_changes & bit(self.me()) == 0;
-        // L1: a replica that has lost some of its votes does not resend its remaining votes either.
+        // L1: a replica whose log has lost votes must not resend even the votes that it still has.
         if (status.view < self.view.number() || (waiting && lacks_mine))
             && self.can_vote()
             && let Some(own) = self.view.own_view_change().filter(|own| own.view() == self.view.number())
@@ -323,8 +323,9 @@ impl<S: Signer> Replica<S> {
 
     /// Which PRE-PREPARE to resend:
     /// - this replica's own, if it is primary;
-    /// - else the one in its prepared certificate, if it has executed the slot. After a restart of
-    ///   all members, such certificates may hold the only copies of a dead primary's PRE-PREPARE;
+    /// - else the PRE-PREPARE in this replica's prepared certificate, if the replica has executed
+    ///   the slot. After a restart of all members, such certificates may hold the only copies of a
+    ///   dead primary's PRE-PREPARE;
     /// - else the accepted one, if this replica is one of the slot's f + 1 relays. Without relays,
     ///   a faulty primary could withhold its proposal from f correct members.
     fn proposal_of(&self, to: ReplicaId, seq: Seq, slot: &Slot) -> Option<Proposal> {
@@ -381,8 +382,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Asks the host to send peer `to` stored blocks with their certificates. Only the block store
-    /// has the certificates of old blocks, and of blocks that were certified before a restart.
+    /// Asks the host to send peer `to` stored blocks with their certificates. The replica has no
+    /// certificate in memory for a block that is old or was certified before a restart. Only the
+    /// block store has those certificates.
     fn supply_certificates(&mut self, now: Now, to: ReplicaId, from: Seq, out: &mut Outbox) {
         const CERTIFICATES_INTERVAL: Duration = Duration::from_millis(500);
         let last = self.peers.supplied.get(&to).copied();

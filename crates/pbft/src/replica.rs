@@ -70,8 +70,8 @@ pub struct Replica<S> {
     /// execution during the installation (T3).
     pub(crate) installing: Option<Seq>,
     /// The slot that this replica must have executed before it answers linearizable reads (N9, F2).
-    /// It is computed at startup as the maximum of three slots: the highest with a logged
-    /// certificate, the last of the previous epoch, and `given_up`.
+    /// It is computed at startup as the highest of three slots: the highest slot with a certificate
+    /// in the log, the last slot of the previous epoch, and `given_up`.
     pub(crate) read_index_floor: Seq,
     /// The present [`Position`], and when it last changed. If the position has not changed for a
     /// long time although work is pending, this replica sends STATUS more often (R1).
@@ -332,9 +332,9 @@ impl<S: Signer> Replica<S> {
     }
 
     /// X1: whether this replica may answer linearizable reads with READ-MARK, which names its last
-    /// executed block. The replica must have executed every block that this member ever attested,
-    /// in earlier epochs too. Once it has executed the last block of its epoch, it must not answer
-    /// reads any more.
+    /// executed block. The replica must first have executed every block that it ever attested,
+    /// including in earlier runs and earlier epochs. It must stop answering reads once it has
+    /// executed the last block of its epoch.
     fn may_serve_read_index(&self) -> bool {
         let remembers =
             self.progress.executed() >= self.read_index_floor || mutant(Mutant::AttestAfterRestart);

@@ -9,8 +9,8 @@ use quorate_types::{
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// When several senders are active, they split this many places in a batch evenly. Each sender gets
-/// at least [`MIN_SHARE_REQUESTS`] places.
+/// When several senders are active, each may put an equal share of this many requests into a batch.
+/// A share is never smaller than [`MIN_SHARE_REQUESTS`].
 const SHARED_BATCH_REQUESTS: usize = 512;
 const MIN_SHARE_REQUESTS: usize = 16;
 
@@ -89,7 +89,8 @@ pub(crate) struct RequestPool {
     ready: BTreeMap<PublicKey, BTreeSet<u64>>,
     /// All unproposed requests.
     all_ready: BTreeSet<u64>,
-    /// Senders that used up their share of the last batch, while most others sent less.
+    /// The senders that used up their share of the last batch. Empty unless they were fewer than
+    /// half of the active senders.
     greedy: BTreeSet<PublicKey>,
     /// The round-robin queue of senders. Each batch resumes where the previous one stopped.
     round: VecDeque<PublicKey>,
@@ -144,8 +145,8 @@ impl RequestPool {
 
     /// Whether the sender's own backlog excuses the delay of request `id`. Two conditions must
     /// hold. The sender has more than [`MIN_SHARE_REQUESTS`] requests waiting, and the primary
-    /// served the sender less than `within` ago. Each request is excused only a limited number of
-    /// times, so that a faulty primary cannot skip it forever.
+    /// proposed one of the sender's requests less than `within` ago. Each request is excused only a
+    /// limited number of times, so that a faulty primary cannot skip it forever.
     pub(crate) fn excuse(&mut self, id: &TransactionId, now: Monotonic, within: Duration) -> bool {
         let Some(request) = self.by_id.get(id).and_then(|order| self.requests.get_mut(order)) else {
             return false;
@@ -391,8 +392,8 @@ impl RequestPool {
     /// C2: returns up to `max_requests` unproposed requests that have not been forwarded since
     /// `until`, oldest first, and marks them as forwarded at `now`.
     ///
-    /// If the requests exceed `max_bytes` in total, the least recently forwarded ones take
-    /// priority. A few large requests therefore cannot starve the others.
+    /// If not all of them fit into `max_bytes`, the least recently forwarded requests go first. A
+    /// few large requests therefore cannot starve the others.
     pub(crate) fn forward_overdue(
         &mut self,
         until: Monotonic,
@@ -426,8 +427,7 @@ impl RequestPool {
         !self.all_ready.is_empty()
     }
 
-    /// How many requests are unproposed. Excludes senders that used up their share of the last
-    /// batch.
+    /// How many requests are unproposed. Does not count the requests of the senders in `greedy`.
     pub(crate) fn count_within_share(&self) -> usize {
         let beyond_share = self.greedy.iter().filter_map(|sender| self.ready.get(sender)).map(BTreeSet::len);
         self.all_ready.len() - beyond_share.sum::<usize>()

@@ -106,7 +106,7 @@ impl<S: Signer> Replica<S> {
     /// Broadcasts the unproposed requests that have not been forwarded since `until`.
     pub(crate) fn forward_older(&mut self, until: Monotonic, now: Now, out: &mut Outbox) {
         const MAX_FORWARDED: usize = 256;
-        // Resend at most one batch's worth of bytes. Under overload, more would delay the
+        // Resend at most one batch's worth of bytes. Under overload, sending more would delay the
         // proposals.
         let most = (MAX_FORWARDED, self.config.parameters.block_max_bytes as usize);
         let overdue = self.pool.forward_overdue(until, now.monotonic, most);
@@ -136,8 +136,9 @@ impl<S: Signer> Replica<S> {
     }
 
     /// F15: removes expired requests. The cutoff is the ledger time, or the local time minus twice
-    /// the allowed clock skew, whichever is later. No primary can serve an expired request, so the
-    /// request must not keep the request timer running.
+    /// the allowed clock skew, whichever is later. An expired request can never be executed. If it
+    /// stayed in the pool, the request timer would expire and this replica would suspect a correct
+    /// primary.
     pub(crate) fn drop_expired(&mut self, now: Now) {
         let by_clock = LedgerTime(now.wall.0).minus_millis(2 * self.config.parameters.max_clock_skew_ms);
         self.pool.remove_expired(self.progress.ledger_time().max(by_clock));

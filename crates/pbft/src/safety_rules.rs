@@ -1,10 +1,10 @@
 //! The safety rules: the only place that signs this replica's votes.
 //!
 //! Every vote goes through [`SafetyRules::sign`], which panics rather than sign a vote that
-//! contradicts an earlier one. Such a vote would be a bug in this replica. A peer cannot cause it,
-//! because callers validate every number from a peer before passing it to this module. `sign` also
-//! records PREPARE, COMMIT and CHECKPOINT. For other kinds of vote, the caller writes the necessary
-//! records. Sending a vote is always up to the caller.
+//! contradicts an earlier one. Such a vote would be a bug in this replica. A peer cannot trigger
+//! the panic, because callers validate every number from a peer before the number reaches this
+//! module. `sign` also records PREPARE, COMMIT and CHECKPOINT. For other kinds of vote, the caller
+//! writes the necessary records. Sending a vote is always up to the caller.
 //!
 //! The node itself signs everything else: READ-MARKs and READYs (`node/src/api/members.rs`), and
 //! declarations (`node/src/api/rules.rs`).
@@ -15,20 +15,20 @@
 //! - one VIEW-CHANGE for each view (V2);
 //! - one ATTEST and one CHECKPOINT for each slot;
 //! - in an executed slot, votes only for the digest that was executed (N9);
-//! - after a restart, no PRE-PREPARE or PREPARE that a recorded reservation covers, unless the log
-//!   holds that very statement (D7).
+//! - after a restart, no PRE-PREPARE or PREPARE in a slot and view that an earlier run reserved,
+//!   except to repeat a vote that is in the log (D7).
 //!
 //! Why D7 is safe: a prepared certificate has the primary's PRE-PREPARE and PREPAREs of q−1
 //! backups. If two certificates of one view and slot named different digests, some correct member
-//! would have signed votes for both digests. No correct member signs both. Within one run it
-//! remembers its votes. Its log may lack a vote from an earlier run, but it sent that vote only
-//! under a durable reservation. The reservation stops the member from voting again in that slot and
-//! view.
+//! would have signed votes for both digests. But no correct member signs both. Within one run, a
+//! member remembers its votes. After a restart its log may lack a vote, but only a vote that was
+//! sent under a durable reservation. That reservation stops the member from voting again in the
+//! same slot and view.
 //!
 //! A COMMIT still waits until the certificate and the batch are durable (table D). A VIEW-CHANGE
 //! therefore names everything that was committed. A view change ignores any PREPARE that is not
-//! part of a certificate (V2, V7). In views above the reservation's view, the replica may vote
-//! freely, because it enters them only with a durable VIEW-CHANGE or NEW-VIEW.
+//! part of a certificate (V2, V7). The reservation does not restrict higher views. A replica enters
+//! such a view only with a durable VIEW-CHANGE or NEW-VIEW, so it may vote freely there.
 
 use crate::outbox::Outbox;
 use quorate_crypto::Signer;
@@ -59,8 +59,8 @@ pub(crate) struct SafetyRules<S> {
     executed: BTreeMap<Seq, Digest>,
     /// D7: the latest reservation of this run.
     reserved: Option<Reservation>,
-    /// D7: the latest reservation of earlier runs. Those runs may have signed votes under this
-    /// reservation that never reached the log.
+    /// D7: the latest reservation of earlier runs. Under this reservation, those runs may have
+    /// signed votes that never reached the log.
     inherited: Option<Reservation>,
 }
 
@@ -173,12 +173,12 @@ impl<S: Signer> SafetyRules<S> {
                     && self.abstains(*view, *seq);
                 if !open {
                     Some(format!(
-                        "N10: this replica must not vote in view {view}: it votes in view {}, or waits for its NEW-VIEW",
+                        "N10: this replica must not vote in view {view}: it may vote only in view {}, once that view has begun",
                         self.view
                     ))
                 } else if earlier.is_some_and(|earlier| earlier.statement.view() >= Some(*view)) {
                     Some(format!(
-                        "a slot can have only one {:?} per view of this replica: {statement:?}",
+                        "this replica may sign only one {:?} per view for each slot: {statement:?}",
                         statement.kind()
                     ))
                 } else if executed.is_some_and(|executed| executed != digest) {
@@ -205,7 +205,7 @@ impl<S: Signer> SafetyRules<S> {
                     ));
                 }
                 let entered = *view == self.view && !self.open;
-                (!entered).then(|| format!("V2: this replica has not left for view {view}"))
+                (!entered).then(|| format!("V2: this replica is not changing to view {view}"))
             }
             Statement::NewView { view, .. } => {
                 let earlier = self.new_view.as_ref().and_then(|earlier| earlier.statement.view());
@@ -215,7 +215,7 @@ impl<S: Signer> SafetyRules<S> {
                     ));
                 }
                 let pending = *view == self.view && !self.open;
-                (!pending).then(|| format!("V7: this replica does not wait for the NEW-VIEW of view {view}"))
+                (!pending).then(|| format!("V7: this replica is not awaiting the NEW-VIEW of view {view}"))
             }
         }
     }

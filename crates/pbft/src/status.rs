@@ -65,7 +65,8 @@ pub enum Phase {
     /// Follows the ledger without voting: its log has lost votes (L1), or the members have not
     /// admitted its data directory to this epoch (L2).
     Learner,
-    /// Has permanently stopped voting. Either a certificate contradicts its state or a committed
-    /// slot (K4, N9), or the view number has reached its maximum.
+    /// Has permanently stopped voting. There are three possible causes: a certificate contradicts
+    /// the replica's state (K4), a certificate contradicts a committed slot (N9), or the view
+    /// number has reached its maximum.
     Halted,
 }

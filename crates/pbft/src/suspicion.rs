@@ -35,8 +35,8 @@ impl<S: Signer> Replica<S> {
         self.view.suspicion().is_some_and(Suspicion::is_of_primary)
     }
 
-    /// V1: withdraws a suspicion after progress, unless misbehaviour is proven or the cause of the
-    /// suspicion persists.
+    /// V1: withdraws a suspicion after progress, unless the suspicion rests on proven misbehaviour
+    /// or its cause persists.
     pub(crate) fn withdraw_suspicion(&mut self, out: &mut Outbox) {
         let lasts = |suspicion| match suspicion {
             Suspicion::Misbehaviour => true,
@@ -107,9 +107,10 @@ impl<S: Signer> Replica<S> {
             return;
         }
         match wanted {
-            // A missing checkpoint is not the primary's fault. But a NEW-VIEW supplies whatever the
-            // members still need in order to execute the window's slots and sign the checkpoint. So
-            // the view must end if the checkpoint takes too long.
+            // A late checkpoint is not the primary's fault, so allow the maximum view timeout.
+            // After that, the view must still end. Some members may lack the proposals that they
+            // need to execute the window's slots and sign the checkpoint, and a NEW-VIEW supplies
+            // those proposals.
             Some(RequestTimer { work: TimedWork::Window(_), .. }) => {
                 let longest = self.config.parameters.view_timeout_max();
                 self.timers.set(Timer::Request, now.monotonic.plus(longest));
@@ -128,8 +129,9 @@ impl<S: Signer> Replica<S> {
             return None;
         }
         if let Some((id, in_slot)) = self.pool.oldest() {
-            // Having q COMMITs for the request's slot is not enough. If the primary has skipped a
-            // lower slot, the request cannot be executed until that gap is filled.
+            // Keep timing the request until its slot and all lower slots are committed. If the
+            // primary has skipped a lower slot, the request cannot be executed until that gap is
+            // filled.
             let committed = in_slot.is_some_and(|seq| seq <= self.progress.committed());
             return (!committed).then_some(TimedWork::Request(id));
         }
@@ -141,7 +143,8 @@ impl<S: Signer> Replica<S> {
         self.view.is_active() && !self.catching_up && !self.halted
     }
 
-    /// V10: whether a delay of requests could only be the primary's fault.
+    /// V10: whether this replica may blame the primary for delayed requests, because nothing else
+    /// holds them up.
     pub(crate) fn may_time_primary(&self) -> bool {
         self.follows_primary() && !self.window_waits() && !self.execution_is_full()
     }

@@ -1,5 +1,5 @@
-//! A cluster of bare replicas for tests. Messages wait in a queue until a test delivers or drops
-//! them. [`release`] makes records durable. Executing a batch only appends a header to a hash
+//! A test cluster of replicas without real hosts. Messages wait in a queue until a test delivers or
+//! drops them. [`release`] makes records durable. Executing a batch only appends a header to a hash
 //! chain.
 
 use crate::{
@@ -134,7 +134,7 @@ pub(crate) struct Cluster {
     cache: Cache,
 }
 
-/// The epoch's last block, if it is already known once block `seq` has been executed.
+/// The epoch's last block, or `None` if the members have not changed by block `seq`.
 fn closes(change: Option<(Seq, Seq)>, seq: Seq) -> Option<Seq> {
     change.filter(|(change, _)| *change <= seq).map(|(_, last)| last)
 }

@@ -6,9 +6,8 @@ use quorate_types::Monotonic;
 /// The timers. Each variant says what its expiry means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Timer {
-    /// The oldest pending work has waited too long (V10). That work can be an unexecuted request,
-    /// or a block that is due at a set ledger time (K6). If the window is full, it is the next
-    /// checkpoint.
+    /// The oldest pending work has waited too long (V10). That work is an unexecuted request, a
+    /// block that is due at a set ledger time (K6), or the next checkpoint if the window is full.
     Request,
     /// No NEW-VIEW came in time (V6).
     NewView,

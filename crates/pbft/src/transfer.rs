@@ -1,9 +1,10 @@
 //! Installing a fetched state in place of the executed one (T1, T3, T4).
 //!
-//! The host fetches the state and checks it. The replica installs the state only if its height is
-//! at or below the stable checkpoint. No member votes at or below that checkpoint any more, so the
+//! The host fetches the state and checks it. The replica installs only a state whose height is at
+//! or below the stable checkpoint. No member votes at or below that checkpoint any more, so the
 //! replica may forget its own votes in the slots that it skips. If the replica restarts before the
-//! state is installed, its log still names a stable checkpoint to which it can catch up.
+//! state is installed, the log still names the stable checkpoint, so the replica can resume
+//! catching up.
 
 use crate::outbox::{Effect, Outbox, Report};
 use crate::replica::Replica;
@@ -19,8 +20,8 @@ pub struct Installed {
     pub seq: Seq,
     pub header_hash: Digest,
     pub time: LedgerTime,
-    /// When the state needs its next block, if ever (K6). Also names the epoch's last slot once a
-    /// membership change has fixed it (G1).
+    /// The ledger time at which the state needs another block, if any (K6). Also names the epoch's
+    /// last slot once a membership change has determined that slot (G1).
     pub pending_work: PendingWork,
     /// The verified certificate for `header_hash`.
     pub certificate: BlockCertificate,
@@ -71,8 +72,8 @@ impl<S: Signer> Replica<S> {
         self.progress.install(seq, time);
         self.apply_pending_work(pending_work, out);
         self.headers.insert(seq, header_hash);
-        // K2: with this certificate the state becomes the local checkpoint, even if the stable
-        // checkpoint is higher by now.
+        // K2: keeping the certificate lets the installed state become the local checkpoint, even if
+        // the stable checkpoint is higher by now.
         self.attestations.start_at(seq.previous());
         self.keep_certificate(certificate, out);
         // This replica cannot know which of its requests were executed in the blocks that it

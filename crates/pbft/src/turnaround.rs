@@ -2,9 +2,10 @@
 //!
 //! The request timer alone would let a primary delay every request until just before the timer
 //! expires. So this file sets a shorter limit: a multiple of the measured time from proposal to
-//! commit. Faulty members can inflate the measurements of at most f correct members, for two
-//! reasons. First, the correct members form a quorum on their own. Second, f + 1 members relay each
-//! proposal to any member that lacks it. Prime (Amir et al., DSN'08) and Aardvark (Clement et al.,
+//! commit. Faulty members can inflate that measured time at no more than f correct members, for two
+//! reasons. First, the correct members form a quorum on their own, so a commit needs no faulty
+//! member's vote. Second, if the primary withholds a proposal from a member, f + 1 other members
+//! relay the proposal to that member. Prime (Amir et al., DSN'08) and Aardvark (Clement et al.,
 //! NSDI'09) limit a primary in a similar way.
 
 use crate::outbox::Outbox;
@@ -29,8 +30,8 @@ const BUSY_BATCH_TRANSACTIONS: usize = 32;
 /// The maximum number of busy proposals that count towards extending the limit. A busy proposal has
 /// at least [`BUSY_BATCH_TRANSACTIONS`] transactions.
 const MAX_BUSY_BATCHES: usize = 64;
-/// How many commits are measured before the primary's time limit applies. The number is small, so
-/// that the limit soon applies to a primary that is slow from the start.
+/// How many commits must be measured before the primary's time limit applies. The number is small,
+/// so that the limit soon applies to a primary that is slow from the start.
 const MIN_SAMPLES: u32 = 2;
 /// The largest value of [`Turnaround::multiplier`].
 const MAX_MULTIPLIER: u32 = 64;
@@ -121,7 +122,7 @@ impl Turnaround {
 
 impl<S: Signer> Replica<S> {
     /// V12: starts to measure the time from an accepted proposal to its commit, for one proposal at
-    /// a time. Skips proposals that already have enough COMMITs.
+    /// a time. Does not measure a proposal that already has q COMMITs.
     pub(crate) fn time_commit(&mut self, seq: Seq, transactions: usize, now: Now) {
         if transactions >= BUSY_BATCH_TRANSACTIONS {
             self.turnaround.busy.push_back(now.monotonic);
@@ -144,8 +145,8 @@ impl<S: Signer> Replica<S> {
         let slot = self.slots.get(&seq);
         if seq <= self.progress.committed() || slot.is_some_and(|slot| slot.committed.is_some()) {
             self.turnaround.timed = None;
-            // A slot that was committed by a fetched block, or in another view, does not show how
-            // long votes take.
+            // Take no sample if the slot was committed by a fetched block or in another view. The
+            // elapsed time would not show how long voting takes.
             let by_votes = slot.is_some_and(|slot| slot.commit_certificate.is_some());
             if view == self.view.number() && self.view.is_active() && by_votes {
                 self.turnaround.sample(now.monotonic.since(at));

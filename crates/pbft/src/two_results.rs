@@ -16,9 +16,9 @@ pub struct TwoResults {
     pub sides: Vec<Vec<ReplicaId>>,
 }
 
-/// Groups the members in `tally` by the result that they attested. Returns `None` unless at least
-/// two groups have `weak` or more members. `weak` is f + 1, so each of these groups has an honest
-/// member.
+/// Groups the members in `tally` by the result that they attested. Returns the groups only if at
+/// least two of them have `weak` or more members. `weak` is f + 1, so each of these groups has an
+/// honest member.
 fn sides(tally: &Tally, weak: usize) -> Option<Vec<Vec<ReplicaId>>> {
     let mut headers = tally.values().map(|(header, _)| header);
     let first = headers.next()?;
@@ -36,8 +36,8 @@ fn sides(tally: &Tally, weak: usize) -> Option<Vec<Vec<ReplicaId>>> {
 
 impl<S: Signer> Replica<S> {
     /// The lowest uncertified block with conflicting results. Later blocks build on it, so their
-    /// results conflict too. Returns `None` if this replica has halted, since it has already
-    /// reported the cause.
+    /// results conflict too. Returns `None` if this replica has halted, because the replica already
+    /// reported the problem when it halted.
     pub(crate) fn two_results(&self) -> Option<TwoResults> {
         let seq = self.two_results_at()?;
         let sides = sides(self.attestations.tallies.get(&seq)?, self.quorums().weak())?;

@@ -24,8 +24,8 @@ pub enum Ignored {
     Duplicate,
     /// The rules do not allow this sender to send this message.
     WrongSender,
-    /// The message breaks a protocol rule, but cannot serve as proof of the fault for other
-    /// members.
+    /// The message breaks a protocol rule, but this replica cannot use it to prove to other members
+    /// that the sender is faulty.
     Invalid,
     /// The time of the proposal is too far ahead of this replica's clock (N2).
     Clock,

@@ -211,13 +211,13 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V6: doubles the timeout if it was too short for the view that this replica is leaving. The
-    /// timeout was too short if the NEW-VIEW came in time, but nothing new was executed before the
-    /// request timer expired. If the timeout stayed too short, slow members could keep changing
-    /// views forever.
+    /// sign of a short timeout is that the NEW-VIEW came in time, but the request timer then
+    /// expired before anything new was executed. If the timeout stayed too short, slow members
+    /// could keep changing views forever.
     ///
     /// The request timer also expires if a faulty primary opens its view and then orders nothing.
     /// So one expiry is not enough to double the timeout. The timer must also have expired in an
-    /// earlier view, with nothing new executed since.
+    /// earlier view, with no new slot executed since then.
     fn judge_timeout(&mut self) {
         let Some(reproposed) = self.end_of_reproposals().filter(|_| self.view.is_active()) else { return };
         let timed_out = matches!(self.view.suspicion(), Some(Suspicion::RequestTimeout | Suspicion::BadTime));

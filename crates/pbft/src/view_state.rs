@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The view of a replica, with its timeout and suspicion. Only methods of this type change it.
+/// The view of a replica, with its timeout and suspicion. The fields change only through the
+/// methods of this type.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ViewState {
     number: View,
@@ -167,7 +168,8 @@ impl ViewState {
         self.missing_batches.retain(|seq, _| *seq > checkpoint);
     }
 
-    /// V1: suspects the view, and resets the streak that `extend_streak` counts (V6).
+    /// V1: suspects the view. Also resets `progress_streak`, the count of executions without
+    /// suspicion (V6).
     pub(crate) fn suspect(&mut self, suspicion: Suspicion) {
         self.suspicion = Some(suspicion);
         self.progress_streak = 0;
@@ -178,8 +180,8 @@ impl ViewState {
         self.suspicion = None;
     }
 
-    /// V6: resets the streak that `extend_streak` counts. Called when the oldest request is
-    /// executed while this replica suspects the primary.
+    /// V6: resets `progress_streak`, the count of executions without suspicion. Called when the
+    /// oldest request is executed while this replica suspects the primary.
     pub(crate) fn break_streak(&mut self) {
         self.progress_streak = 0;
     }

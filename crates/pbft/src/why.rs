@@ -15,7 +15,8 @@ use std::time::Duration;
 pub struct Waits {
     /// How many votes are needed to commit a slot.
     pub quorum: usize,
-    /// The number of waiting requests, and how long the oldest one has waited for a proposal.
+    /// The number of waiting requests. `oldest` says how long the oldest unproposed request has
+    /// waited.
     pub requests: usize,
     pub oldest: Option<Duration>,
     /// The lowest unexecuted slot, if requests or proposals wait for it.

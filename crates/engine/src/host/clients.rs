@@ -1,5 +1,5 @@
-//! How a gateway admits or refuses a transaction, and tells the client the outcome (C2, C3, C5).
-//! The gateway is the member to which the client submits the transaction.
+//! How a gateway admits or refuses a transaction, and how it tells the client the outcome (C2, C3,
+//! C5). The gateway is the member to which the client submits the transaction.
 
 use super::{Host, Output};
 use crate::action::{Action, Answer, Refusal};
@@ -39,8 +39,8 @@ impl<S: Signer> Host<S> {
         self.request(now, requests, output);
     }
 
-    /// C5: passes `requests` to the core. If the pool has plenty of room, passes them as a single
-    /// input. If not, passes them one by one.
+    /// C5: passes `requests` to the core. They go in as a single input if the pool has plenty of
+    /// room, and one by one otherwise.
     fn request(&mut self, now: Now, requests: Vec<Verified<HashedTransaction>>, output: &mut Output) {
         let roomy = self.status.pool_bytes < limits::POOL_BYTES / 2
             && self.status.pool_requests + requests.len() < limits::POOL_REQUESTS_PER_SENDER;
@@ -179,8 +179,9 @@ impl<S: Signer> Host<S> {
     pub(super) fn on_certified(&mut self, certificate: BlockCertificate, output: &mut Output) {
         let height = certificate.height;
         self.recent.certify(certificate);
-        // A block whose ATTESTs were lost may never get its own certificate (M8). The next
-        // checkpoint's certificate also proves such a block, so answer that block's clients too.
+        // A block whose ATTESTs were lost may never get its own certificate (M8). But a
+        // checkpoint's certificate also proves the blocks below it. So at a checkpoint, also answer
+        // the clients of the uncertified blocks just below.
         let at_checkpoint = height.is_checkpoint(self.replica.parameters().checkpoint_every);
         let below = if at_checkpoint { self.recent.uncertified_below(height) } else { Vec::new() };
         for height in below.into_iter().rev().chain([height]) {

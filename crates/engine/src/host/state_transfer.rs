@@ -13,9 +13,9 @@ impl<S: Signer> Host<S> {
     /// Resumes a state transfer after a restart. `kept` describes the records that an earlier run
     /// stored ([`Action::KeepTransfer`]).
     pub fn resume_transfer(&mut self, kept: Option<ResumedTransfer>) {
-        // If the partly fetched state is above the stable checkpoint, the log has lost the record
-        // that proves the state's checkpoint. The core would refuse the state, so the transfer
-        // begins anew.
+        // The partly fetched state can be above the stable checkpoint only if the log has lost the
+        // certificate of that state's checkpoint. The core would refuse such a state, so start the
+        // transfer over.
         if let Some(kept) = kept.filter(|kept| kept.header.height <= self.status.stable_checkpoint) {
             self.transfer.resume(kept);
         }

@@ -14,8 +14,8 @@ fn at(millis: u64) -> Monotonic {
     Monotonic::default().plus(Duration::from_millis(millis))
 }
 
-/// A peer with the state after block `height`. The state has 2,000 keys. The first `changed` keys
-/// have one value, and all others have a different value.
+/// A peer with the state after block `height`. The state has 2,000 keys. The values consist of ones
+/// for the first `changed` keys, and of zeros for the rest.
 struct Source {
     parts: StateParts,
     state: PartedState,
@@ -266,7 +266,7 @@ fn t2_a_transfer_continues_after_a_restart() {
     let before: usize = transfer.records.iter().map(leaves_in).sum();
     assert_eq!((given, before + fetched.leaves), (all - all / 2, 2_000));
 
-    // The process is killed again, and then the peers have only a later state.
+    // Resume from the same records again, but this time the peers have only a later state.
     let later = Source::of(12, 1);
     let mut again = Transfer::default();
     again.resume(kept(&transfer));

@@ -121,8 +121,8 @@ fn t3_a_state_at_the_stable_checkpoint_is_installed() {
 }
 
 /// The stable checkpoint advances while a state is being fetched. The installed state must become
-/// the local checkpoint nevertheless. If it did not, the replica could discard nothing above its
-/// old state until it next reached a block with its own certificate.
+/// the local checkpoint nevertheless. Otherwise the old local checkpoint would remain. The replica
+/// could then discard nothing until it executed a block for which it holds a certificate.
 #[test]
 fn t3_a_state_below_the_stable_checkpoint_becomes_the_local_one() {
     let mut cluster = behind(12);

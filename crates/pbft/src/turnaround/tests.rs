@@ -90,7 +90,7 @@ fn v12_a_slow_primary_is_replaced_long_before_the_request_timer() {
     cluster.assert_safe();
 }
 
-/// If only one member has a request, this member first suspects the primary, and then forwards the
+/// Only one backup holds the request. That backup first suspects the primary, and then forwards the
 /// request to all members. From then on, all members measure how long the primary lets the request
 /// wait.
 #[test]
@@ -113,7 +113,7 @@ fn v12_a_request_that_one_member_holds_is_forwarded_to_all() {
 fn v12_a_proposal_withdraws_the_suspicion() {
     let mut cluster = experienced();
     cluster.request(3, transaction(2, 0));
-    // The primary receives the FORWARD, but the test holds back the resulting proposal.
+    // The primary receives the FORWARD, but the resulting proposal does not reach the backups.
     cluster.deliver_if(|_, to, _| to == id(0));
     let late = cluster.queue.clone();
     cluster.queue.clear();

@@ -63,8 +63,8 @@ fn f_members_raise_no_alarm_and_one_more_does() {
         assert_eq!(known(&cluster, 0), None, "n={n}, f={f}: all members on the second side may be faulty");
         let last = weak + f + 1;
         if last >= n {
-            // With so few members, the second result can get f + 1 ATTESTs only if member 0 itself
-            // computes it. Other tests cover this case.
+            // With so few members, the second result can get f + 1 ATTESTs only if one of them
+            // comes from member 0 itself. Other tests cover this case.
             continue;
         }
         attest(&mut cluster, last, 1, 2);

@@ -69,8 +69,8 @@ fn m8_a_missing_certificate_does_not_hold_up_later_blocks() {
 fn m8_certificates_stay_bounded_while_one_is_missing() {
     let mut cluster = Cluster::new(4);
     let far = quorate_types::limits::RECENT_BLOCKS as u64;
-    // Block `missing` must not be a checkpoint. This test does not hold back CHECKPOINT votes, and
-    // they would certify the block.
+    // Block `missing` must not be a checkpoint. Otherwise the CHECKPOINT votes, which this test
+    // delivers, would certify the block.
     let missing = far - 21;
     for number in 0..missing + far - 40 {
         cluster.request(1, transaction(1, number));
@@ -86,7 +86,8 @@ fn m8_certificates_stay_bounded_while_one_is_missing() {
 }
 
 /// K2, R1: in the log, this replica's CHECKPOINTs come before the certificate that proves the
-/// checkpoint. After a restart the replica must not treat such a checkpoint as unproven.
+/// checkpoint. After replaying that log, the replica must treat the checkpoint as stable and stop
+/// collecting votes for it.
 #[test]
 fn k2_a_restart_forgets_checkpoints_that_were_proven() {
     let mut cluster = Cluster::new(4);
@@ -186,8 +187,9 @@ fn r1_executed_slots_reach_a_member_after_their_primary_died() {
 }
 
 /// As in the test above, but the faulty primary has sent member 3 a conflicting proposal for the
-/// first slot. Member 3 cannot vote for the right proposal before a NEW-VIEW names it. So the
-/// members that have executed everything must suspect the view.
+/// first slot. Member 3 cannot vote for the right proposal before a NEW-VIEW names it. A view
+/// change is therefore needed, and members 1 and 2 must suspect the view although they have
+/// executed every slot.
 #[test]
 fn v10_a_window_that_stays_full_ends_the_view() {
     let mut cluster = window_filled_without_one();

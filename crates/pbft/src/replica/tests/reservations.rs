@@ -96,8 +96,8 @@ fn d7_a_restarted_primary_abdicates_though_its_proposal_was_lost() {
     cluster.assert_safe();
 }
 
-/// D6: a log may lack PREPAREs that a reservation covers, but it must not lack a COMMIT. A missing
-/// COMMIT proves that the log is an old copy.
+/// D6: a log may lack PREPAREs that a reservation covers, but it must contain every COMMIT that was
+/// sent. A missing COMMIT proves that the log is an old copy.
 #[test]
 fn d7_a_lost_commit_is_amnesia() {
     let mut cluster = Cluster::new(4);
