@@ -316,6 +316,6 @@ async fn genesis_from(gateway: &Gateway, hash: LedgerId) -> Result<TrustRoot, St
     if trust.ledger() == hash {
         Ok(trust)
     } else {
-        Err(wrong(format!("its genesis has another hash: {}", trust.ledger())))
+        Err(wrong(format!("its genesis has an unexpected hash: {}", trust.ledger())))
     }
 }

@@ -8,8 +8,8 @@ use std::ops::RangeInclusive;
 /// How many keys one read may ask for.
 pub(crate) const MAX_KEYS: usize = 64;
 
-/// Units for sizes that are not measured in bytes, as (prefix, unit) pairs. The message of
-/// [`ClientError::TooLarge`] uses the unit whose prefix matches the error's `what` field.
+/// (prefix, unit) pairs for sizes that are not in bytes. If the `what` field of a
+/// [`ClientError::TooLarge`] starts with one of the prefixes, the message uses that prefix's unit.
 const UNITS: [(&str, &str); 2] = [("the number of ", ""), ("the time ", " ms")];
 
 /// Formats the message of [`ClientError::TooLarge`].

@@ -93,7 +93,7 @@ pub enum ClientError {
     #[error("no gateway answers: {0}")]
     Unreachable(String),
     /// The gateways serve another ledger.
-    #[error("every gateway that answers serves another ledger than {expected}; {endpoint} serves {found}")]
+    #[error("every gateway that answers serves a ledger other than {expected}; {endpoint} serves {found}")]
     OtherLedger {
         /// One of the gateways.
         endpoint: String,

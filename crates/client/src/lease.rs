@@ -129,8 +129,8 @@ impl HeldLease {
     }
 
     /// The deadline by which the holder must stop acting, unless it renews the lease. The client
-    /// measures the lease duration from just before it sent the request. It then subtracts a margin
-    /// for clock error. On Linux, the returned `Instant` moves earlier each time the machine is
+    /// measures the lease duration from just before it sent the request, and subtracts a margin for
+    /// clock error. On Linux, the returned `Instant` moves earlier each time the machine is
     /// suspended.
     pub fn until(&self) -> Instant {
         self.asked.after(self.lasts)
@@ -318,8 +318,8 @@ impl Client {
         loop {
             match candidate.take().await? {
                 Taken::Held(held) if held.until() > Instant::now() => return Ok(candidate.keep(held)),
-                // The lease was granted, but the answer arrived after the holder's deadline. The
-                // next attempt renews the lease.
+                // The lease was granted, but the answer arrived after `held.until()`, so this
+                // candidate must not act yet. The next attempt renews the lease.
                 Taken::Held(_) => tokio::time::sleep(MIN_POLL_INTERVAL).await,
                 Taken::By { lease, left } => candidate.wait(lease, left).await,
             }

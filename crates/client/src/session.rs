@@ -24,7 +24,7 @@ pub enum SessionError {
     #[error("{0}: {1}")]
     Io(PathBuf, std::io::Error),
     /// The file is not a session file.
-    #[error("{0} is no session file: {1}")]
+    #[error("{0} is not a session file: {1}")]
     Malformed(PathBuf, String),
     /// The file belongs to another ledger or key.
     #[error("{0} belongs to another ledger or key")]
@@ -156,9 +156,9 @@ impl Session {
         }
     }
 
-    /// Replaces the session `full` with a new session. Call this method when the ledger accepts no
-    /// more numbers in `full`. Several transactions in flight may try to replace the same session,
-    /// so only the first call has an effect.
+    /// Replaces the session whose id is `full` with a new session. Call this method when the ledger
+    /// accepts no more numbers in the old session. Only the first call with a given id has an
+    /// effect, because several transactions in flight may each try to replace the same session.
     ///
     /// # Errors
     /// If the file cannot be written.

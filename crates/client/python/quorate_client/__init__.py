@@ -1,6 +1,7 @@
 """Python client for Quorate ledgers: signs transactions, submits them, and checks every answer.
 
-It is written from docs/formats.md, not from the Rust code. So it also tests that document.
+This package was written from docs/formats.md, not from the Rust code. It therefore also tests
+whether that document is correct and complete.
 """
 
 from .aio import AsyncClient

@@ -7,9 +7,9 @@ import time
 from .keys import Key
 from .layout import tag, u64
 
-# How long a token is valid. After half of that time the client signs a new one. The time is short
-# because each gateway sees the token, and could read from other gateways with it. A node could do
-# so even after the members have removed it.
+# How long a token is valid. The client signs a new token halfway through this lifetime. The
+# lifetime is short because every gateway sees the token, and could use it to read from other
+# gateways. A gateway keeps this ability even if its node is removed from the membership.
 _TOKEN_LIFETIME_S = 180.0
 # Methods that a private ledger answers without a token.
 PUBLIC_METHODS = ("GetStatus", "GetHandovers", "GetMark", "SubmitAndWait")
@@ -23,18 +23,18 @@ class Access:
         # Whether the ledger is private. Operators can change that.
         self.is_needed = is_needed
         self._until, self._header = 0.0, ""
-        # By how many seconds the gateways' clocks are ahead of this machine's clock. Gateways check
-        # tokens by their own clocks.
+        # How far the gateways' clocks are ahead of the local clock, in seconds. The offset matters
+        # because gateways check tokens against their own clocks.
         self.clock_ahead = 0.0
 
     def header(self) -> str:
         """The value of an `authorization` header.
 
-        Anyone who sees it can read the ledger until the token expires.
+        Anyone who sees this value can read the ledger until the token expires.
         """
         now = time.time() + self.clock_ahead
-        # If this machine's clock was set back, the old token ends so late that gateways may refuse
-        # it. Then the client signs a new one.
+        # Also sign a new token if the local clock was set back. The old token then expires too far
+        # in the future, so gateways may refuse it.
         if not now + _TOKEN_LIFETIME_S / 2 <= self._until <= now + _TOKEN_LIFETIME_S:
             self._until = now + _TOKEN_LIFETIME_S
             until = int(self._until * 1_000)

@@ -55,13 +55,14 @@ from .trust import ProofError, Trust
 from .wire import message, receipt_from, transaction_to
 
 _KV = "kv"
-# After this time without an outcome, another gateway gets the transaction too. The time doubles
-# with each attempt, up to the second value.
+# How long the client waits for an outcome before it also sends the transaction to another gateway.
+# The delay doubles with each attempt, up to `_MAX_RETRY_DELAY_S`.
 _RETRY_DELAY_S, _MAX_RETRY_DELAY_S = 1.0, 8.0
-# How long to try again after the refusal that a number is outside the session's window. A gateway
-# that is behind may refuse a number only because it does not know yet that lower numbers were used.
+# How long the client keeps retrying when gateways say that a number is outside the session's
+# window. A lagging gateway may refuse a valid number because it has not executed the lower numbers
+# yet.
 _WINDOW_DOUBT_S = 2.0
-# The longest pause that the client makes when a gateway asks for one.
+# The longest pause that a gateway can request when it refuses a transaction.
 _MAX_REFUSAL_PAUSE_S = 1.0
 # How many transactions may be in flight at a time.
 _MAX_IN_FLIGHT = 1_024
@@ -87,7 +88,7 @@ def _checked(app: str, payload: bytes) -> tuple[str, bytes]:
 
 @dataclass
 class _Submission:
-    """A transaction without an outcome, and the gateways that have it."""
+    """A pending transaction, and the gateways to which it was sent."""
 
     signed: SignedTransaction
     txid: bytes
@@ -101,7 +102,7 @@ class _Submission:
 
 
 class AsyncClient(Registry):
-    """A client that talks to several gateways and trusts none of them. `connect` makes one."""
+    """A client that talks to several gateways and trusts none of them. Create a client with `connect`."""
 
     def __init__(self, gateways: list[Gateway], trust: Trust, key: Key | None, session: Session) -> None:
         super().__init__(gateways, trust)
@@ -129,13 +130,13 @@ class AsyncClient(Registry):
         genesis: The genesis that answers are checked against, or its file.
         key: The key that signs transactions, or its file. Without it, the client can only read.
         endpoints: Gateways, HOST:PORT or https://HOST:PORT; by default those in the genesis.
-        sessions: A directory that keeps the session after this process ends. Without it, each client
-            that writes uses one of the 1,024 sessions that a key may have at a time.
+        sessions: A directory in which to store the session, so that later processes can continue it.
+            By default, each client that writes starts a new session. A key may have 1,024 sessions at a time.
         timeout: How many seconds a call waits for an outcome.
-        valid_for: For how many seconds after its signing a transaction may be executed; at most nine
+        valid_for: How many seconds a transaction stays valid after it is signed. The client caps this at nine
             tenths of the ledger's `max-validity`.
         tls_trust: A PEM file with the certificate authorities for https gateways.
-        tls_identity: A PEM file with a certificate and its key, for gateways that demand one.
+        tls_identity: A PEM file with the client's certificate and key, for gateways that demand a client certificate.
         """
         forks.check()
         genesis = genesis if isinstance(genesis, Genesis) else Genesis.read(genesis)
@@ -168,11 +169,12 @@ class AsyncClient(Registry):
     # Signing.
 
     def _build(self, key: Key, data: bytes, session: int, number: int, app: str = _KV) -> Transaction:
-        # If the members' clocks were set back, the ledger's time is ahead of all clocks. So the
-        # validity counts from the later one of the ledger's time and this machine's.
+        # If the members' clocks were set back, the ledger's time is ahead of all clocks. The
+        # validity period therefore starts at the ledger's time or the local time, whichever is
+        # later.
         now_ms = max(int((time.time() + self._clock_ahead) * 1_000), self._ledger_ms)
-        # The ledger's time may be a little behind this machine's clock. So the client does not use
-        # the last tenth of the longest validity.
+        # The ledger's time may be a little behind the local clock, which makes the validity period
+        # look longer to the ledger. To stay within `max-validity`, use at most nine tenths of it.
         most = self._trust.genesis.max_validity_ms * 9 // 10
         until = now_ms + min(int(self.valid_for * 1_000), most)
         return Transaction(self._trust.ledger, key.public, session, number, until, app, data)
@@ -186,14 +188,14 @@ class AsyncClient(Registry):
         return len(transaction.signed_bytes()) + _SIGNATURE_BYTES > self._trust.genesis.max_transaction_bytes
 
     def sign(self, operations: Sequence[Operation]) -> SignedTransaction:
-        """Signs a transaction under the next number of the session.
+        """Signs a transaction with the session's next number.
 
-        `submit` sends it, now or later.
+        Pass the result to `submit`, now or later.
         """
         return self._sign(_KV, self._payload(operations), None)
 
     def sign_payload(self, app: str, payload: bytes) -> SignedTransaction:
-        """Signs a transaction for another application than `kv`, as `sign` does."""
+        """Like `sign`, but signs an arbitrary `payload` for the application `app`."""
         return self._sign(*_checked(app, payload), None)
 
     def _payload(self, operations: Sequence[Operation]) -> bytes:
@@ -205,8 +207,8 @@ class AsyncClient(Registry):
 
     def _sign(self, app: str, data: bytes, number: tuple[int, int] | None) -> SignedTransaction:
         key = self._own_key()
-        # The size is checked before a number is taken. A number that is taken but never used would
-        # block the session's window.
+        # Check the size before taking a transaction number. A number that is taken but never used
+        # would block the session: the ledger refuses numbers that are far above an unused one.
         size = len(self._build(key, data, 0, 0, app).signed_bytes()) + _SIGNATURE_BYTES
         most = self._trust.genesis.max_transaction_bytes
         if size > most:
@@ -217,7 +219,10 @@ class AsyncClient(Registry):
         return signed
 
     def _take(self) -> tuple[int, int]:
-        """Takes a number. If an unused number would block it, begins a new session first."""
+        """Takes a transaction number.
+
+        Starts a new session first if a much lower unused number blocks the current session.
+        """
         session, number = self.session.take()
         if self._window.has_gap(self._own_key().public, session, number):
             self.session.renew(session)
@@ -227,8 +232,9 @@ class AsyncClient(Registry):
     async def _number(self) -> tuple[int, int]:
         """Takes a number that the ledger accepts.
 
-        If the session is blocked, this begins a new one. That is safe, since nothing was signed under the
-        number yet. A transaction that gateways have refused could still be executed later.
+        If the session is blocked, starts a new session. The check must come before signing. Once a
+        transaction has been sent, it could still be executed even if gateways refuse it, so signing
+        it again would be unsafe.
         """
         session, number = self._take()
         if number >= self._trust.genesis.session_window and await self._is_blocked(session, number):
@@ -237,16 +243,18 @@ class AsyncClient(Registry):
         return session, number
 
     async def _is_blocked(self, session: int, number: int) -> bool:
-        # The ledger forgets an idle session, and then accepts only low numbers in it.
+        # The ledger forgets an idle session. It then treats the session as new, and accepts only
+        # low numbers.
         if time.monotonic() > self._last_used + self._trust.genesis.evict_after_ms / 2_000:
             return True
-        # Other processes may use a stored session, and may have used it long ago.
+        # Other processes may share a stored session. They may have left a number unused, or the
+        # session may have been idle since long before this process started. So ask the ledger.
         return isinstance(self.session, StoredSession) and await self._window.is_blocked(
             self._own_key().public, session, number, lambda: self._lowest_unused(self._own_key().public, session, number)
         )
 
     async def _lowest_unused(self, sender: bytes, session: int, number: int) -> int | None:
-        """The lowest unused number of a session, if a gateway tells it in time."""
+        """The lowest unused number of a session; `None` if the gateways do not answer in time."""
 
         async def ask(gateway: Gateway) -> int:
             return int((await self.ask_local(gateway, session={"sender": sender, "session": session})).session.low)
@@ -268,7 +276,7 @@ class AsyncClient(Registry):
             return None
 
     def _fault(self, signed: SignedTransaction) -> str | None:
-        """Why no replica can ever execute these bytes; `None` if they are valid."""
+        """The error code of a defect that makes `signed` permanently invalid; `None` if there is no such defect."""
         inner = signed.transaction
         if inner.ledger != self._trust.ledger:
             return _OTHER_LEDGER
@@ -313,8 +321,8 @@ class AsyncClient(Registry):
         if isinstance(outcome, FINAL):
             self.session.forget(submission.txid)
         elif isinstance(outcome, Refused) and outcome.code == _OUTSIDE_WINDOW:
-            # A number that was taken but never used blocks the session's window. Later transactions
-            # need a new session.
+            # A number that was taken but never used blocks the session: the ledger refuses numbers
+            # that are far above it. Later transactions need a new session.
             self.session.renew(signed.transaction.session)
         return outcome
 
@@ -337,8 +345,8 @@ class AsyncClient(Registry):
         """Finds the final outcome of a transaction that gateways refuse as expired.
 
         The proof of expiry needs a block whose time is after `valid_until_ms`. If there is no such
-        block yet, the client submits an empty transaction with the same number. Its receipt settles
-        the outcome too.
+        block yet, the client submits an empty transaction with the same number. Only one of the two
+        transactions can use that number, and the receipt shows which one did.
         """
         transaction = signed.transaction
         try:
@@ -359,8 +367,10 @@ class AsyncClient(Registry):
         return Superseded(outcome.receipt, outcome.verified) if decides else refused
 
     def _send_to_another(self, submission: _Submission, now: float) -> None:
-        """Sends the transaction to one more gateway. Of the gateways that the client does not avoid
-        at present, this is the one that got the transaction least often.
+        """Sends the transaction to one more gateway.
+
+        Skips gateways that the client is avoiding, and picks the one with the fewest attempts for
+        this transaction.
         """
         busy = {gateway.address for gateway in submission.waiting.values()} | submission.refused.keys()
         free = [gateway for gateway in self.gateways if gateway.address not in busy]
@@ -428,10 +438,10 @@ class AsyncClient(Registry):
         return Committed(receipt, verified) if verified.result.kind == "committed" else Failed(receipt, verified)
 
     async def _on_refused(self, submission: _Submission, gateway: Gateway, refused: Any) -> Outcome | None:
-        """Handles a refusal, which proves nothing.
+        """Handles a gateway's refusal.
 
-        It ends the submission only if the transaction's bytes show the same reason, or if enough
-        gateways refuse.
+        One refusal proves nothing. The submission ends only if the client can verify the reason
+        locally, or if enough gateways refuse.
         """
         if self._fault(submission.signed) == refused.code:
             return Rejected(submission.txid, refused.code)
@@ -442,8 +452,8 @@ class AsyncClient(Registry):
             return None
         submission.refused[gateway.address] = refused.code
         agreeing = tuple(address for address, code in submission.refused.items() if code == refused.code)
-        # One gateway may have removed a block that another one still has. So this refusal counts
-        # only if all gateways send it.
+        # One gateway may have removed a block that another one still has. So a `_PRUNED` refusal
+        # counts only if all gateways send it.
         enough = len(self.gateways) if refused.code == _PRUNED else self._trust.members.faults + 1
         if len(agreeing) >= enough or len(submission.refused) == len(self.gateways):
             return Refused(submission.txid, refused.code, agreeing)
@@ -452,21 +462,22 @@ class AsyncClient(Registry):
     async def execute(self, operations: Sequence[Operation], timeout: float | None = None) -> Outcome:
         """Signs operations and submits them as one transaction: all take effect, or none.
 
-        If it is proven that the transaction expired without being executed, the client signs and
-        submits the operations again. So they are executed at most once.
+        If the transaction expires, the client signs and submits the operations again. The client
+        first obtains a proof that the expired transaction was never executed, so the operations are
+        executed at most once.
         """
         return await self._execute(_KV, self._payload(operations), timeout)
 
     async def execute_payload(self, app: str, payload: bytes, timeout: float | None = None) -> Outcome:
-        """Signs and submits a transaction for another application than `kv`, as `execute` does.
+        """Like `execute`, but submits an arbitrary `payload` to the application `app`.
 
-        `output` of the outcome is the answer of the application.
+        The outcome's `output` holds the application's answer.
         """
         return await self._execute(*_checked(app, payload), timeout)
 
     async def _execute(self, app: str, data: bytes, timeout: float | None) -> Outcome:
-        # The transaction is signed only when it can be sent at once. If a program starts many
-        # calls, the last transactions would otherwise expire while they wait.
+        # Sign the transaction only once it can be sent. Otherwise, if a program starts many calls,
+        # the last transactions would expire while they wait for their turn.
         async with self._in_flight:
             end = time.monotonic() + (self.timeout if timeout is None else timeout)
             while True:
@@ -475,11 +486,11 @@ class AsyncClient(Registry):
                     return outcome
 
     async def cancel(self, session: int, number: int) -> Outcome:
-        """Cancels the transaction with this number, by submitting an empty one with the same
-        number.
+        """Cancels the transaction numbered `number` in `session`, by submitting an empty
+        transaction with that number.
 
-        Once the empty one is executed, the original one can never be executed. If the original one
-        was executed before, its receipt comes back as `Superseded`.
+        Once the empty transaction is executed, the original can never be executed. If the original
+        was executed first, this method returns the original's receipt as `Superseded`.
         """
         key = self._own_key()
         check_number(session, "the session")
@@ -517,30 +528,31 @@ class AsyncClient(Registry):
         return Unknown(txid, why)
 
     def history(self, key: str | bytes, *, before: tuple[int, int | None] | None = None, down_to: int = 1) -> KeyHistory:
-        """Tells who wrote a key, when and how, from the newest write on back.
+        """Returns the writes to `key`, newest first, each with its author and time.
 
-        A quorum of members has signed every write, and none is left out. The client reads all blocks between two
-        writes, but none below the height `down_to`. To continue, pass the `height` and `index` of the last write
-        as `before`.
+        A quorum of members has signed every block that the client reads, so no gateway can leave
+        out or invent a write. The client reads all blocks between two writes, but no block below
+        the height `down_to`. To resume an earlier history, set `before` to the `height` and `index`
+        of the last write that you have.
         """
         return KeyHistory(self, key_bytes(key), before, down_to)
 
     def topic_history(self, topic: str | bytes, *, before: int | None = None) -> TopicHistory:
-        """Tells who appended each entry of a topic, and when, from the newest entry on back.
+        """Returns the entries of `topic`, newest first, each with its author and time.
 
-        Each entry is proven by the receipt of its transaction. To continue, pass the `place` of the
-        last entry as `before`.
+        Each entry is proven by the receipt of its transaction. To resume an earlier history, set
+        `before` to the `place` of the last entry that you have.
         """
         return TopicHistory(self, topic_bytes(topic), before)
 
-    # Keys, values and topics: one transaction each, ordered with all others.
+    # Keys, values and topics. Each call is one transaction, ordered with all other transactions.
 
     async def put(self, key: str | bytes, value: str | bytes) -> Outcome:
         """Sets a key."""
         return await self.execute([Put(_key(key), _value(value))])
 
     async def put_for(self, key: str | bytes, value: str | bytes, lasts: float) -> Outcome:
-        """Sets a key that expires `lasts` seconds after the time of the block."""
+        """Sets a key that expires `lasts` seconds after the time of the transaction's block."""
         return await self.execute([Put(_key(key), _value(value)), Expire(_key(key), milliseconds(lasts))])
 
     async def put_if_absent(self, key: str | bytes, value: str | bytes) -> Outcome:
@@ -555,15 +567,17 @@ class AsyncClient(Registry):
         return await self.execute([Get(_key(key))])
 
     async def cas(self, key: str | bytes, expected: str | bytes | None, value: str | bytes) -> Outcome:
-        """Sets a key if it has the expected value (`None`: if it is absent); else the outcome is
-        `Failed`.
+        """Sets `key` if its current value equals `expected`.
+
+        If the value differs, the outcome is `Failed`. An `expected` of `None` requires the key to
+        be absent.
         """
         return await self.execute(
             [Cas(_key(key), None if expected is None else as_bytes(expected, "the expected value"), _value(value))]
         )
 
     async def delete(self, key: str | bytes) -> Outcome:
-        """Deletes a key. This commits also if the key is absent."""
+        """Deletes a key. The transaction commits even if the key is absent."""
         return await self.execute([Delete(_key(key))])
 
     async def append(self, topic: str | bytes, entry: str | bytes) -> Outcome:
@@ -578,9 +592,10 @@ class AsyncClient(Registry):
         """Runs the body of `async with` while this process holds a lease on a name.
 
         Use this as a lock, or to elect a leader. The lease lasts `lasts` seconds, and is renewed
-        while the body runs. If the lease is lost, the body is cancelled and this raises
-        `LeaseLostError`. If another process holds the name for longer than `wait` seconds, this
-        raises `LeaseHeldError`. `about` describes this process to people.
+        while the body runs. If the lease is lost, the body is cancelled and `async with` raises
+        `LeaseLostError`. If another process holds the name for longer than `wait` seconds,
+        `async with` raises `LeaseHeldError`. `about` is a human-readable description of this
+        process.
         """
         return lock(self, as_bytes(name, "the lease's name"), lasts, about, wait)
 

@@ -43,10 +43,11 @@ if TYPE_CHECKING:
 _SILENCE_LIMIT_S = 2.0
 # The pause before all gateways are asked again.
 _RETRY_DELAY_S = 0.2
-# A gateway whose stream ends sooner than this has failed.
+# If a stream ends sooner than this after it opened, the client counts that as a failure of the
+# gateway.
 _SHORT_STREAM_S = 10.0
-# Errors that stay if the same gateway is asked again: the block was removed, or the key has no
-# right to read.
+# Errors for which retrying the same gateway is useless. For example, the block was removed, or the
+# key has no right to read.
 _LASTING = (
     grpc.StatusCode.OUT_OF_RANGE,
     grpc.StatusCode.UNAUTHENTICATED,
@@ -56,17 +57,18 @@ _LASTING = (
 
 
 class BlocksError(QuorateError):
-    """No gateway sends valid blocks. `is_removed` says whether all of them have removed the next block."""
+    """No gateway sends valid blocks. `is_removed` says whether all gateways have pruned the next block."""
 
     is_removed = False
 
 
 @dataclass(frozen=True)
 class Change:
-    """A key that a committed transaction set or deleted; `value` is `None` if it was deleted.
+    """A change to a key. `value` is the new value, or `None` if the key was deleted or expired.
 
-    `txid` is the transaction, and `index` its zero-based position in the block. If the key expired,
-    `expired` is true, `txid` is empty and `index` is -1.
+    `txid` identifies the committed transaction that made the change, and `index` is that
+    transaction's zero-based position in the block. If the key expired, `expired` is true, `txid` is
+    empty and `index` is -1.
     """
 
     key: bytes
@@ -90,8 +92,9 @@ class Entry:
 class Block:
     """A block whose transactions and results match its header.
 
-    If `signers` is empty, the block came without a certificate. Then a block from `Client.block` is
-    not proven. A block from `Client.blocks` is proven by the certificate of a later block.
+    If `signers` is empty, the block came without a certificate. Such a block is unproven if
+    `Client.block` returned it. `Client.blocks` returns such a block only after a later block's
+    certificate has proven it.
     """
 
     header: Header
@@ -103,7 +106,8 @@ class Block:
     def committed(self) -> list[tuple[int, bytes, Operation, Output]]:
         """The committed operations of the application `kv`, in order.
 
-        Each comes with the position and the id of its transaction, and with its output.
+        Each item is a tuple: the transaction's position in the block, the transaction's id, the
+        operation, and the operation's output.
         """
         return list(self._committed)
 
@@ -154,8 +158,8 @@ class _Expiries:
 
     def __init__(self) -> None:
         self._due: dict[bytes, int] = {}
-        # The times at which keys expire, in order. If the time of a key was changed, the list still
-        # has the old time, which differs from the time in `_due`.
+        # A heap of expiry times. If a key's expiry time changes, the old entry stays in the heap.
+        # `follow` skips such an entry because its time differs from the one in `_due`.
         self._order: list[tuple[int, bytes]] = []
 
     def add(self, key: bytes, due_ms: int) -> None:
@@ -163,7 +167,7 @@ class _Expiries:
         heapq.heappush(self._order, (due_ms, key))
 
     def follow(self, block: Block) -> tuple[Change, ...]:
-        """Takes over the changes of the next block. Returns the keys that expired before it."""
+        """Updates the expiry times from the next block. Returns the keys that expired just before that block."""
         time_ms, expired = block.header.time_ms, []
         while self._order and self._order[0][0] <= time_ms:
             due, key = heapq.heappop(self._order)
@@ -181,7 +185,7 @@ class _Expiries:
 class Blocks:
     """A stream of blocks without gaps or repetitions, whatever the gateways do. Use `async for`.
 
-    Each block names the one before it as its parent, and a quorum of members has signed the block
+    The client checks that each block links to the previous one, and that a quorum signed the block
     or a later one. If a wait is cancelled, no block is lost.
     """
 
@@ -195,7 +199,8 @@ class Blocks:
         self._stream: Any = None
         self._reading: asyncio.Future[Any] | None = None
         self._gateway, self._opened, self._had_token = client.honest_first()[0], 0.0, False
-        # `_knows_expiries`: whether `_expiries` has the keys that were set before the first block.
+        # `_knows_expiries`: whether `_expiries` already covers the keys that were set before the
+        # stream's first block.
         self._expiries, self._knows_expiries = _Expiries(), self._next == 1 or not follows_expiries
         self._asking: asyncio.Future[list[tuple[bytes, int]]] | None = None
         self._asking_until = 0.0
@@ -206,7 +211,7 @@ class Blocks:
     async def __anext__(self) -> Block:
         """Waits for the next block.
 
-        Raises `BlocksError` if no gateway sends it. The caller may then call this again.
+        Raises `BlocksError` if no gateway sends the block. It is safe to retry after that error.
         """
         await self.begin()
         failed: list[Gateway] = []
@@ -227,8 +232,8 @@ class Blocks:
             failed.append(self._gateway)
             others = [gateway for gateway in self._client.honest_first() if gateway not in failed]
             if not others:
-                # Nodes end all streams when the members change, and take new ones a moment later.
-                # So the client tries again until its timeout.
+                # Nodes end all streams when the members change, and accept new streams a moment
+                # later. So the client retries until its timeout elapses.
                 if not may_return or time.monotonic() > begun + self._client.timeout:
                     ended = BlocksError(f"no gateway sends block {self._next}: {why}")
                     ended.is_removed = is_removed
@@ -243,7 +248,7 @@ class Blocks:
         return replace(block, expired=expired) if expired else block
 
     async def begin(self) -> None:
-        """Finds out which keys will expire. This waits only briefly, so that no gateway can hold up the blocks."""
+        """Finds out which keys will expire. The wait is short, so that no gateway can hold up the stream."""
         if self._knows_expiries:
             return
         if self._asking is None:
@@ -275,7 +280,7 @@ class Blocks:
         self._unproven.clear()
 
     async def _receive(self) -> None:
-        """Takes one block from the gateway, if it has a new one.
+        """Receives one block, if the gateway has a new one.
 
         Raises `NoAnswer`, `ProofError` or `LayoutError` if the gateway has failed.
         """
@@ -321,10 +326,10 @@ class Blocks:
             raise ProofError("it sends blocks without certificates")
 
     def _end(self, why: NoAnswer) -> None:
-        """After the end of a stream, raises its reason, unless the stream has lasted for a while.
+        """Handles the end of a stream. Raises `why` if the stream ran for less than `_SHORT_STREAM_S`.
 
-        The stream of a private ledger ends when its access token expires. A new stream can then
-        continue it.
+        A longer stream may end without any fault. For example, on a private ledger a stream ends
+        when its access token expires. The client then opens a new stream at the same block.
         """
         if time.monotonic() < self._opened + _SHORT_STREAM_S:
             raise why
@@ -332,7 +337,7 @@ class Blocks:
 
 
 class Changes:
-    """A stream of changes of keys, each with the height of its block. Use `async for`.
+    """A stream of key changes, each with the height of its block. Use `async for`.
 
     Like `Blocks`, it has no gaps or repetitions, and goes on after a `BlocksError`.
     """
@@ -346,7 +351,7 @@ class Changes:
         return self
 
     async def begin(self) -> Blocks:
-        """Fixes the first block."""
+        """Chooses the block at which the stream starts, and returns the underlying stream of blocks."""
         if self._blocks is None:
             start = (await self._client.block()).header.height + 1 if self._start is None else self._start
             self._blocks = self._client.blocks(start)

@@ -39,7 +39,7 @@ def _integer(number: int, what: str, most: int = _MAX_INTEGER) -> int:
 
 @dataclass(frozen=True)
 class AddClient:
-    """A client may send transactions."""
+    """Registers a client, so that it may send transactions."""
 
     name: str
     key: bytes
@@ -50,7 +50,7 @@ class AddClient:
 
 @dataclass(frozen=True)
 class RemoveClient:
-    """A client, given by any of its keys, may never send transactions again."""
+    """Permanently bars a client from sending transactions. `key` can be any of the client's keys."""
 
     key: bytes
 
@@ -60,7 +60,7 @@ class RemoveClient:
 
 @dataclass(frozen=True)
 class FreezeClient:
-    """A client may send no transactions until an operator unfreezes it."""
+    """Bars a client from sending transactions until an operator unfreezes the client."""
 
     key: bytes
 
@@ -70,9 +70,7 @@ class FreezeClient:
 
 @dataclass(frozen=True)
 class UnfreezeClient:
-    """A frozen client may send transactions again, including those that it signed while it was
-    frozen.
-    """
+    """Lets a frozen client send transactions again, including those that it signed while frozen."""
 
     key: bytes
 
@@ -82,7 +80,10 @@ class UnfreezeClient:
 
 @dataclass(frozen=True)
 class AddOperator:
-    """An operator joins, or gets a spare key: `spare_of` is then another key of this person."""
+    """Adds an operator, or gives an operator a spare key.
+
+    To add a spare key, set `spare_of` to one of that operator's existing keys.
+    """
 
     name: str
     key: bytes
@@ -95,7 +96,7 @@ class AddOperator:
 
 @dataclass(frozen=True)
 class RemoveOperator:
-    """An operator's key ends, and so do the proposals that it has signed."""
+    """Removes an operator's key, and cancels the proposals that this key has signed."""
 
     key: bytes
 
@@ -105,7 +106,7 @@ class RemoveOperator:
 
 @dataclass(frozen=True)
 class SetApprovals:
-    """How many operators must approve each change."""
+    """Sets how many operators must approve each change."""
 
     number: int
 
@@ -115,7 +116,7 @@ class SetApprovals:
 
 @dataclass(frozen=True)
 class SetRegistry:
-    """Who may send transactions and read: see `Settings.registry`."""
+    """Sets who may send transactions and read the ledger: see `Settings.registry`."""
 
     mode: Mode
 
@@ -127,7 +128,7 @@ class SetRegistry:
 
 @dataclass(frozen=True)
 class SetMemberAddress:
-    """The new addresses at which others find a member. `None` keeps the present address."""
+    """Sets the addresses at which a member can be reached. `None` keeps the current address."""
 
     member: str
     peer: str | None = None
@@ -140,7 +141,10 @@ class SetMemberAddress:
 
 @dataclass(frozen=True)
 class SetViewTimeouts:
-    """After how long members replace a primary. Each failed attempt doubles `first`, up to `longest`."""
+    """Sets how long members wait for the primary before they start a view change.
+
+    The timeout starts at `first_ms`, and doubles with each failed view change, up to `longest_ms`.
+    """
 
     first_ms: int
     longest_ms: int
@@ -151,7 +155,7 @@ class SetViewTimeouts:
 
 @dataclass(frozen=True)
 class EndLease:
-    """The ledger ends the lease with this name. Any client can have it."""
+    """Ends the lease with this name, whichever client holds it."""
 
     name: bytes
 
@@ -176,7 +180,7 @@ _CHANGES = get_args(AccessChange)
 
 
 def encode_changes(changes: Sequence[AccessChange]) -> bytes:
-    """The count of the changes, and the changes."""
+    """Encodes the number of changes, followed by each change."""
     if isinstance(changes, _CHANGES) or not isinstance(changes, Iterable):
         raise InputError(f"the changes must be a list of changes, not {type(changes).__name__}")
     for change in changes:
@@ -220,9 +224,9 @@ def _mode(number: int) -> Mode:
 
 @dataclass(frozen=True)
 class AccessProposal:
-    """Changes that wait for approvals until the ledger time `until_ms`.
+    """A proposal that is awaiting approvals. It expires at the ledger time `until_ms`.
 
-    `approvals` has the keys of the operators that have approved them.
+    `approvals` holds the keys of the operators that have approved the proposal.
     """
 
     id: bytes
@@ -245,8 +249,9 @@ class AccessProposal:
 class KeyRecord:
     """What happened to a client's key after its registration.
 
-    `first` is the client's first key. `changed` is the block with the last change of this key. From the
-    ledger time `ends_ms` on, another key has replaced it.
+    `first` is the client's first key. `changed` is the height of the block that last changed this
+    key's status. If another key replaces this key, `ends_ms` is the ledger time at which this key
+    becomes invalid.
     """
 
     first: bytes
@@ -279,10 +284,10 @@ class KeyRecord:
 
 @dataclass(frozen=True)
 class KeyRights:
-    """What a key may do, in the state after the block at `height`. A quorum of members has signed it.
+    """What a key may do, according to the certified state after the block at `height`.
 
-    `client` and `operator` are the names under which the key is registered. `record` says whether and
-    when the client was removed, frozen, or got another key.
+    `client` and `operator` are the names under which the key is registered. `record` says whether
+    and when the client was removed, frozen, or got another key.
     """
 
     key: bytes
@@ -305,7 +310,7 @@ class KeyRights:
 
     @property
     def may_send(self) -> bool:
-        """Whether transactions of the key take effect."""
+        """Whether the ledger accepts transactions that are signed with the key."""
         return self._is_registered or (self.registry == "open" and self._is_usable)
 
     @property
@@ -315,7 +320,12 @@ class KeyRights:
 
     @classmethod
     def from_leaves(cls, key: bytes, place: tuple[int, int], genesis: Mode, leaves: Sequence[bytes | None]) -> KeyRights:
-        """Reads the leaves of a client, an operator, their records and the mode. `genesis` is the first mode."""
+        """Decodes the state leaves that determine a key's rights.
+
+        `leaves` holds the client leaf, the operator leaf, the key record, the operator record and
+        the registry mode, in that order. `genesis` is the registry mode in the genesis, which
+        applies if the last leaf is absent.
+        """
         client, operator, record, _, registry = leaves
         names = [None if leaf is None else leaf.decode("utf-8", "replace") for leaf in (client, operator)]
         mode = genesis if registry is None else _mode(int.from_bytes(registry, "big"))

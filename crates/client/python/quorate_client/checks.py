@@ -1,5 +1,7 @@
-"""Checks of a caller's input. They come before anything is signed, so that a mistake costs neither a
-transaction nor a number of the session.
+"""Input validation.
+
+The checks run before the client signs. Invalid input therefore wastes neither a transaction nor a
+transaction number.
 """
 
 from __future__ import annotations
@@ -30,21 +32,22 @@ _MAX_OPERATIONS, _MAX_KEY_BYTES, _MAX_NAME_BYTES, _MAX_APP_BYTES = 1_024, 1_024,
 _LEASE_MS, _EXPIRE_MS = (1_000, 86_400_000), (1, 315_360_000_000)
 _MAX_INTEGER = (1 << 64) - 1
 _OPERATIONS = (Put, Delete, Get, Cas, PutIfAbsent, Append, Acquire, Release, Guard, Holds, Expire)
-# For each field that names or describes something: what messages call it, and its most bytes.
+# For each field that names or describes something: what error messages call the field, and its
+# maximum size in bytes.
 _NAMES = {
     "key": ("the key", _MAX_KEY_BYTES),
     "topic": ("the topic's name", _MAX_NAME_BYTES),
     "name": ("the lease's name", _MAX_NAME_BYTES),
     "about": ("the description of the holder", _MAX_NAME_BYTES),
 }
-# Operations that create what they name. The ledger accepts an empty name, but other parts of the
-# API do not. So no client creates anything with an empty name. What others created with an empty
-# name can still be read and deleted.
+# Operations that can create a key, topic or lease. The ledger accepts an empty name, but other
+# parts of the API cannot refer to one. This client therefore refuses an empty name in these
+# operations. It can still read and delete what other clients created with an empty name.
 _CREATING = (Put, PutIfAbsent, Cas, Append, Acquire)
 
 
 def as_bytes(data: str | bytes, what: str = "the argument") -> bytes:
-    """Text as UTF-8, and bytes as they are."""
+    """Encodes a `str` as UTF-8, and returns bytes unchanged."""
     if isinstance(data, str):
         try:
             return data.encode()
@@ -68,7 +71,7 @@ def check_number(number: int, what: str) -> None:
 
 
 def transaction_id(txid: str | bytes) -> bytes:
-    """The id of a transaction, also in hex, as the command line prints it."""
+    """Returns a transaction id as bytes. Also accepts the hex form that the command line prints."""
     try:
         found = bytes.fromhex(txid) if isinstance(txid, str) else as_bytes(txid, "the transaction id")
     except ValueError:
@@ -104,7 +107,7 @@ def check_application(name: str) -> None:
 
 
 def check_operations(operations: Sequence[Operation]) -> None:
-    """Refuses operations that the ledger would refuse for a length or a duration."""
+    """Raises `InputError` if an operation has a wrong type, or violates the ledger's limits on lengths and durations."""
     if isinstance(operations, _OPERATIONS) or not isinstance(operations, Iterable):
         raise InputError(f"the operations must be a list of operations, not {type(operations).__name__}")
     if len(operations) > _MAX_OPERATIONS:

@@ -41,7 +41,7 @@ class _Stream(Protocol[_Item]):
 
 
 class _Loop:
-    """An event loop on its own thread. It starts with its first work."""
+    """An event loop on its own thread. The thread starts when the first coroutine is submitted."""
 
     def __init__(self) -> None:
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -69,9 +69,9 @@ class _Loop:
 
     def run(self, work: Coroutine[Any, Any, _Found]) -> _Found:
         ended = threading.Event()
-        # The warning about an outcome that the caller ignores works only if the caller's thread
-        # drops the outcome last. The thread of the loop can keep a future a moment longer than the
-        # caller. So the outcome goes into this list, and not into the future.
+        # `IgnoredOutcomeWarning` works only if the caller's thread drops the last reference to the
+        # outcome. But the loop's thread can hold the future a moment longer than the caller does.
+        # So pass the outcome through this list, not through the future.
         found: list[_Found] = []
 
         async def watched() -> None:
@@ -96,15 +96,16 @@ class _Loop:
                 ended.wait(_CANCEL_TIMEOUT_S)
             raise
         finally:
-            # The callback of the future also does this, but the caller might fork before the
-            # callback runs.
+            # The future's callback also removes the future from `_running`. But the caller might
+            # fork before the callback runs, and the finished call would then still count as
+            # running.
             self._running.discard(future)
         return found.pop()
 
     def suspend(self, finish: Callable[[], Coroutine[Any, Any, None]]) -> bool:
-        """Ends the thread after `finish`, unless work is running. Returns whether it did.
+        """Runs `finish` and stops the thread, unless other work is running.
 
-        Later work starts the thread again.
+        Returns false if other work is running. New work restarts the thread.
         """
         if self._loop is None:
             return True
@@ -143,7 +144,8 @@ class _Loop:
 class StreamIterator(Iterator[_Found]):
     """A stream of blocks or changes, in order. A `for` loop waits for the next item.
 
-    After a `BlocksError`, `next` goes on at the same place, and so does a new `for` loop.
+    After a `BlocksError`, calling `next` or starting a new `for` loop resumes the stream where it
+    stopped.
     """
 
     def __init__(self, loop: _Loop, stream: _Stream[_Found]) -> None:
@@ -171,7 +173,8 @@ class StreamIterator(Iterator[_Found]):
 class Client:
     """A client that talks to several gateways and trusts none of them.
 
-    Threads may share it. It also works in a child process that was forked while no call was running.
+    Threads may share a client. A client also works in a child process that was forked while no call
+    was running.
     """
 
     def __init__(
@@ -206,9 +209,9 @@ class Client:
         forks.watch(self)
 
     def suspend(self) -> bool:
-        """Closes all connections before a fork, unless a call is running. Returns whether it did.
+        """Closes all connections before a fork, unless a call is running.
 
-        The next call opens them again.
+        Returns whether the connections are now closed. The next call reopens them.
         """
         return self._loop.suspend(self._client.disconnect)
 

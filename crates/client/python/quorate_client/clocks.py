@@ -1,22 +1,24 @@
-"""What a client concludes from the clocks of the gateways, and how long it waits for slow ones."""
+"""What a client concludes from the clocks of the gateways, and how long it waits for slow gateways."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-# How long to wait for the other members after a quorum has answered: this many times as long as the
-# quorum took, within these bounds.
+# Once a quorum has answered, the client waits a little longer for stragglers. The wait is
+# `_STRAGGLER_FACTOR` times the time that the quorum took, clamped to the range `_STRAGGLER_WAIT_S`.
 _STRAGGLER_FACTOR, _STRAGGLER_WAIT_S = 4, (0.02, 0.5)
-# The client compares its clock with the median of the gateways' clocks. If they differ by more than
-# CLOCK_TOLERANCE_S, it corrects its own clock; by more than CLOCK_LIMIT_S, it refuses to connect.
+# The client compares its clock with the median of the gateways' clocks. If the difference exceeds
+# CLOCK_TOLERANCE_S, the client corrects for it. If the difference exceeds CLOCK_LIMIT_S, the client
+# refuses to connect.
 CLOCK_TOLERANCE_S, CLOCK_LIMIT_S = 60.0, 600.0
 
 
 def reported_ledger_time(times_ms: Iterable[int], faults: int) -> int:
-    """The highest ledger time that at least `faults + 1` gateways have reached, so that `faults` lying
-    gateways cannot invent it.
+    """Estimates the ledger's time from the times that gateways report.
 
-    If fewer gateways answered, all of them have reached it.
+    Returns the highest time that at least `faults + 1` gateways have reached, so that `faults`
+    lying gateways cannot invent the result. If fewer gateways answered, returns the lowest reported
+    time.
     """
     times = sorted(times_ms, reverse=True)
     return times[min(faults, len(times) - 1)]
@@ -29,12 +31,15 @@ def straggler_wait(took: float) -> float:
 
 
 def is_enough(clocks: list[float], gateways: int, faults: int, quorum: int, now: float) -> bool:
-    """Whether a client can go on without the other gateways, judging by the clocks of the gateways
-    that answered.
+    """Whether enough gateways have answered, so that the client need not wait for the others.
 
-    If `faults + 1` of them agree with this machine's clock, that clock is right, since one of them
-    is honest. Otherwise a quorum must have answered, whose median corrects the clock. A client that
-    knows only a few gateways waits for as many answers as it gets if `faults` gateways fail.
+    `clocks` holds the times that gateways have reported so far. If `faults + 1` gateways agree with
+    the local clock, at least one of them is honest, so the local clock is right. If fewer agree,
+    the client waits for a quorum of answers, and corrects the local clock using their median.
+
+    A client that knows only a few gateways cannot count on `faults + 1` answers, because `faults`
+    gateways may be down. Such a client requires only `gateways - faults` agreeing clocks, but at
+    least one.
     """
     agreeing = sum(abs(clock - now) <= CLOCK_TOLERANCE_S for clock in clocks)
     return agreeing >= max(min(faults + 1, gateways - faults), 1) or len(clocks) >= quorum

@@ -14,11 +14,14 @@ class ReadBatcher:
         self._begun = self._ended = self._height = 0
 
     async def height(self) -> int:
-        """The read index of a round that begins after this call."""
+        """Returns the read index from a round that begins after this call.
+
+        The read index is a height at which the state includes every acknowledged write.
+        """
         wanted = self._begun + 1
         async with self._round:
-            # The first waiting caller runs the round for all others. If it is cancelled, the next
-            # caller runs one.
+            # The first waiting caller runs the round for all others. If that caller is cancelled,
+            # the next caller runs a new round.
             if self._ended < wanted:
                 self._begun += 1
                 self._height = await self._read_index()

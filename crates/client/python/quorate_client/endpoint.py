@@ -14,7 +14,7 @@ import grpc
 from .errors import ClientError, InputError
 from .textfile import text_from
 
-# A block with the outputs of its transactions is the largest answer.
+# The largest answer is a block together with the outputs of its transactions.
 _MAX_MESSAGE_BYTES = 32 << 20
 # The port if an address names none.
 _DEFAULT_PORT = 7238
@@ -32,7 +32,7 @@ _OPTIONS = [
 class Tls:
     """The trusted certificates, and the client's own certificate with its key, all in PEM.
 
-    They are used only for https gateways.
+    The certificates are used only for https gateways.
     """
 
     trusted: bytes | None
@@ -71,7 +71,7 @@ def _identity(path: str | Path) -> bytes:
 
 
 def _has_good_port(host: str) -> bool:
-    """Whether the address has a valid port or none. gRPC would take port 99999 for 34463."""
+    """Whether the address has a valid port or none. Without this check, gRPC would silently treat port 99999 as 34463."""
     after = host.rpartition("]")[2]
     port = after.partition(":")[2]
     return after.count(":") != 1 or (port.isdecimal() and 0 < int(port) < 1 << 16)
@@ -82,16 +82,17 @@ def _with_port(host: str) -> str:
     try:
         return f"[{ipaddress.IPv6Address(host)}]:{_DEFAULT_PORT}"
     except ValueError:
-        # The colons of an address in brackets do not begin a port.
+        # Colons inside brackets belong to an IPv6 address, so look for a port only after the
+        # brackets.
         has_port = ":" in host.rpartition("]")[2]
         return host if has_port else f"{host}:{_DEFAULT_PORT}"
 
 
 def connect(address: str, tls: Tls) -> tuple[str, Callable[[], grpc.aio.Channel]]:
-    """Returns the short form of HOST:PORT, http://HOST:PORT or https://HOST:PORT, and a function that
-    opens a connection.
+    """Parses `address`. Returns its short form, and a function that opens a connection.
 
-    Without a scheme, the port may be missing too. A connection opens with its first request.
+    The address is HOST:PORT, http://HOST:PORT or https://HOST:PORT. An address without a scheme may
+    also omit the port. A connection opens with its first request.
     """
     if not isinstance(address, str):
         raise InputError(f"an endpoint must be str, not {type(address).__name__}")
@@ -109,7 +110,8 @@ def connect(address: str, tls: Tls) -> tuple[str, Callable[[], grpc.aio.Channel]
         )
 
     def secure() -> grpc.aio.Channel:
-        # These credentials keep gRPC running, so they must not outlive the connection.
+        # Create the credentials here, so that they do not outlive the connection. gRPC keeps
+        # running while they exist, which would break a fork: see forks.py.
         credentials = grpc.ssl_channel_credentials(tls.trusted, tls.identity, tls.identity)
         return grpc.aio.secure_channel(host, credentials, options=_OPTIONS)
 

@@ -1,4 +1,4 @@
-"""The exceptions of this package, and error codes in words."""
+"""The exceptions of this package, and explanations of error codes."""
 
 from __future__ import annotations
 
@@ -6,14 +6,15 @@ from __future__ import annotations
 class QuorateError(Exception):
     """The base of all exceptions of this package.
 
-    A file or network error of the system keeps its own class, such as `FileNotFoundError`.
+    Operating system errors for files or the network are not wrapped. They keep their own class,
+    such as `FileNotFoundError`.
     """
 
 
 class ClientError(QuorateError):
     """A client cannot connect, or a call has no answer.
 
-    What happened to a transaction is an `Outcome`.
+    A transaction that did not commit is reported as an `Outcome` instead.
     """
 
 
@@ -25,8 +26,8 @@ class TooOldError(ClientError):
     """No gateway has a block that is new enough. An idle ledger makes no blocks."""
 
 
-# What docs/errors.md says about the codes with which a transaction can fail, and what to do about
-# them in a program.
+# The error codes with which a transaction can fail. Each has its meaning from docs/errors.md, and
+# advice for programmers.
 _CODES = {
     "Q0401": ("the signature is not valid", "sign the transaction with the sender's key"),
     "Q0402": ("the sender is not registered", "use the key of a registered client"),
@@ -69,8 +70,8 @@ def advice(code: str) -> str:
     return _CODES[code][1] if code in _CODES else f"see quorate explain {code}"
 
 
-# Why the ledger refuses a change of members, clients, operators or settings: the output of the failed
-# transaction is the number of the reason, from 1 on.
+# Why the ledger refuses a change of members, clients, operators or settings. The failed
+# transaction's output is an index into this list, counted from 1.
 _REFUSALS = (
     "the sender is not an operator",
     "there is no such proposal, or it expired",
@@ -102,7 +103,7 @@ _REFUSALS = (
 
 
 def refusal(output: bytes) -> str:
-    """The reason in the output of a refused change."""
+    """Explains why the ledger refused a change, given the failed transaction's output."""
     number = output[0] if output else 0
     reason = _REFUSALS[number - 1] if 0 < number <= len(_REFUSALS) else f"reason {number}"
     return f"the ledger refuses the change (Q0417): {reason}"

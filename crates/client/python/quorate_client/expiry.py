@@ -30,7 +30,7 @@ _MAX_PATH = 256
 
 @dataclass(frozen=True)
 class VerifiedExpiry:
-    """The contents of a valid proof: the transaction, and height, time and signers of the block."""
+    """The contents of a valid proof: the transaction's id, and the block's height, time and signers."""
 
     txid: bytes
     height: int
@@ -40,9 +40,7 @@ class VerifiedExpiry:
 
 @dataclass(frozen=True)
 class Expiry:
-    """The proof, for anyone who has the genesis, that a transaction was not and never will be
-    executed.
-    """
+    """A proof that a transaction was never executed and never will be. Anyone who has the genesis can check it."""
 
     transaction: SignedTransaction
     state: ProvenState
@@ -59,15 +57,16 @@ class Expiry:
 
     @classmethod
     def read(cls, path: str | FilePath) -> Expiry:
-        """Reads a file that `quorate … --receipt FILE` wrote, as editors and JSON tools save it.
+        """Reads a file that `quorate … --receipt FILE` wrote.
 
-        `verify` checks its content.
+        Also accepts the file after an editor or JSON tool has reformatted it. Call `verify` to
+        check the proof.
         """
         return cls.from_json(read_proof_file(path))
 
     @classmethod
     def from_json(cls, text: str | bytes) -> Expiry:
-        """Reads the text of such a file."""
+        """Parses the text of a file that `to_json` or `quorate … --receipt FILE` wrote."""
         return read_portable(text, "certificate of expiry", _from_file)
 
     def to_json(self) -> str:

@@ -1,9 +1,9 @@
 """Lets programs fork while they have clients, as gunicorn and multiprocessing do.
 
 gRPC does not work in a child that was forked while gRPC was running: calls would wait for ever. So
-before a fork, each `Client` without a running call closes its connections. Parent and child open new
-ones with their next call. If gRPC still runs then, for an `AsyncClient` or a running call, all clients
-in the child raise an exception at once.
+before a fork, each `Client` without a running call closes its connections. Parent and child each
+reconnect on their next call. An `AsyncClient` or a running call still keeps gRPC running during the
+fork. In that case, every client in the child raises an exception immediately instead of hanging.
 """
 
 from __future__ import annotations
@@ -19,19 +19,19 @@ from .errors import ClientError
 
 class _Suspendable(Protocol):
     def suspend(self) -> bool:
-        """Closes all connections and ends its thread, unless a call is running. Returns whether it did."""
+        """Closes all connections and stops the client's thread. Returns false and does nothing if a call is running."""
 
 
 # Held during a fork, so that no client opens a connection meanwhile.
 LOCK = threading.RLock()
 _clients: WeakSet[_Suspendable] = WeakSet()
-# `_runs`: whether gRPC runs at the present fork. `_ran`: whether it ran at the fork that made this
-# process.
+# `_runs`: whether gRPC is running during the current fork. `_ran`: whether gRPC was running during
+# the fork that created this process.
 _runs = _ran = False
 
 
 def watch(client: _Suspendable) -> None:
-    """Closes the connections of this client before each fork."""
+    """Registers `client`, so that its connections are closed before each fork."""
     with LOCK:
         _clients.add(client)
 
@@ -51,7 +51,7 @@ def check() -> None:
 
 
 def _is_running() -> bool:
-    """Whether gRPC has the thread on which its support for asyncio depends."""
+    """Whether gRPC is running, judging by the polling thread that it uses for asyncio."""
     return any("_poll_wrapper" in thread.name for thread in threading.enumerate())
 
 

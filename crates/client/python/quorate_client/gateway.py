@@ -15,12 +15,13 @@ from .wire import SERVICE, message
 
 # How long a gateway is avoided after a failure. The time doubles with each failure.
 MIN_AVOIDANCE_S, MAX_AVOIDANCE_S = 0.05, 8.0
-# How many calls that wait may share a connection. A node answers at most 200 calls on a connection at
-# the same time, so without this limit, calls that wait would block all others.
+# How many long-polling calls may share a connection. A node serves at most 200 calls on a
+# connection at a time. Without this limit, long-polling calls could take all 200 places and block
+# every other call.
 _WAITS_PER_CONNECTION = 100
 
 
-# The errors of a gateway whose machine or process does not run.
+# The status codes that suggest that a gateway's machine or process is down.
 _SILENCE = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
 
 
@@ -45,7 +46,8 @@ class Gateway:
     access: Access | None = None
     invalid_answers: int = 0
     avoid_until: float = 0.0
-    # Whether the gateway did not answer the last request. Then the client asks others first.
+    # Whether the last request to this gateway went unanswered. If so, the client asks other
+    # gateways first.
     silent: bool = False
     _avoidance: float = MIN_AVOIDANCE_S
     _connections: list[_Connection] = field(default_factory=list)
@@ -57,7 +59,7 @@ class Gateway:
         self._avoidance = min(2 * self._avoidance, MAX_AVOIDANCE_S)
 
     def record_success(self) -> None:
-        """After an answer with an outcome, the next failure counts as the first one again."""
+        """Resets the backoff. Call this after the gateway has sent an outcome."""
         self._avoidance = MIN_AVOIDANCE_S
 
     async def disconnect(self) -> None:
@@ -71,7 +73,7 @@ class Gateway:
         await self.disconnect()
 
     def _connection(self) -> _Connection:
-        """A connection on which few calls wait."""
+        """Returns a connection that has room for another long-polling call, and opens one if necessary."""
         if self._is_closed:
             raise ClientError("the client was closed")
         for one in self._connections:
@@ -86,7 +88,11 @@ class Gateway:
         return (("authorization", self.access.header()),)
 
     def sends_token_next(self, error: NoAnswer, had_token: bool) -> bool:
-        """Whether a refused request needs an access token, since operators have made the ledger private."""
+        """Whether to repeat a refused request with an access token. If so, also enables tokens for
+        later requests.
+
+        A gateway starts to demand tokens when operators make the ledger private.
+        """
         if self.access is None or had_token or error.code is not grpc.StatusCode.UNAUTHENTICATED:
             return False
         self.access.is_needed = True
@@ -120,8 +126,8 @@ class Gateway:
             raise failed from error.with_traceback(None)
         finally:
             connection.waits -= waits
-            # If the program keeps the exception, its traceback keeps these variables. They would
-            # keep gRPC running, which disturbs a fork: see forks.py.
+            # If the program keeps the exception, the traceback keeps these variables alive. They
+            # would keep gRPC running, and gRPC would then not work in a forked child: see forks.py.
             del connection, ask
         self.silent = False
         if found is None:

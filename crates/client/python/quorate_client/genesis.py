@@ -21,8 +21,8 @@ _FORMAT = 1
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MAX_MEMBERS, _MAX_NAME_BYTES, _MAX_APP_BYTES = 100, 64, 32
 _MAX_KEYS = {"client": 100_000, "operator": 10_000}
-# Matches the whole table of a client, if it is written as `quorate` writes it. For 100,000 clients,
-# `tomllib` needs many times as long as this expression.
+# Matches a whole `[[client]]` table in the format that `quorate` writes. For 100,000 clients, this
+# regular expression is many times faster than `tomllib`.
 _CLIENT = re.compile(
     r'^\[\[client\]\]\nname = "([^"\\\x00-\x08\x0a-\x1f\x7f]*)"\nkey = "(\w*)"\n\n*(?=\[|\Z)', re.MULTILINE | re.ASCII
 )
@@ -99,20 +99,23 @@ class Genesis:
     app: str = "kv"
 
     def remembers(self, valid_until_ms: int, time_ms: int) -> bool:
-        """Whether the state at `time_ms` still shows if a transaction with this `valid_until_ms`
-        was executed.
+        """Whether the state at `time_ms` still shows whether a transaction was executed.
+
+        The transaction expires at `valid_until_ms`. The ledger eventually forgets idle sessions.
         """
         return time_ms < max(valid_until_ms - self.max_validity_ms, 0) + self.evict_after_ms
 
     def excludes(self, valid_until_ms: int, used_at_ms: int) -> bool:
-        """Whether a transaction with this `valid_until_ms` can never be executed, if another
-        transaction used its number at the time `used_at_ms`.
+        """Whether transaction B proves that transaction A has not executed and never will.
+
+        The two transactions have the same session and number. A expires at `valid_until_ms`, and B
+        executed at the ledger time `used_at_ms`.
         """
         return self.remembers(valid_until_ms, used_at_ms) and valid_until_ms < used_at_ms + self.evict_after_ms
 
     @classmethod
     def read(cls, path: str | Path) -> Genesis:
-        """Reads the file `genesis.toml`, as editors and mail programs save it."""
+        """Reads a genesis file. Accepts UTF-8 or UTF-16, a byte-order mark, and Windows line endings."""
         try:
             return cls.parse(read_text(path))
         except (GenesisError, TextFileError) as error:
@@ -135,7 +138,8 @@ def _tables(text: str) -> dict[str, Any]:
     clients = [] if '"""' in text or "'''" in text else _CLIENT.findall(text)
     if clients:
         tables = tomllib.loads(_CLIENT.sub("", text))
-        # If the expression matches only some clients, `tomllib` must read all, to keep them in order.
+        # If `_CLIENT` matched only some of the clients, fall back to `tomllib` for the whole file.
+        # That keeps the clients in order.
         if "client" not in tables:
             return tables | {"client": [{"name": name, "key": key} for name, key in clients]}
     return tomllib.loads(text)
@@ -241,8 +245,8 @@ def _named_keys(sections: list[Mapping[str, Any]], what: str) -> list[tuple[byte
         raise GenesisError(f"more than {_MAX_KEYS[what]} {what}s")
     for one in sections:
         _only(one, ("name", "key"), what)
-    # Members refuse a genesis with a weak key. To check thousands of keys again would take seconds, and
-    # no proof depends on these keys.
+    # Do not check for weak keys here. Members already refuse a genesis that has one, no proof
+    # depends on these keys, and checking thousands of them would take seconds.
     keys = public_keys_from_texts([one["key"] for one in sections])
     found = [(one.get("name", "").encode(), key) for one, key in zip(sections, keys, strict=True)]
     if any(len(name) > _MAX_NAME_BYTES for name, _ in found):

@@ -1,7 +1,8 @@
 """Who wrote a key or a topic, and when: from the newest write back to the oldest.
 
-The state has only the last write of a key, so the client reads every block from that write on back. The
-entries of a topic have an index, so the client asks for the receipts of their transactions.
+The state has only the last write of a key, so the client scans the blocks backwards, starting at
+that write. A topic needs no scan, because nodes know which transaction appended each entry. The
+client asks for the receipts of those transactions.
 """
 
 from __future__ import annotations
@@ -22,8 +23,8 @@ from .transaction import Append, Appended, Cas, Delete, Done, Expire, Put, PutIf
 if TYPE_CHECKING:
     from .aio import AsyncClient
 
-# How many blocks the client reads first. Each time that it finds nothing in them, it next reads twice as
-# many.
+# The client scans blocks in chunks, and the first chunk has `_FIRST_RUN` blocks. After a chunk
+# without a write, the chunk size doubles, up to `_LONGEST_RUN`.
 _FIRST_RUN, _LONGEST_RUN = 16, 256
 # How many entries of a topic the client asks for at once.
 _PAGE = 64
@@ -36,13 +37,13 @@ _KINDS = {Put: "put", PutIfAbsent: "put-if-absent", Cas: "cas"}
 class PastWrite:
     """One write of a key or a topic, proven by a certified block.
 
-    `how` is `put`, `put-if-absent`, `cas`, `delete`, `expire` or `append`. `value` is the new value or
-    entry; `None` if the key was deleted or expired. `sender` is the public key that signed the transaction
-    `txid`, and `index` the position of this transaction in the block. `place` is the index of an entry in
-    its topic.
+    `how` is `put`, `put-if-absent`, `cas`, `delete`, `expire` or `append`. `value` is the new value
+    or entry; `None` if the key was deleted or expired. `sender` is the public key that signed the
+    transaction `txid`, and `index` the position of this transaction in the block. `place` is the
+    index of an entry in its topic.
 
-    A key that expires has no transaction of its own: `index` is `None`, and `sender` and `txid`
-    belong to the transaction that chose the time.
+    An expiry has no transaction of its own. In that case `index` is `None`, and `sender` and `txid`
+    belong to the transaction that set the expiry time.
     """
 
     how: str
@@ -57,7 +58,7 @@ class PastWrite:
 
 @dataclass(frozen=True)
 class Step:
-    """What one transaction did last to a key: its last write, and how long the key lasts after that."""
+    """The net effect of one transaction on a key: the last write, and the time to live that was set after it."""
 
     index: int
     txid: bytes
@@ -83,17 +84,21 @@ def steps(block: Block, key: bytes) -> list[Step]:
 
 
 class Walk:
-    """Turns the steps of blocks, from the highest block down, into writes."""
+    """Converts steps into writes while walking the blocks from newest to oldest."""
 
     def __init__(self) -> None:
-        # The heights and times of the blocks from that of the last found write on, from the highest down.
+        # The height and time of each block seen, newest first. Whenever the walk finds a write, the
+        # list restarts at that write's block.
         self._times: list[tuple[int, int]] = []
-        # Whether a later transaction has already decided when the key expires.
+        # Whether the walk has already found the last transaction that set an expiry time for this
+        # value of the key. That transaction overrides earlier expiry times.
         self._is_decided = False
 
     def writes(self, height: int, time_ms: int, steps: list[Step]) -> list[PastWrite]:
-        """The writes of the next block, newest first. If the key expired in a later block, and this
-        block set the time of the expiry, the result has the expiry too.
+        """The writes of the next block, newest first.
+
+        If this block set an expiry time that took effect in a later block, the result includes that
+        expiry.
         """
         self._times.append((height, time_ms))
         found = []
@@ -118,7 +123,7 @@ def last_write(leaf: bytes) -> int | None:
 
 
 class History:
-    """Writes, newest first. Use `async for`. After an error, it can go on."""
+    """Writes, newest first. Use `async for`. It is safe to continue after an error."""
 
     def __init__(self, client: AsyncClient) -> None:
         self._client = client
@@ -207,7 +212,7 @@ class KeyHistory(History):
 
 
 class TopicHistory(History):
-    """The entries of one topic. `complete_from` is the index of the first entry that the client has read."""
+    """The entries of one topic. `complete_from` is the index of the oldest entry that the client has read."""
 
     def __init__(self, client: AsyncClient, topic: bytes, before: int | None) -> None:
         super().__init__(client)

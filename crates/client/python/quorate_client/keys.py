@@ -28,8 +28,8 @@ _KEY_TEXT = re.compile(f"{_PREFIX}1[{_CHARSET}]{{{_DIGITS + _CHECK_DIGITS}}}")
 _DIGIT_VALUES = {digit: value for value, digit in enumerate(_CHARSET)}
 _TO_BASE_32 = str.maketrans(_CHARSET, "0123456789abcdefghijklmnopqrstuv")
 _EXPANDED = [*(ord(letter) >> 5 for letter in _PREFIX), 0, *(ord(letter) & 31 for letter in _PREFIX)]
-# An Ed25519 key in PKCS#8: length, version, algorithm, and the 32 bytes of the key. In version 2 its
-# public key follows.
+# An Ed25519 private key in PKCS#8: length, version, algorithm, and the 32 bytes of the key. In
+# PKCS#8 version 2, the public key follows.
 _PKCS8 = re.compile(rb"\x30(.)\x02\x01[\x00\x01]\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20(.{32})", re.DOTALL)
 _ED25519 = b"\x06\x03\x2b\x65\x70"
 _LABEL = "PRIVATE KEY"
@@ -40,7 +40,7 @@ class KeyFileError(QuorateError, ValueError):
 
 
 def _reduced(top: int) -> int:
-    """What the five highest bits of a checksum add to it."""
+    """The value that one bech32m step XORs into the checksum, given the checksum's five highest bits."""
     generators = enumerate((0x3B6A57B2, 0x26508E6D, 0x1EA119FA, 0x3D4233DD, 0x2A1462B3))
     return reduce(xor, (generator for bit, generator in generators if top >> bit & 1), 0)
 
@@ -83,7 +83,8 @@ def public_key_from_text(text: str) -> bytes:
 def public_keys_from_texts(texts: Sequence[str]) -> list[bytes]:
     """Does the same as `public_key_from_text` for many keys, and is much faster.
 
-    A checksum is a linear code: if all texts have the right one, so has their sum.
+    The checksum is linear, so this function checks only the XOR of all texts. If every text has a
+    valid checksum, the checksum of their XOR is known in advance.
     """
     if all(map(_KEY_TEXT.fullmatch, texts)):
         numbers = [int(text[_PREFIX_LETTERS:].translate(_TO_BASE_32), 32) for text in texts]
@@ -97,7 +98,7 @@ def public_keys_from_texts(texts: Sequence[str]) -> list[bytes]:
 
 
 def check_public_key(key: bytes) -> bool:
-    """Whether a signature under the key proves something. Members and clients need such keys."""
+    """Whether `key` is strong, as the keys of members and clients must be. A signature under a weak key proves nothing."""
     return zip215.is_strong(key)
 
 
@@ -116,7 +117,7 @@ def verify_client(key: bytes, message: bytes, signature: bytes) -> bool:
 
 
 def _seed(text: str, name: str | Path) -> bytes:
-    """The first private key in a text. Errors say what is wrong with a text that has none."""
+    """The first private key in a text. If there is no usable key, the error says why."""
     blocks = (block.partition("-----") for block in text.split("-----BEGIN ")[1:])
     found = next(((label, rest) for label, _, rest in blocks if label.endswith(_LABEL)), None)
     if found is None:
@@ -152,8 +153,10 @@ class Key:
 
     @classmethod
     def read(cls, path: str | Path) -> Key:
-        """Reads an unencrypted PKCS#8 PEM file, as `quorate key new` and OpenSSL write it, or as
-        editors and mail programs save it.
+        """Reads an unencrypted PKCS#8 PEM file, such as `quorate key new` or OpenSSL writes.
+
+        Also accepts the file after an editor or mail program has changed its encoding or line
+        endings.
         """
         try:
             text = read_text(path)

@@ -75,7 +75,7 @@ class Reader:
         return self.fixed(self.number(4))
 
     def text(self) -> str:
-        """Reads a `short` of UTF-8 text."""
+        """Reads UTF-8 text with a 16-bit length prefix."""
         try:
             return self.short().decode("utf-8")
         except UnicodeDecodeError as error:
@@ -99,6 +99,6 @@ class Reader:
         return self._at == len(self._data)
 
     def end(self) -> None:
-        """Refuses bytes that were not read."""
+        """Raises `LayoutError` if any bytes are left over."""
         if not self.is_at_end():
             raise LayoutError("bytes are left over")

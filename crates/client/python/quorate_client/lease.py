@@ -1,15 +1,15 @@
 """Leases: a lease gives a name to one holder at a time, for a lock or a leader election.
 
-A lease ends at a moment of ledger time, or when the holder releases it. The ledger decides who
-holds a lease. A holder that acts outside the ledger must stop by its own clock before the ledger
-gives the name to another holder. `Held.until` is early enough for that, as long as clocks differ by
-less than the ledger's `max-clock-skew`.
+A lease ends when the ledger's time reaches its deadline, or when the holder releases it. The ledger
+decides who holds a lease. A holder that acts outside the ledger must watch its own clock, and stop
+before the ledger gives the name to another holder. Stopping by `Held.until` is early enough, as
+long as clocks differ by less than the ledger's `max-clock-skew`.
 
-A lease also ends while the holder's machine is suspended, which the holder notices on Linux. But a
-process that was stopped, or whose virtual machine was paused, may go on although its lease is over.
-Only the fencing token stops it: each new holder gets a greater token, and the resource refuses any
-token below the greatest that it has seen. If the resource is the ledger itself, `Held.guard` makes
-the ledger check the token.
+A lease can also end while the holder's machine is suspended. On Linux, the holder notices the
+suspension. But a process that was stopped, or whose virtual machine was paused, may keep working
+after its lease has expired. Only the fencing token stops such a process. Each new holder gets a
+higher token. The protected resource remembers the highest token so far, and refuses lower ones. If
+the resource is the ledger itself, `Held.guard` makes the ledger check the token.
 """
 
 from __future__ import annotations
@@ -31,18 +31,19 @@ from .trust import Trust
 # Ledger time may run ahead of real time by this many times `max-clock-skew`. A holder stops early
 # by that much.
 _SKEW_FACTOR = 4
-# How often a waiting candidate asks whether the name is free; the pause after an attempt that the
-# ledger did not decide; and after how many refusals in a row the candidate gives up.
+# A waiting candidate asks every `_POLL_INTERVAL_S` whether the name is free. After an attempt
+# without a final outcome, the candidate pauses for `_RETRY_DELAY_S`. It gives up after
+# `_MAX_REFUSALS` refusals in a row.
 _POLL_INTERVAL_S, _RETRY_DELAY_S, _MAX_REFUSALS = 1.0, 0.2, 3
 _MAX_ABOUT_BYTES = 255
 # How often a holder checks whether the machine was suspended, and the shortest suspension that it
-# notices. Two clocks show a suspension, and even without one they differ a little, because they are
-# read one after the other.
+# notices. The holder detects a suspension by comparing two clocks. It cannot read both at the same
+# instant, so the threshold must filter out the delay between the readings.
 _CLOCK_INTERVAL_S, _SHORTEST_SUSPENSION_S = 0.2, 0.05
 
 
 class LeaseHeldError(QuorateError, TimeoutError):
-    """Another process held the name for as long as this one was willing to wait."""
+    """Another process still held the lease when the `wait` time ran out."""
 
     def __init__(self, name: bytes, by: Lease) -> None:
         super().__init__(f"{name!r} is held by {by.about.decode(errors='replace')!r} with fence {by.fence}")
@@ -52,12 +53,13 @@ class LeaseHeldError(QuorateError, TimeoutError):
 class LeaseLostError(QuorateError):
     """The lease could not be renewed in time, or another process has it.
 
-    With asyncio, the body was cancelled. Otherwise it ran to its end.
+    With `AsyncClient`, the body of the `async with` statement was cancelled. With `Client`, the
+    body of the `with` statement ran to its end.
     """
 
 
 class LeaseTimeoutError(QuorateError, TimeoutError):
-    """The ledger did not decide about the lease in the time that this process was willing to wait."""
+    """The `wait` time ran out before the ledger granted or refused the lease."""
 
 
 class LeaseRefusedError(QuorateError, ValueError):
@@ -68,10 +70,11 @@ _known_suspended_s = 0.0
 
 
 def _suspended() -> float:
-    """For how many seconds this machine has been suspended since it started.
+    """The total time that this machine has spent suspended since boot, in seconds.
 
-    `time.monotonic` stands still meanwhile, but ledger time does not. Only Linux has a clock that
-    shows the difference. The result changes only when the machine has been suspended again.
+    `time.monotonic` stands still during a suspension, but ledger time does not. Only Linux has a
+    clock that shows the difference. The result changes only when the machine has been suspended
+    again.
     """
     global _known_suspended_s
     clock = getattr(time, "CLOCK_BOOTTIME", None)
@@ -106,7 +109,7 @@ class Held:
 
     @property
     def until(self) -> float:
-        """Until when the holder may act unless it renews the lease, by `time.monotonic`.
+        """The `time.monotonic` deadline by which the holder must stop acting, unless it renews the lease.
 
         On Linux, each suspension of the machine makes this time earlier.
         """
@@ -118,7 +121,7 @@ class Held:
 
     @property
     def guard(self) -> Guard:
-        """An operation that fails unless the lease still holds. Put it first in a transaction."""
+        """An operation that fails if this lease has ended. Put it first in a transaction."""
         return Guard(self.name, self.fence)
 
     def _wanted(self) -> Acquire:
@@ -138,9 +141,9 @@ class Held:
         return outcome
 
     async def take(self, wait: float | None) -> None:
-        """Waits until the name is free, at most `wait` seconds, and takes it.
+        """Acquires the lease, waiting up to `wait` seconds for it to become free.
 
-        If this fails, it releases the name.
+        On any error, releases the lease in case the ledger has granted it.
         """
         try:
             await self._take(wait)
@@ -171,7 +174,7 @@ class Held:
                 await asyncio.sleep(_RETRY_DELAY_S)
 
     async def keep(self, renewed: Callable[[float], None]) -> None:
-        """Renews the lease until it is lost. Calls `renewed` with each new end."""
+        """Renews the lease until it is lost. Calls `renewed` with each new deadline."""
         pause = self._lasts / 3
         while self.holds():
             await asyncio.sleep(pause)
@@ -182,7 +185,7 @@ class Held:
             renewed(self.until)
 
     async def notice_suspensions(self, ends_sooner: Callable[[float], None]) -> None:
-        """Calls `ends_sooner` with the new end each time after the machine was suspended."""
+        """Calls `ends_sooner` with the new deadline whenever the machine resumes from a suspension."""
         before = self._suspended_before
         while True:
             await asyncio.sleep(_CLOCK_INTERVAL_S)
@@ -206,11 +209,11 @@ def _margin(genesis: Genesis) -> float:
 
 @contextlib.asynccontextmanager
 async def lock(ledger: _Ledger, name: bytes, lasts: float, about: str, wait: float | None) -> AsyncIterator[Held]:
-    """Runs the body while this process holds the lease. Cancels it if the lease is lost."""
+    """Runs the body while this process holds the lease. Cancels the body if the lease is lost."""
     held = Held(ledger, name, lasts, about)
     await held.take(wait)
     try:
-        # The event loop counts by `time.monotonic`, as `held.until` does.
+        # The event loop and `held.until` use the same clock, `time.monotonic`.
         async with asyncio.timeout_at(held.until) as limit:
             watching = [
                 asyncio.ensure_future(held.keep(limit.reschedule)),

@@ -1,8 +1,8 @@
 """Whole lists of keys, and whole topics.
 
-A list comes from one gateway, in several answers. The client takes no answer from a state below the
-height that a quorum has named. Nothing proves that a list of keys is complete. The entries of a topic
-are proven by the topic's hash in the certified state.
+The client reads each list page by page from a single gateway. The client first asks a quorum for
+the height of the ledger, and accepts no answer from an older state. Nothing proves that a list of
+keys is complete. The entries of a topic are proven by the topic's hash in the certified state.
 """
 
 from __future__ import annotations
@@ -28,7 +28,8 @@ if TYPE_CHECKING:
 _PAGE = 1_000
 # How long a gateway may take to send a page.
 _PAGE_TIMEOUT_S = 5.0
-# If all gateways are behind, the client asks them again for this long, with this pause in between.
+# If the gateways are behind, the client retries for up to `_BEHIND_LIMIT_S`, and pauses for
+# `_RETRY_DELAY_S` between attempts.
 _BEHIND_LIMIT_S, _RETRY_DELAY_S = 2.0, 0.05
 _Found = TypeVar("_Found")
 
@@ -83,8 +84,10 @@ async def _names(reading: Reading, gateway: Gateway, height: int, query: str, as
 
 
 async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> list[Any]:
-    """All keys with their values (`kv_list`), keys (`kv_keys`) or topics (`topic_page`) with a prefix,
-    from a state at this height or a later one.
+    """Lists everything whose name starts with `prefix`, from a state at `height` or later.
+
+    `query` selects what to list: keys with values (`kv_list`), keys only (`kv_keys`), or topics
+    (`topic_page`).
     """
     topics = query == "topic_page"
 
@@ -103,8 +106,8 @@ async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> 
             if not all(one.startswith(prefix) for one in names):
                 raise ProofError("it sends other names than requested")
             found += page
-            # The empty name comes first in the list. So a page that ends with it has only this
-            # name. One name never fills a page, so the list has no other name.
+            # The empty name sorts first, so a page that ends with it contains nothing else. One
+            # name never fills a page, so the gateway would have sent more names if it had any.
             if not names or not names[-1] or (answer.HasField("more") and not answer.more):
                 return found
             last = names[-1]
@@ -113,7 +116,9 @@ async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> 
 
 
 async def read_expiring(reading: Reading, height: int) -> tuple[list[Any], int]:
-    """The keys that will expire, from a state at this height or a later one, and the time of that state.
+    """Returns the keys that will expire, and the time of the state that lists them.
+
+    That state is at `height` or later.
 
     The list can have keys that have expired and were not removed yet.
     """
@@ -139,9 +144,9 @@ async def read_expiring(reading: Reading, height: int) -> tuple[list[Any], int]:
 
 
 async def read_places(reading: Reading, topic: bytes, start: int, end: int) -> list[bytes] | None:
-    """The transactions that appended these entries, as one gateway reports them.
+    """The ids of the transactions that appended the entries `start` to `end - 1`, as one gateway reports them.
 
-    `None` if no gateway that answers has the first of these entries.
+    Returns `None` if no reachable gateway has the entry at `start`.
     """
 
     async def ask(gateway: Gateway) -> list[bytes]:

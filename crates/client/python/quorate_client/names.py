@@ -1,4 +1,4 @@
-"""The names under which the ledger registers public keys, as leaves of the state have them."""
+"""The names under which the ledger registers public keys, read from state leaves."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ KEYS_AT_ONCE = 16
 
 
 def name_leaves(key: bytes) -> list[bytes]:
-    """The state keys for a client, an operator, and what happened to their keys."""
+    """The state keys that may hold the name of `key`: client, operator, key record and operator record."""
     return [kind + key for kind in (b"\0\1", b"\0\2", b"\0\x0b", b"\0\x0e")]
 
 
@@ -27,7 +27,7 @@ def names_in(keys: list[bytes], leaves: list[bytes | None]) -> dict[bytes, str]:
 def _name(client: bytes | None, operator: bytes | None, record: bytes | None, left: bytes | None) -> str:
     if client is not None or operator is not None:
         return (client or operator or b"").decode("utf-8", "replace")
-    # Only these records keep the names of keys that have ended.
+    # Only these records keep the names of keys that were replaced or removed.
     name = ""
     if record is not None:
         reader = Reader(record)

@@ -1,6 +1,7 @@
 """The outcome of a transaction. Every outcome but `Refused` and `Unknown` is final and proven.
 
-Only `Committed` is true: `if ledger.put_if_absent("owner", "alice"):` runs its body only then.
+Only `Committed` is truthy. So `if ledger.put_if_absent("owner", "alice"):` runs its body only if
+the transaction committed.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ class NotCommittedError(QuorateError):
     def may_still_commit(self) -> bool:
         """Whether the transaction may still commit.
 
-        Then the same change in a new transaction could take effect a second time.
+        If so, repeating the change in a new transaction could apply it twice.
         """
         return not isinstance(self.outcome, FINAL)
 
@@ -71,7 +72,7 @@ class NotCommittedError(QuorateError):
 
 
 def _is_ignored(frame: FrameType) -> bool:
-    """Whether a frame throws away the result of a call: the call is a statement of its own."""
+    """Whether `frame` is discarding the result of a call, because the call is a statement by itself."""
     before = [one.opname for one in dis.get_instructions(frame.f_code) if one.offset <= frame.f_lasti]
     return before[-1:] == ["POP_TOP"] and before[-2:-1] != [] and before[-2] in _ENDS_OF_CALLS
 
@@ -87,7 +88,8 @@ class _NotCommitted:
         raise NotCommittedError(self)  # type: ignore[arg-type]
 
     def __del__(self) -> None:
-        # Python warns if the caller does not await a coroutine, but not if it ignores a result.
+        # Python warns about a coroutine that is never awaited, but not about an ignored result.
+        # This method adds that warning.
         caller = sys._getframe().f_back  # None at the end of a thread
         if caller is not None and not sys.is_finalizing() and _is_ignored(caller):
             warnings.warn(f"the transaction {self}; call .committed() to get an exception", IgnoredOutcomeWarning, stacklevel=2)
@@ -137,7 +139,7 @@ class Committed(_Proven):
         return True
 
     def committed(self) -> Self:
-        """Returns this outcome. Every other outcome raises `NotCommittedError` instead."""
+        """Returns this outcome. On every other kind of outcome, `committed()` raises `NotCommittedError`."""
         return self
 
     def __str__(self) -> str:
@@ -221,7 +223,7 @@ class Expired(_NotCommitted):
 
 @dataclass(frozen=True)
 class Rejected(_NotCommitted):
-    """The transaction can never be executed. The client found the reason in its bytes.
+    """The transaction can never be executed. The client verified the reason locally.
 
     `quorate explain CODE` explains the code.
     """
@@ -237,7 +239,7 @@ class Rejected(_NotCommitted):
 class Refused(_NotCommitted):
     """At least f + 1 gateways, or all of them, refuse the transaction.
 
-    This is advice, not proof: the transaction may still be executed later.
+    A refusal is only a hint, not a proof: the transaction may still be executed later.
     """
 
     txid: bytes

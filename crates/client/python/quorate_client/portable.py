@@ -38,7 +38,7 @@ def read_bytes(text: str, length: int | None = None) -> bytes:
 
 
 def read_integer(value: Any, bits: int) -> int:
-    # In Python, the `true` of JSON is an integer too.
+    # Compare the exact type, because JSON's `true` becomes a `bool`, which is a subclass of `int`.
     if type(value) is not int or not 0 <= value < 1 << bits:
         raise LayoutError(f"{value!r} is not an integer of {bits} bits")
     return value
@@ -80,7 +80,7 @@ def canonical(file: Mapping[str, Any]) -> str:
 
 
 def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    """A JSON object. Refuses a repeated field, of which only the last value would count."""
+    """Builds a JSON object. Refuses a repeated field, because `json` would silently keep only the last value."""
     found = dict(pairs)
     if len(found) < len(pairs):
         raise LayoutError("a field is repeated")
@@ -88,8 +88,10 @@ def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 
 def read_portable(text: str | bytes, what: str, parse: Callable[[Any], P]) -> P:
-    """Reads the text of a proof file. White space and the order of fields may differ from what
-    `to_json` writes, since editors and JSON tools change them. Refuses any other content.
+    """Reads the text of a proof file.
+
+    White space and the order of fields may differ from what `to_json` writes, since editors and
+    JSON tools change them. Any other difference is an error.
     """
     try:
         file = json.loads(text_from(text).strip(), object_pairs_hook=_object)
@@ -115,7 +117,7 @@ def read_proof_file(path: str | Path) -> str:
 def chain_to_file(
     header: Header, links: Sequence[Header], certificate: Certificate, handovers: Sequence[Handover]
 ) -> dict[str, Any]:
-    """The last fields of each proof file: a header and its proof. They leave out empty lists."""
+    """The last fields of each proof file: a header and its proof. Empty lists are left out."""
     file: dict[str, Any] = {"header": header_to_file(header)}
     if links:
         file["links"] = [header_to_file(link) for link in links]

@@ -1,6 +1,6 @@
 """Reading a ledger through gateways that may lie.
 
-This needs no key, unless the ledger is private.
+Reading needs no key, unless the ledger is private.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ def _now_ms() -> int:
 
 
 def _check_echo(request: Any, answer: Any) -> None:
-    """Refuses an answer that does not repeat the time of its request: it may be an old one."""
+    """Checks that the answer echoes the request's timestamp. An answer that does not may be a replay."""
     if answer.asked_ms != request.asked_ms:
         raise ProofError("it answers another request")
 
@@ -70,7 +70,7 @@ class Reading:
     def __init__(self, gateways: list[Gateway], trust: Trust) -> None:
         self.gateways, self._trust = gateways, trust
         self._clock_ahead, self._clock_from_quorum, self.timeout = 0.0, False, 10.0
-        # The first requests to gateways that have not answered them yet.
+        # The handshake requests that are still unanswered.
         self._greeted: set[asyncio.Future[Any]] = set()
         # The latest known ledger time.
         self._ledger_ms = 0
@@ -108,8 +108,9 @@ class Reading:
         return self._trust
 
     def now(self) -> float:
-        """Seconds since 1970 by this machine's clock, corrected if at least a quorum of gateways
-        reported their clocks.
+        """The current Unix time in seconds.
+
+        The local clock is corrected only if at least a quorum of gateways reported their clocks.
         """
         return time.time() + (self._clock_ahead if self._clock_from_quorum else 0)
 
@@ -143,7 +144,7 @@ class Reading:
                 await self._learn(gateway, max(status.epoch for status in ours))
 
     async def _greet(self) -> dict[str, Any]:
-        """What `status` returns, without the gateways that take much longer than the others."""
+        """Like `status`, but leaves out gateways that take much longer than the others."""
         asked = {asyncio.ensure_future(self._status_of(gateway)): gateway for gateway in self.gateways}
         begun, rest, left = time.monotonic(), None, set(asked)
         found: dict[str, Any] = {}
@@ -160,8 +161,8 @@ class Reading:
                 if rest is None and is_enough(clocks, len(asked), members.faults, members.quorum, time.time()):
                     rest = time.monotonic() + straggler_wait(time.monotonic() - begun)
         finally:
-            # The remaining requests finish in the background. This shows whether their gateways
-            # answer at all.
+            # The remaining requests finish in the background. The client thus still learns whether
+            # the slow gateways answer at all.
             self._greeted = set(left)
         return found
 
@@ -200,7 +201,7 @@ class Reading:
         return sorted(self.gateways, key=lambda gateway: (gateway.invalid_answers, gateway.silent))
 
     async def _first_valid(self, ask: Callable[[Gateway], Awaitable[_Found]]) -> _Found:
-        """Asks one gateway, and one more each time that an answer is slow or invalid.
+        """Asks one gateway, and asks another whenever an answer is slow or invalid.
 
         Returns the first answer that verifies.
         """
@@ -225,8 +226,8 @@ class Reading:
                     except TooOldError as error:
                         why = error
                     except NoAnswer as error:
-                        # Keep the error of a gateway that sent an invalid answer: it says more than
-                        # a missing answer.
+                        # Do not overwrite a more informative error, such as one about an invalid
+                        # answer.
                         if type(why) is ClientError:
                             why = ClientError(f"no gateway answers: {error}")
                     except (ProofError, LayoutError) as error:
@@ -261,20 +262,20 @@ class Reading:
         raise InputError(f"the guarantee must be 'current', 'proven' or 'local', not {guarantee!r}")
 
     async def keys(self, prefix: str | bytes = b"") -> list[bytes]:
-        """All keys with this prefix, in order. `items` says more about the list."""
+        """All keys with this prefix, in order. See `items` for what the list guarantees."""
         return [one.key for one in await self._list(prefix, "kv_keys")]
 
     async def items(self, prefix: str | bytes = b"") -> dict[bytes, bytes]:
         """All keys with this prefix and their values, in the order of the keys.
 
-        The list includes every write that was acknowledged before this call. It is not a state at one
-        moment: while the client reads, later writes may change keys that it has not read yet. One
-        gateway sends the list, and nothing proves that it is complete.
+        The list includes every write that was acknowledged before this call. It is not a snapshot:
+        while the client reads, later writes may change keys that it has not read yet. One gateway
+        sends the list, and nothing proves that it is complete.
         """
         return {one.key: one.value for one in await self._list(prefix, "kv_list")}
 
     async def topics(self, prefix: str | bytes = b"") -> list[bytes]:
-        """The names of all topics with this prefix, in order. `items` says more about the list."""
+        """The names of all topics with this prefix, in order. See `items` for what the list guarantees."""
         return [one.topic for one in await self._list(prefix, "topic_page")]
 
     async def _list(self, prefix: str | bytes, query: Literal["kv_list", "kv_keys", "topic_page"]) -> list[Any]:
@@ -283,9 +284,10 @@ class Reading:
     async def entries(self, topic: str | bytes, start: int = 0) -> list[Entry]:
         """The entries of a topic from the index `start` on; empty if there are none.
 
-        The list includes every entry that was acknowledged before this call. The whole topic is
-        proven; a list that begins later is not, and neither is `txid`. Nodes that remove old blocks, or
-        joined later, lack old entries: if no gateway has them, this raises `ClientError`.
+        The list includes every entry that was acknowledged before this call. The entries are proven
+        only if `start` is 0. Their `txid` is never proven. A node lacks old entries if it prunes
+        old blocks or joined the ledger late. If no gateway has the requested entries, this method
+        raises `ClientError`.
         """
         if type(start) is not int or start < 0:
             raise InputError(f"the first index must be 0 or more, not {start!r}")
@@ -315,10 +317,12 @@ class Reading:
 
         Costs no transaction.
 
-        The block has at least the height `at_least`, and by this machine's clock it is at most
-        `max_age` seconds old. A gateway waits for such a block up to `wait` seconds; then this
-        raises `TooOldError`. An idle ledger makes no blocks, so no block may be young enough. Then
-        this reads as `get_current` does.
+        The block's height is at least `at_least`. Its age, measured by the local clock, is at most
+        `max_age` seconds. A gateway waits up to `wait` seconds for such a block. If there is none,
+        this method raises `TooOldError`.
+
+        An idle ledger makes no blocks, so even its newest block can be older than `max_age`. In
+        that case, this method falls back to `get_current`.
         """
         oldest = 0 if max_age is None else int((self.now() - max_age) * 1_000)
         try:
@@ -339,11 +343,11 @@ class Reading:
         return ProvenValue(header.height, header.time_ms, read.signers, value, written, read.silent_ms)
 
     async def get_current(self, key: str | bytes) -> ProvenValue:
-        """Reads a key from a state with every write that was acknowledged to any client before.
+        """Reads a key from a state that includes every write acknowledged to any client before this call.
 
         The read is linearizable and proven, and costs no transaction. The client first asks a
-        quorum of members how far they have executed, so it must know and reach that many gateways.
-        Concurrent reads share this request.
+        quorum of members which block they executed last. It must therefore know and reach a quorum
+        of gateways. Concurrent reads share this request.
         """
         waited_for_all = self._wait_for_all
         async with self._with_quorum():
@@ -372,23 +376,24 @@ class Reading:
             raise ClientError(too_few) from None
 
     async def _known_height(self) -> int:
-        """The lowest height that an answer may have. Without a quorum of gateways, any height will do."""
+        """The lowest height to accept in an answer; 0 if the client knows fewer gateways than a quorum."""
         return await self._current_height() if len(self.gateways) >= self._trust.members.quorum else 0
 
     async def newest(self, key: bytes) -> tuple[int, bytes | None]:
-        """A key of the state, and the height of the state.
+        """Reads `key` from the newest state. Returns that state's height, and the key's leaf.
 
-        If the client knows too few gateways to find out which state is the newest, this takes the state of one
-        gateway, which is proven too.
+        If the client knows fewer gateways than a quorum, it cannot tell which state is the newest.
+        It then reads one gateway's state, which is proven too, but may be stale.
         """
         height = await self._known_height()
         state = (await self._read([key], height, 0, _BLOCK_WAIT_S)).state
         return state.header.height, state.leaves[0][0]
 
     async def names(self, keys: Iterable[bytes]) -> dict[bytes, str]:
-        """The names under which the ledger registers public keys, also replaced and removed ones.
+        """Looks up the name under which the ledger registers each of the public `keys`.
 
-        The result lacks keys that never had a name. One request is enough for 16 keys.
+        The result includes replaced and removed keys, but not keys that never had a name. One
+        request is enough for 16 keys.
         """
         wanted, found = list(dict.fromkeys(keys)), dict[bytes, str]()
         for start in range(0, len(wanted), KEYS_AT_ONCE):
@@ -412,8 +417,8 @@ class Reading:
             asked = {asyncio.ensure_future(self._mark(gateway, nonce)) for gateway in self.gateways}
             left = asked
             try:
-                # A mark says how far a member has executed. Marks of two epochs do not add up to a
-                # quorum, so a new epoch ends this round.
+                # A mark is a member's signed report of the last block that it executed. Marks from
+                # different epochs cannot form a quorum, so a new epoch ends this round.
                 while left and self._trust.epoch == epoch:
                     if len(marks) >= quorum:
                         if not self._wait_for_all:
@@ -425,9 +430,9 @@ class Reading:
                         break
                     marks.update(mark for task in done if (mark := task.result()) is not None)
                 if self._trust.epoch == epoch and len(marks) >= quorum:
-                    # Any quorum is enough, so the quorum with the lowest marks counts. A lying
-                    # member can make the result too high only until enough other members have
-                    # answered.
+                    # Any quorum gives a safe read index, so use the quorum with the lowest marks. A
+                    # lying member can inflate the result, but only until a quorum of other members
+                    # has answered.
                     return sorted(marks.values())[quorum - 1]
             finally:
                 for task in asked:
@@ -506,9 +511,9 @@ class Reading:
     def blocks(self, start: int = 1) -> Blocks:
         """Streams every block from this height on.
 
-        Past blocks come at once, later ones when they are committed. `Block.changes` also has the keys
-        that expired. Of the keys that were set before `start`, it has only those that still existed
-        when the stream began.
+        The stream yields existing blocks immediately, and new blocks as they are committed.
+        `Block.expired` lists the keys that expired. The stream misses the expiry of a key that was
+        set before `start` and was already gone when the stream began.
         """
         if not isinstance(start, SupportsIndex):
             raise InputError(f"the first height must be int, not {type(start).__name__}")
@@ -519,13 +524,13 @@ class Reading:
     def watch(self, prefix: str | bytes = b"", start: int | None = None) -> Changes:
         """Streams every change of keys with this prefix, with the height of its block.
 
-        The stream begins with the block at the height `start`; by default, with the next one. As
-        for `blocks`, the expiry of a key that was set before `start` can be missing.
+        The stream begins with the block at the height `start`; by default, with the next new block.
+        Like `blocks`, the stream may miss the expiry of a key that was set before `start`.
         """
         return Changes(self, as_bytes(prefix, "the prefix"), start)
 
     async def expiring(self, before: int) -> list[tuple[bytes, int]]:
-        """The keys that were set before this height and expire at it or later, with their times."""
+        """The keys that were set before block `before` and expire in that block or later, each with its expiry time."""
         found, time_ms = await read_expiring(self, before - 1)
         with contextlib.suppress(ClientError, ProofError):
             time_ms = (await self.block(before - 1)).header.time_ms
@@ -534,9 +539,9 @@ class Reading:
         return list(times.items())
 
     async def others_have(self, gateway: Gateway, height: int) -> bool:
-        """Whether enough other gateways report this block that at least one of them is correct.
+        """Whether f + 1 other gateways claim to have the block at `height`. At least one of those is correct.
 
-        If the client knows fewer other gateways, all of them must report it.
+        If the client knows fewer than f + 1 other gateways, all of them must make that claim.
         """
         found = await self.status()
         others = [one for address, one in found.items() if address != gateway.address]

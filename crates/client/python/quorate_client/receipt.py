@@ -81,15 +81,16 @@ class Receipt:
 
     @classmethod
     def read(cls, path: str | FilePath) -> Receipt:
-        """Reads a file that `quorate … --receipt FILE` wrote, as editors and JSON tools save it.
+        """Reads a file that `quorate … --receipt FILE` wrote.
 
-        `verify` checks its content.
+        Also accepts the file after an editor or JSON tool has reformatted it. Call `verify` to
+        check the receipt.
         """
         return cls.from_json(read_proof_file(path))
 
     @classmethod
     def from_json(cls, text: str | bytes) -> Receipt:
-        """Reads the text of such a file."""
+        """Parses the text of a receipt file."""
         return read_portable(text, "receipt", _from_file)
 
     def to_json(self) -> str:

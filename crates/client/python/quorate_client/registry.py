@@ -1,4 +1,4 @@
-"""Who may send transactions, read the ledger, and change both."""
+"""Who may send transactions, who may read the ledger, and who may change these rights."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ from .names import name_leaves
 from .outcome import Outcome
 from .reading import Reading
 
-# The application of the ledger that executes these changes, and the first bytes of its payloads.
+# The built-in application that executes access changes. The first byte of its payload selects one
+# of the actions below.
 _APP = "members"
 _APPROVE, _WITHDRAW, _PROPOSE, _ROTATE = 2, 3, 6, 7
 _REGISTRY_LEAF = b"\0\x0f\2"
@@ -29,9 +30,11 @@ _BLOCK_WAIT_S = 0.5
 class Settings:
     """Who may do what on a ledger, as one node reports it.
 
-    `registry` is `closed` if only clients and operators may send transactions, `private` if only they may
-    read, too, and `open` if every key may do both. `approvals` operators must approve a change. `rules` is
-    the version of the ledger's rules; changes need version 3.
+    If `registry` is `open`, every key may send transactions and read. If it is `closed`, only
+    clients and operators may send transactions. If it is `private`, only they may send transactions
+    or read. `approvals` is the number of operators that must approve a change. `rules` is the
+    version of the ledger's rules. Changing clients, operators or settings requires version 3 or
+    later.
     """
 
     height: int
@@ -42,7 +45,7 @@ class Settings:
 
 @dataclass(frozen=True)
 class RegisteredClient:
-    """A key of a client. `record` says what happened to it after its registration."""
+    """A key of a client. `record` says what happened to the key after its registration."""
 
     key: bytes
     name: str
@@ -51,7 +54,11 @@ class RegisteredClient:
 
 @dataclass(frozen=True)
 class Operator:
-    """A key of an operator. `person` is the first key of the same person, whose approvals count once."""
+    """A key of an operator.
+
+    `person` is the operator's first key, which identifies the person who owns `key`. If a person
+    approves with several keys, only one approval counts.
+    """
 
     key: bytes
     name: str
@@ -63,7 +70,7 @@ def _client(wire: Any) -> RegisteredClient:
 
 
 class Registry(Reading):
-    """The calls of a client about clients, operators and settings."""
+    """The methods of `AsyncClient` that inspect and change clients, operators and settings."""
 
     async def settings(self) -> Settings:
         """The settings of the ledger, as one node reports them."""
@@ -82,7 +89,7 @@ class Registry(Reading):
         return [_client(one) for page in await self._access("clients", name) for one in page.clients]
 
     async def former_clients(self, name: str = "") -> list[RegisteredClient]:
-        """The keys of clients that operators removed, and those that other keys have replaced."""
+        """The former keys of clients. A former key is one that was replaced, or whose client was removed."""
         return [_client(one) for page in await self._access("former_clients", name) for one in page.clients]
 
     async def operators(self) -> list[Operator]:
@@ -99,7 +106,7 @@ class Registry(Reading):
         return await read_access(self, kind, name, await self._known_height())
 
     async def rights(self, key: Key | bytes) -> KeyRights:
-        """Proves what a public key may do, also after its client was removed.
+        """Proves what a public key may do, even after its client was removed.
 
         The answer includes every change that was acknowledged before this call.
         """
@@ -113,26 +120,28 @@ class Registry(Reading):
         return KeyRights.from_leaves(public, place, self._trust.genesis.registry, leaves)
 
     async def propose(self, changes: Sequence[AccessChange]) -> Outcome:
-        """Proposes changes, with the key of an operator. The ledger makes all of them or none.
+        """Proposes `changes`, which the ledger applies atomically. The client must sign with an operator's key.
 
-        If other operators must approve them too, `txid` of the outcome is the id for `approve`, and `proposals`
-        lists it.
+        If the proposal needs more approvals, it appears in `proposals`. Other operators approve it
+        by passing the outcome's `txid` to `approve`.
         """
         return await self.execute_payload(_APP, u8(_PROPOSE) + encode_changes(changes))
 
     async def approve(self, proposal: bytes | str) -> Outcome:
-        """Approves a proposal, with the key of another operator."""
+        """Approves a proposal. The client must sign with the key of an operator other than the proposer."""
         return await self.execute_payload(_APP, u8(_APPROVE) + transaction_id(proposal) + u8(0))
 
     async def withdraw(self, proposal: bytes | str) -> Outcome:
-        """Takes back a proposal, with the key of the operator that made it."""
+        """Withdraws a proposal. The client must sign with the proposer's key."""
         return await self.execute_payload(_APP, u8(_WITHDRAW) + transaction_id(proposal))
 
     async def rotate(self, next_key: Key | str | Path, *, at_once: bool = False) -> Outcome:
-        """Replaces the key of this client by another one, which must be a private key or its file.
+        """Replaces this client's registered key with `next_key`, which is a private key or the path
+        of its file.
 
-        The present key can send transactions for another hour. With `at_once`, the present key ends
-        at once. This client goes on with the present key: connect another one with the next key.
+        The old key can send transactions for one more hour. With `at_once`, the old key becomes
+        invalid immediately. This client keeps signing with the old key. To sign with the new key,
+        connect a new client.
         """
         following = next_key if isinstance(next_key, Key) else Key.read(next_key)
         old = self._own_key().public

@@ -36,14 +36,14 @@ class Session:
     def take(self) -> tuple[int, int]:
         """Takes the next unused number. Returns the id of the session, and the number."""
         if self._process != os.getpid():
-            # This process was forked, and its parent goes on to use the session. So this process
-            # begins a new one.
+            # This process is a forked child, and its parent keeps using the session. Start a new
+            # session, so that the two never take the same number.
             self._id, self._next, self._process = secrets.randbits(64), 0, os.getpid()
         number, self._next = self._next, self._next + 1
         return self._id, number
 
     def renew(self, full: int) -> None:
-        """Starts a new session, since the window of the session `full` is full.
+        """Replaces the session whose id is `full`, because the ledger accepts no more numbers in it.
 
         Does nothing if `full` is no longer the current session.
         """
@@ -62,9 +62,7 @@ class Session:
 
 
 class StoredSession(Session):
-    """The session of one sender on one ledger, kept in a directory, which is created if it is
-    missing.
-    """
+    """The session of one sender on one ledger, stored in a directory. The directory is created if it is missing."""
 
     def __init__(self, directory: str | Path, ledger: bytes, sender: bytes) -> None:
         self._directory = Path(directory)
@@ -74,9 +72,9 @@ class StoredSession(Session):
         self._update(lambda stored: None)
 
     def _update(self, change: Callable[[dict[str, Any]], None]) -> tuple[int, int]:
-        """Changes the file under its lock, durably.
+        """Locks the session file, applies `change` to its contents, and makes the result durable.
 
-        Returns the session's id and its next number from before the change.
+        Returns the session id and the next number as they were before the change.
         """
         with open(os.open(self._path, os.O_RDWR | os.O_CREAT, 0o644), "r+", encoding="utf-8") as file:
             fcntl.flock(file, fcntl.LOCK_EX)
@@ -137,8 +135,8 @@ class StoredSession(Session):
                 data = bytes.fromhex(path.read_text(encoding="ascii").strip())
                 signed = SignedTransaction(Transaction.from_signed_bytes(data[:-64]), data[-64:])
             except (OSError, ValueError):
-                # Skip this file. Either a process crashed while it wrote the file, before it sent
-                # the transaction, or another process has just deleted the file.
+                # Skip this file. Another process may have just deleted it. Or a process crashed
+                # while writing it, in which case the transaction was never sent.
                 continue
             inner = signed.transaction
             if (inner.ledger.hex(), inner.sender.hex()) == (self._owner["ledger"], self._owner["sender"]):
@@ -149,11 +147,11 @@ class StoredSession(Session):
 class SessionWindow:
     """The window of a session: the ledger accepts only numbers close to the lowest unused one.
 
-    While one transaction is in flight, gateways refuse transactions whose numbers are too far above
-    its number. Such transactions wait in the client instead.
+    Gateways refuse a transaction whose number is too far above the lowest number in flight. The
+    client therefore holds such a transaction back until it fits in the window.
 
-    A number that was taken and never used blocks its session for good, for example if its transaction
-    was signed and never sent. Then the client needs a new session.
+    A number stays unused if, for example, its transaction is signed but never sent. Such a gap
+    blocks the session permanently. Then the client needs a new session.
     """
 
     def __init__(self, window: int) -> None:
@@ -184,24 +182,25 @@ class SessionWindow:
             numbers.remove(transaction.number)
 
     def has_gap(self, sender: bytes, session: int, number: int) -> bool:
-        """Whether the ledger would refuse this number, because this client took a much lower one
-        that it does not send.
+        """Whether this client has left a gap that blocks `number`.
+
+        A gap is a much lower number that is taken, unused and not in flight.
         """
         in_flight = self._in_flight.get((sender, session), [])
         too_low = itertools.takewhile(lambda taken: number >= taken + self._window, self._taken.get((sender, session), []))
         return any(taken not in in_flight for taken in too_low)
 
     async def is_blocked(self, sender: bytes, session: int, number: int, find_low: Callable[[], Awaitable[int | None]]) -> bool:
-        """Whether the ledger would refuse this number, because another process took a much lower
-        one that it does not send.
+        """Whether the ledger would refuse `number` because another process has left a much lower number unused.
 
-        `find_low` asks the gateways for the lowest unused number of the session. One call serves many
-        numbers.
+        `find_low` asks the gateways for the lowest unused number of the session. The answer is
+        cached, so one call covers many numbers.
         """
         async with self._looking:
             if number < self._open.get(session, self._window) or session in self._blocked:
                 return session in self._blocked
-            # Transactions in flight use their numbers soon, and `enter` waits for that.
+            # A number in flight does not count as a gap. The ledger will use that number soon, and
+            # `enter` holds higher numbers back until then.
             lowest_in_flight = self._in_flight.get((sender, session), [number])[0]
             low = await find_low()
             if low is None:

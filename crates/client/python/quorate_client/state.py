@@ -13,7 +13,7 @@ _MAX_PATH = 256
 
 
 def kv_key(key: bytes) -> bytes:
-    """The state key of a key of the application `kv`."""
+    """The state key under which the `kv` application stores `key`."""
     return u8(2) + b"kv" + u8(1) + key
 
 
@@ -40,10 +40,9 @@ def _bit(place: bytes, depth: int) -> int:
 
 @dataclass(frozen=True)
 class StatePath:
-    """A path in the state tree: siblings from the root down, and the leaf at the end if there is
-    one.
+    """A path in the state tree: siblings from the root down, and the leaf at the end if there is one.
 
-    The leaf is the hash of its key and the hash of its value.
+    `end` describes that leaf as a pair: the hash of its key, and the hash of its value.
     """
 
     siblings: tuple[bytes, ...]
@@ -61,8 +60,7 @@ class StatePath:
             other, value_hash = self.end
             found = _leaf(other, value_hash)
             if value is None:
-                # The leaf of another key at the position of this key proves that this key is
-                # absent.
+                # If another key's leaf occupies the position where `key` would be, `key` is absent.
                 depths = range(len(self.siblings))
                 fits = other != place and all(_bit(other, depth) == _bit(place, depth) for depth in depths)
             else:

@@ -1,8 +1,7 @@
-"""Reads the text files that people write and pass on, in the forms in which editors, shells and
-mail programs save them.
+"""Reads text files that people edit and share, whichever editor, shell or mail program saved them.
 
 The text may be UTF-8 or UTF-16, with or without a byte-order mark, and its lines may end as on
-Windows. Another encoding is refused, since a wrong guess would silently change names.
+Windows. Any other encoding is refused, since a wrong guess would silently change names.
 """
 
 from __future__ import annotations
@@ -28,13 +27,17 @@ def read_text(path: str | Path) -> str:
 
 
 def text_from(data: str | bytes) -> str:
-    """The text of a file without a byte-order mark. Its lines end with a line feed."""
+    """Decodes a file's contents, removes any byte-order mark, and converts Windows line endings to line feeds."""
     text = data if isinstance(data, str) else _decoded(data)
     return text.removeprefix(_MARK).replace("\r\n", "\n")
 
 
 def _utf16(data: bytes) -> str | None:
-    """The byte order of UTF-16. Without a mark, the zero byte in the first letter shows it."""
+    """The UTF-16 codec that fits `data`; `None` if `data` is not UTF-16.
+
+    Without a byte-order mark, the position of the zero byte in the first character shows the byte
+    order.
+    """
     if data.startswith(codecs.BOM_UTF16_LE) or (len(data) > 1 and data[0] and not data[1]):
         return "utf-16-le"
     if data.startswith(codecs.BOM_UTF16_BE) or (len(data) > 1 and not data[0] and data[1]):

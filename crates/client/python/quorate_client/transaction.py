@@ -35,7 +35,7 @@ class Put:
 
 @dataclass(frozen=True)
 class Delete:
-    """Deletes a key. This succeeds also if the key is absent."""
+    """Deletes a key. The operation succeeds even if the key is absent."""
 
     key: bytes
 
@@ -55,9 +55,10 @@ class Get:
 
 @dataclass(frozen=True)
 class Cas:
-    """Sets a key if it has the expected value (`None`: if it is absent).
+    """Sets `key` if its current value equals `expected`.
 
-    Else the transaction fails.
+    If the value differs, the transaction fails. An `expected` of `None` requires the key to be
+    absent.
     """
 
     key: bytes
@@ -123,7 +124,7 @@ class Release:
 
 @dataclass(frozen=True)
 class Guard:
-    """Fails unless the lease with this fencing token holds.
+    """Fails if the lease with this fencing token has ended.
 
     Put it first in a transaction: then the other operations take effect only under the lease.
     """
@@ -147,7 +148,7 @@ class Holds:
 
 @dataclass(frozen=True)
 class Expire:
-    """Lets a key expire after `lasts_ms` of ledger time, unless it is set again earlier."""
+    """Makes a key expire after `lasts_ms` of ledger time. Setting the key again before then cancels the expiry."""
 
     key: bytes
     lasts_ms: int
@@ -217,7 +218,7 @@ class Value:
 
 @dataclass(frozen=True)
 class Absent:
-    """The key is absent. Unlike other outputs, this one is false."""
+    """The key is absent. This output is falsy."""
 
     def __bool__(self) -> Literal[False]:
         return False
@@ -246,7 +247,7 @@ class Lease:
 
 @dataclass(frozen=True)
 class Free:
-    """No one holds a lease on the name. Unlike other outputs, this one is false."""
+    """No one holds a lease on the name. This output is falsy."""
 
     def __bool__(self) -> Literal[False]:
         return False
@@ -307,7 +308,7 @@ class Transaction:
 
     @classmethod
     def from_signed_bytes(cls, data: bytes) -> Transaction:
-        """Reads signed bytes back."""
+        """Decodes the output of `signed_bytes`."""
         reader = Reader(data)
         if reader.fixed(len(_TAG)) != _TAG:
             raise LayoutError("these are not the bytes of a transaction")

@@ -11,7 +11,8 @@ from .keys import verify_strict
 from .layout import Reader, digest, short, tag, u8, u16, u32, u64
 
 _MAX_MEMBERS = 100
-# The certificate of a later block can prove a block that is at most this many windows below.
+# A block can be proven by the certificate of a later block, if the two are at most this many
+# windows apart.
 MAX_LINKED_WINDOWS = 4
 _TAGS = {"attest": tag("quorate/attest/v1"), "checkpoint": tag("quorate/checkpoint/v1")}
 
@@ -139,10 +140,11 @@ class Trust:
         return next(epochs, None)
 
     def names_members(self, header: Header) -> bool:
-        """Whether a header names the members of the next block.
+        """Whether the header's `members_hash` matches the member set for the next block.
 
-        The last header of an epoch names the members of the next epoch. While these are not known,
-        the header of a checkpoint may name any members.
+        The last header of an epoch names the next epoch's members, and an epoch can end at any
+        checkpoint. So until the next epoch's members are known, this method accepts any
+        `members_hash` in a checkpoint's header.
         """
         if header.epoch > self.epoch or self.owner(header.height) != header.epoch:
             return False
@@ -202,7 +204,7 @@ class Trust:
     def follow(self, handovers: Sequence[Handover]) -> Trust:
         """Follows handovers to the members of later epochs.
 
-        Ignores handovers to members that are known already.
+        Ignores handovers to epochs that are already known.
         """
         trust = self
         for handover in handovers:

@@ -1,8 +1,7 @@
-"""The messages of `proto/quorate/v1/ledger.proto`, and conversions from and to this package's
-types.
+"""The messages of `proto/quorate/v1/ledger.proto`, and conversions from and to this package's types.
 
-`ledger.binpb` is the compiled form of that file. `tests/test_wire.py` fails if it is out of date,
-and then prints the command that compiles it again.
+`ledger.binpb` is the compiled form of that file. If the compiled form is out of date,
+`tests/test_wire.py` fails and prints the command that regenerates it.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Ed25519 verification by the rule of ZIP-215, which the members use for signatures of clients.
 
 ZIP-215 accepts every signature that libsodium accepts, and some more. So the client asks libsodium
-first, and checks only refused signatures here. One check takes milliseconds, but honest signers
-never make such signatures.
+first, and uses this module only for signatures that libsodium refuses. A check here takes
+milliseconds, but is rare: libsodium accepts every honest signer's signature.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ def _decompress(data: bytes) -> _Point | None:
 def is_strong(key: bytes) -> bool:
     """Whether a key is canonical and not of small order.
 
-    Under other keys, a signature proves nothing.
+    A signature under a key that fails this check proves nothing.
     """
     point = _decompress(key)
     if point is None or int.from_bytes(key, "little") % (1 << 255) >= _P or (point[0] == 0 and key[31] >> 7):

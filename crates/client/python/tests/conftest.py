@@ -37,7 +37,7 @@ class Net:
 
 @contextlib.contextmanager
 def running_net(home: Path, registry: str, prepare: Callable[[Path], None] = lambda directory: None) -> Iterator[Net]:
-    """Runs a testnet with the program that QUORATE names, or else with the newest build.
+    """Runs a testnet with the binary given in $QUORATE, or by default with the newest build.
 
     `prepare` may change the configuration before the replicas start.
     """
@@ -78,9 +78,10 @@ def example_genesis() -> Genesis:
 
 @contextlib.contextmanager
 def answering(ledger: bytes, outcomes: threading.Event | None = None) -> Iterator[str]:
-    """The address of a gateway that answers some calls, at most 200 at a time on a connection.
+    """Runs a mock gateway, and yields its address.
 
-    It knows outcomes only once the event `outcomes` is set.
+    The mock implements only a few methods, and serves at most 200 calls at a time on a connection.
+    `GetOutcome` calls block until the event `outcomes` is set.
     """
 
     def status(_: Any, context: grpc.ServicerContext) -> Any:

@@ -54,7 +54,7 @@ def test_an_error_names_the_limit_before_a_number_is_taken(operations: Any, why:
 
 
 def test_an_empty_key_can_be_read_and_deleted() -> None:
-    """The ledger has such a key if an earlier client wrote it."""
+    """This client refuses to write an empty key, but the ledger may hold one written by another client."""
     check_operations([Get(b""), Delete(b"")])
     assert key_bytes("") == b""
 

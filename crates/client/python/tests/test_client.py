@@ -53,7 +53,8 @@ def test_operations_and_their_proofs(net: Net) -> None:
         assert client.delete("greeting").outputs == [Done(existed=True)]
         assert client.get("greeting").outputs == [Absent()]
         assert [client.append("log", entry).outputs for entry in "ab"] == [[Appended(0)], [Appended(1)]]
-        # Another gateway may send other signatures, so only the results are equal.
+        # Compare only the results, because a receipt from another gateway may carry different
+        # signatures.
         assert client.outcome(put.txid).verified.result == put.verified.result
         assert put.txid in [txid for txid, _, _ in client.block(put.height).transactions]
 
@@ -250,7 +251,7 @@ def test_without_a_quorum_the_outcome_is_unknown_until_it_returns(net: Net) -> N
         with pytest.raises(ClientError, match="fewer than 3 members"):
             client.get_current("later")
         assert isinstance(unknown, Unknown)
-        # The node reports how long it has not heard from a quorum.
+        # The node reports how long it has been out of contact with a quorum.
         local = client.get_local("later")
         assert local.guarantee == "local" and local.silent_ms >= 500
         for node in "23":

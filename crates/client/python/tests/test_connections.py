@@ -14,7 +14,7 @@ from quorate_client import Client, Committed, Genesis
 
 
 def test_an_open_stream_does_not_delay_an_epoch(net: Net) -> None:
-    """A node must close all streams at the end of an epoch, so that it can start the next one."""
+    """A node must close all streams at the end of an epoch, so that it can start the next epoch."""
     genesis, done = Genesis.read(net.directory / "genesis.toml"), threading.Event()
 
     def no_requests() -> Iterator[bytes]:
@@ -65,7 +65,7 @@ def test_reflection_lists_the_services(net: Net) -> None:
 
 
 def test_a_slow_reader_gets_every_block(net: Net) -> None:
-    """A node buffers only two blocks for each reader. It must read the others from its disk."""
+    """A node buffers only two blocks for each reader. It must read any further blocks from disk."""
     genesis = Genesis.read(net.directory / "genesis.toml")
     with Client(genesis, key=net.directory / "keys" / "client.pem") as client:
         first = client.put("slow", "0")

@@ -16,7 +16,8 @@ from quorate_client.reading import Reading
 class Members:
     """Stand-ins for the members.
 
-    They answer each round with its number once the test permits it.
+    They answer a round only when the test allows it. The height that they report is the round's
+    number.
     """
 
     def __init__(self) -> None:
@@ -56,8 +57,8 @@ def test_a_cancelled_read_does_not_stop_the_others() -> None:
         await members.are_asked(1)
         members.may_answer.release()
         await members.are_asked(2)
-        # The second read runs the round for the others too. When it is cancelled, the third read
-        # must run it.
+        # The second read runs the round for the others too. When the second read is cancelled, the
+        # third must take over.
         second.cancel()
         members.may_answer.release()
         async with asyncio.timeout(5):
@@ -90,7 +91,7 @@ def test_marks_of_two_epochs_make_no_quorum(net: Net) -> None:
     class EpochEnds(Reading):
         """A reader whose epoch ends when the second member answers.
 
-        All later answers are of the next epoch.
+        All later answers come from the next epoch.
         """
 
         marks = 0

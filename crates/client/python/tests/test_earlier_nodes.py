@@ -16,7 +16,7 @@ from quorate_client.wire import message
 
 
 class EarlierNode:
-    """A stand-in for a client. Its only gateway has `names` as its keys and as its topics."""
+    """A stand-in for a client. Its only gateway returns `names` both as its list of keys and as its list of topics."""
 
     def __init__(self, count: int) -> None:
         self.names = [f"{number:04}".encode() for number in range(count)]

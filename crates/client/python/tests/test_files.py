@@ -1,4 +1,4 @@
-"""Files in the forms in which editors, shells and mail programs save them. These tests need no ledger."""
+"""Files whose encoding or layout an editor, shell or mail program has changed. These tests need no ledger."""
 
 from __future__ import annotations
 

@@ -14,14 +14,15 @@ from conftest import Net
 def test_every_response_matches_the_description(net: Net, tmp_path: Path) -> None:
     node = tomllib.loads((net.directory / "testnet.toml").read_text(encoding="utf-8"))["node"][0]
     net.run("kv", "put", "a", "1")
-    # The program is installed beside this interpreter, which need not be the one on the path.
+    # schemathesis is installed beside this interpreter, in a directory that may not be on the PATH.
     program = which("schemathesis", path=Path(sys.executable).parent) or which("schemathesis")
     assert program, "pip install './crates/client/python[test]'"
     # Some generated requests ask for the outcome of a transaction that does not exist. If `wait_ms`
     # were above 0, the node would wait for this outcome.
     (tmp_path / "schemathesis.toml").write_text("[parameters]\nwait_ms = 0\n", encoding="utf-8")
     # /v1/events is a stream without an end; tests/cluster/http.rs tests it. The schema cannot
-    # describe which bytes are a valid transaction, so nodes may refuse requests that match it.
+    # describe which bytes are a valid transaction, so nodes may refuse requests that match the
+    # schema.
     options = [
         "--exclude-path",
         "/v1/events",

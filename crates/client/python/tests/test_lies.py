@@ -142,7 +142,10 @@ def test_lies_about_an_outcome(net: Net, change: Change) -> None:
 
 
 def check_caught(net: Net, method: str, change: Change, ask: Callable[[Client], object], why: str) -> None:
-    """Checks that a client refuses a liar, and that it asks a liar among honest gateways only once."""
+    """Checks that a client refuses a liar's answer.
+
+    If honest gateways are available too, the client must ask the liar only once.
+    """
     honest, *others = gateways(net)
     with lying(honest, method, change) as liar:
         with connect(net, endpoints=[liar.address]) as client, pytest.raises((ProofError, BlocksError), match=why):
@@ -261,7 +264,7 @@ def test_lies_about_how_far_a_member_has_executed(net: Net, replayed: bool) -> N
 
 @pytest.mark.parametrize("order", list(permutations(range(3))))
 def test_a_liar_cannot_hide_that_no_block_is_new_enough(net: Net, order: tuple[int, ...]) -> None:
-    """Callers react to `TooOldError`, so no other answer may hide it, in whatever order they come."""
+    """Callers react to `TooOldError`, so no other error may hide it, whatever the order of the answers."""
     says = [TooOldError("older"), ProofError("forged"), NoAnswer("silent")]
 
     async def ask(gateway: Gateway) -> None:

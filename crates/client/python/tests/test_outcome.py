@@ -1,4 +1,4 @@
-"""Outcomes in conditions, in words, and as exceptions. These tests need no ledger."""
+"""The truth values, texts and exceptions of outcomes. These tests need no ledger."""
 
 from __future__ import annotations
 
@@ -94,7 +94,7 @@ def test_text_of_others_cannot_change_a_terminal() -> None:
 
 
 def ignored(statement: str) -> bool:
-    """Whether a statement gives a warning that nobody looked at an outcome."""
+    """Whether running `statement` triggers the warning about an ignored outcome."""
     code = f"import asyncio\nasync def later():\n    return lost()\nasync def run():\n    {statement}\nasyncio.run(run())"
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")

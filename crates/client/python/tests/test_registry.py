@@ -102,7 +102,7 @@ def test_the_leaves_of_a_key_say_what_it_may_do() -> None:
 
 
 def test_a_list_comes_in_pages_and_with_a_token_once_the_ledger_is_private() -> None:
-    """The gateway becomes private after the client has connected."""
+    """The ledger becomes private after the client has connected."""
     genesis, tokens = example_genesis(), list[bool]()
 
     def status(_: Any, context: grpc.ServicerContext) -> Any:

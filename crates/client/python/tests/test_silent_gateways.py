@@ -31,7 +31,7 @@ def test_a_silent_gateway_delays_neither_the_connection_nor_reads() -> None:
 
 
 def enough(clocks: list[float], gateways: int) -> bool:
-    """Whether a client of four members goes on after these clocks."""
+    """Whether a client stops waiting once gateways have reported the times in `clocks`. The ledger has four members."""
     return is_enough(clocks, gateways, faults=1, quorum=3, now=_NOW)
 
 

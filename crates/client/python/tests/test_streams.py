@@ -20,7 +20,7 @@ from quorate_client.trust import ProofError
 
 
 def block(height: int, time_ms: int, *operations: Operation) -> Block:
-    """A block with one transaction. By its result, every key of its operations existed before."""
+    """A block with one transaction. The transaction's result says that every key in `operations` already existed."""
     signed = SignedTransaction(Transaction(bytes(32), bytes(32), 0, height, 0, "kv", payload(operations)), bytes(64))
     header = Header(bytes(32), 0, height, bytes(32), time_ms, *[bytes(32)] * 5, 1)
     output = u32(len(operations)) + (u8(0) + u8(1)) * len(operations)
@@ -69,7 +69,7 @@ class Gateway:
 
 
 class Ledger:
-    """A stand-in for a client with one gateway, with all that a stream needs."""
+    """A stand-in for a client with one gateway, providing just what a stream needs."""
 
     def __init__(self, gateway: Gateway, timeout: float) -> None:
         self.gateway, self.timeout, self.trust = gateway, timeout, Trust.of(example_genesis())

@@ -78,9 +78,9 @@ impl Access<'_> {
         Ok(KeyProof { key, state: read.state, handovers })
     }
 
-    /// Returns the proposal `id` if it is still awaiting approvals. The client looks for it in a
-    /// certified state at `height` or later. `None` means that the proposal has taken effect, has
-    /// expired, was withdrawn, or was never made.
+    /// Returns the proposal `id` if it is still awaiting approvals. The client looks for the
+    /// proposal in a certified state at `height` or later. `None` means that the proposal has taken
+    /// effect, has expired, was withdrawn, or was never made.
     ///
     /// # Errors
     /// Fails in the same cases as [`Client::read_proven`].

@@ -26,15 +26,16 @@ pub(super) struct Answer {
 
 impl Client {
     /// Whether the ledger would refuse the number of `transaction`, which the client has not sent
-    /// yet. The ledger refuses a number if a much lower one is unused. A lower number that this
-    /// client has in flight does not count as unused.
+    /// yet. The ledger refuses a number if a much lower one is unused. This check treats numbers
+    /// that the client has in flight as used.
     pub(super) async fn is_blocked(&self, transaction: &Transaction) -> bool {
         let width = u64::from(self.trust().genesis().parameters.session_window);
         let (session, number) = (transaction.session, transaction.number);
         let lowest = self.submitter.lowest_in_flight(transaction.nonce());
         // In two cases there is no need to ask the ledger. First, the ledger always accepts the
         // first `width` numbers of a session. Second, if a transaction in flight has a much lower
-        // number, the client itself holds `transaction` back.
+        // number, the client delays `transaction` anyway, until its number fits in the session's
+        // window.
         if number.get() < width || number.above(lowest) >= width {
             return false;
         }

@@ -27,8 +27,8 @@ impl Client {
     /// outcome is known or the client's timeout elapses.
     ///
     /// If the transaction expires without being executed, or its number cannot be used, the client
-    /// signs and submits the operations again. It does so only if the earlier transaction can never
-    /// be executed, so the operations are executed at most once.
+    /// signs and submits the operations again. The client signs again only if the earlier
+    /// transaction can never be executed. The operations are therefore executed at most once.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::ClientError> {
@@ -209,8 +209,8 @@ impl Client {
     /// # Errors
     /// If no gateway answers, or no answer verifies.
     pub async fn outcome(&self, id: TransactionId, wait: Duration) -> Result<Outcome, ClientError> {
-        // Ask all gateways concurrently, so that a gateway without the outcome does not delay the
-        // call.
+        // Ask all gateways concurrently. Otherwise a gateway that is still waiting for the outcome
+        // would delay the call.
         let mut asked: FuturesUnordered<_> =
             self.pool.in_order().map(|gateway| self.ask_outcome(gateway, id, wait)).collect();
         let mut last = Err(ClientError::Unreachable("no gateway".to_owned()));
@@ -256,8 +256,8 @@ impl Client {
             let turn = end.saturating_duration_since(begun).min(place.turn());
             let outcome = self.ask_outcome_once(gateway, id, turn).await;
             let is_known = !matches!(outcome, Ok(Outcome::Unknown { .. }) | Err(ClientError::Unreachable(_)));
-            // Also stop if the gateway answered early without an outcome. It would answer the next
-            // request early too.
+            // Also stop if the gateway answered without an outcome before `turn` had passed. Such a
+            // gateway would not wait on the next request either.
             if is_known || begun.elapsed() < turn || Instant::now() >= end {
                 return outcome;
             }

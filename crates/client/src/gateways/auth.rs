@@ -19,9 +19,8 @@ use tonic::transport::Channel;
 pub(crate) type Api = LedgerClient<InterceptedService<Channel, Credentials>>;
 
 /// How long a token is valid. The client signs a new token halfway through this lifetime. The
-/// lifetime is short because every gateway sees the token. A gateway can use the token to read the
-/// ledger until the token expires. Removing the gateway's node from the membership does not prevent
-/// such reads.
+/// lifetime is short because every gateway sees the token, and can use it to read the ledger until
+/// it expires. A gateway keeps this ability even if its node is removed from the membership.
 const TOKEN_LIFETIME_MS: u64 = 180_000;
 /// Methods that a private ledger answers without a token.
 const PUBLIC_METHODS: [&str; 5] = ["GetStatus", "GetHandovers", "GetMark", "SubmitStream", "SubmitAndWait"];

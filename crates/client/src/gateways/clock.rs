@@ -52,9 +52,10 @@ impl Clock {
     }
 
     /// Records the ledger time that gateways report, but only if `time` is ahead of the local
-    /// clock. The ledger can be ahead if, for example, the members' clocks were set back. If the
-    /// gateways' clocks are slow, ignoring `time` may cause a transaction to expire. The client
-    /// then learns the ledger's time from the proof of expiry.
+    /// clock. The ledger can be ahead if, for example, the members' clocks were set back. Ignoring
+    /// any other `time` has a cost if the gateways' clocks are slow: the client follows those
+    /// clocks, and may sign a transaction that has already expired. The proof of expiry then tells
+    /// the client the ledger's time.
     pub(crate) fn observe_reported(&self, time: LedgerTime) {
         if time.0 > wall_ms() {
             self.observe_ledger(time);

@@ -20,8 +20,8 @@ const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// How many calls may wait for outcomes at one gateway at the same time. A node serves up to 200
 /// calls on one connection at a time. Further calls wait until a running call finishes.
 const WAITING_PLACES: usize = 150;
-/// How long a call may hold its permit while it waits for an outcome. A call that takes the last
-/// free permit may hold it only for `SHORT_TURN`.
+/// How long a call may hold its permit while it waits for an outcome. The call that takes the last
+/// free permit gets only `SHORT_TURN`, because other calls may be queued for a permit.
 const TURN: Duration = Duration::from_secs(2);
 const SHORT_TURN: Duration = Duration::from_millis(200);
 /// How long the client waits before retrying a request whose connection broke.

@@ -94,8 +94,9 @@ async fn ask(gateways: &[Gateway], trust: &TrustRoot) -> Answers {
 ///
 /// If f + 1 gateways agree with the local clock, at least one of them is honest, so the local clock
 /// is right. If fewer clocks agree, the client waits for a quorum of answers, and corrects the
-/// local clock using the median of the reported times. If the client knows at most 2f gateways, it
-/// requires fewer agreeing clocks, because f of those gateways may be down.
+/// local clock using the median of the reported times. A client that knows at most 2f gateways
+/// cannot count on f + 1 answers, because f gateways may be down. Such a client requires only
+/// `gateways - f` agreeing clocks, but at least one.
 fn is_enough(clocks: impl Iterator<Item = u64>, gateways: usize, quorums: &Quorums, now_ms: u64) -> bool {
     let clocks: Vec<u64> = clocks.collect();
     let faults = usize::from(quorums.faults());
@@ -120,10 +121,10 @@ fn no_gateway(gateways: &[Gateway], answers: Answers, trust: &TrustRoot) -> Clie
     }
 }
 
-/// Chooses the gateway to ask first. The first choice is the primary if it is ready, since other
-/// gateways would forward transactions to it. The second choice is the first gateway that is ready.
-/// If none is ready, the choice is the first gateway in `of_ledger`. A gateway may lie about the
-/// primary, but a wrong choice only makes the client slower.
+/// Chooses the gateway to ask first. The first choice is the primary, if it is ready. Any other
+/// gateway would have to forward transactions to the primary. The second choice is the first
+/// gateway that is ready. If none is ready, the choice is the first gateway in `of_ledger`. A
+/// gateway may lie about the primary, but a wrong choice only makes the client slower.
 fn preferred(of_ledger: &[(usize, &v1::Status)]) -> usize {
     let statuses = of_ledger.iter().map(|(_, status)| *status);
     let newest = statuses.filter(|status| status.active).max_by_key(|status| status.view);

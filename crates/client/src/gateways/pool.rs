@@ -28,7 +28,7 @@ pub(crate) struct Pool {
     pub(crate) preferred: usize,
     pub(crate) trust: Arc<Trust>,
     pub(crate) clock: Clock,
-    /// The response times of reads that a gateway answers at once from its own state.
+    /// The response times of local reads, which a gateway answers at once from its own state.
     pub(crate) local_delay: HedgeDelay,
     /// The response times of reads whose answer needs the signatures of a quorum.
     pub(crate) proven_delay: HedgeDelay,

@@ -83,9 +83,9 @@ impl KeyHistory {
         }
     }
 
-    /// Returns the height from which the history is complete. [`KeyHistory::next`] has returned
+    /// Returns the lowest height that the history covers so far. [`KeyHistory::next`] has returned
     /// every write at this height or above. If the history has ended and this height is above 1,
-    /// the older blocks were not read. Either no reachable gateway keeps them, or
+    /// the client did not read the older blocks. Either every reachable gateway has pruned them, or
     /// [`KeyHistory::down_to`] excluded them.
     pub fn complete_from(&self) -> u64 {
         let read = self.found.front().map(|next| next.height).or(self.top);
@@ -215,8 +215,8 @@ struct Walk {
     /// finds a write, the list restarts at that write's block.
     times: Vec<LedgerTime>,
     highest: u64,
-    /// Whether a later transaction set the key's expiry time. If so, the walk ignores earlier
-    /// expiry times for the same value.
+    /// Whether the walk has already found the last transaction that set an expiry time for this
+    /// value of the key. That transaction overrides earlier expiry times, so the walk ignores them.
     is_decided: bool,
 }
 

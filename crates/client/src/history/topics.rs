@@ -1,8 +1,8 @@
 //! The entries of one topic.
 //!
-//! Nodes know which transaction appended each entry. So the client asks for the receipt of that
-//! transaction, which proves the entry and its index. Indexes have no gaps, so no gateway can leave
-//! out an entry.
+//! Nodes know which transaction appended each entry. The client asks a gateway for that
+//! transaction's id, and then for its receipt. The receipt proves the entry and its index. Indexes
+//! are consecutive, so the client notices if a gateway leaves out an entry.
 
 use super::{PastWrite, WriteKind};
 use crate::client::Client;

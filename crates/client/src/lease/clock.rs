@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 /// How often [`suspension`] looks at the clocks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The shortest suspension that the client reacts to. Shorter ones accumulate until they reach this
-/// threshold. The client detects a suspension by comparing two clocks. The threshold is needed
-/// because the delay between the two readings looks like a short suspension.
+/// threshold. The client detects a suspension by comparing two clocks. It cannot read both at the
+/// same instant, and the delay between the readings looks like a short suspension. The threshold
+/// filters out this noise.
 const SHORTEST_SUSPENSION: Duration = Duration::from_millis(50);
 
 /// A point in time that also records how long the machine had been suspended in total.

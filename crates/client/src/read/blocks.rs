@@ -24,8 +24,8 @@ const MIN_STREAM_TIME: Duration = Duration::from_secs(10);
 
 /// A stream of blocks without gaps or repetitions, whatever the gateways do.
 ///
-/// The client checks that each block links to the previous one. It also checks that a quorum signed
-/// the block or a later one. [`crate::Client::blocks`] opens a stream.
+/// The client checks that each block links to the previous one. The client also checks that a
+/// quorum signed the block or a later one. [`crate::Client::blocks`] opens a stream.
 #[derive(Debug)]
 pub struct Blocks {
     pool: Arc<Pool>,
@@ -95,8 +95,8 @@ impl Blocks {
             // invented them. The client therefore drops them.
             (self.stream, self.gateway) = (None, (self.gateway + 1) % gateways);
             self.unproven.clear();
-            // Among f + 1 gateways, at least one is correct. So if that many refuse to send blocks,
-            // this client really has no right to read them.
+            // Among f + 1 gateways, at least one is correct. So if that many gateways deny access,
+            // this client really has no right to read blocks.
             if refused >= self.pool.root().members().quorums().weak().min(gateways) {
                 return Err(ClientError::MayNotRead(why));
             }

@@ -15,8 +15,8 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// A watch that starts in the past also reads this many earlier blocks. It needs them to find keys
-/// that have since expired, because the current state lacks those keys.
+/// A watch that starts in the past also reads this many earlier blocks. They show the expiry times
+/// of keys that have expired since. The current state no longer contains those keys.
 const EARLIER_BLOCKS: u64 = 256;
 /// How long the client waits to learn which keys will expire. The limit keeps a gateway from
 /// holding up the watch.

@@ -4,9 +4,9 @@
 //! the answers, the client derives a height called the read index. Then the client reads the state
 //! at that height or a later one.
 //!
-//! Concurrent reads share the cost, since the client serves them in rounds. A round serves all
-//! reads that are waiting when it begins. In each round, the client asks the members only once, and
-//! reads the state with as few requests as possible.
+//! The client serves reads in rounds, so that concurrent reads share these requests. A round serves
+//! all reads that are waiting when it begins. In each round, the client asks the members only once,
+//! and reads the state with as few requests as possible.
 
 use super::proven::{Freshness, Guarantee, ProvenRead, read_keys};
 use crate::checks::MAX_KEYS;

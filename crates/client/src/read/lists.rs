@@ -190,8 +190,8 @@ async fn read_from(gateway: &Gateway, list: &List<'_>, height: u64) -> Result<Re
         let is_last = match list {
             List::Keys(_) => {
                 // The empty key sorts first, so a page that ends with the empty key contains
-                // nothing else. Since a page has room for more than one key, the gateway must have
-                // no further keys.
+                // nothing else. One key never fills a page, so the gateway would have sent more
+                // keys if it had any.
                 page.more == Some(false) || page.entries.last().is_none_or(|last| last.key.is_empty())
             }
             List::Topic(_, from, leaf) => {
@@ -231,14 +231,14 @@ fn next_page(list: &List<'_>, whole: &ReadLocalResponse) -> Query {
     }
 }
 
-/// Checks the assembled list `whole` as far as possible. Removes entries that were appended after
-/// the client read the topic's leaf.
+/// Checks the assembled list `whole` as far as possible. For a topic, also drops from `whole` any
+/// entries that were appended after the client read the topic's leaf.
 fn check(list: &List<'_>, whole: &mut ReadLocalResponse) -> Result<(), &'static str> {
     match list {
         List::Keys(prefix) => {
             let in_order = whole.entries.is_sorted_by(|one, next| one.key < next.key);
             let is_asked = whole.entries.iter().all(|found| found.key.starts_with(prefix));
-            if in_order && is_asked { Ok(()) } else { Err("it sends other keys than requested") }
+            if in_order && is_asked { Ok(()) } else { Err("it sends unrequested or unsorted keys") }
         }
         List::Topic(_, from, leaf) => {
             whole.topic_entries.truncate(usize::try_from(leaf.length - from).unwrap_or(usize::MAX));

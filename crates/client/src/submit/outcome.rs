@@ -58,7 +58,7 @@ impl ProvenOutcome {
 ///
 /// A call that returns an outcome succeeds even if the transaction did not commit.
 /// [`Outcome::committed`] turns every outcome but `Committed` into an error.
-#[must_use = "the transaction may have failed; `.committed()?` returns an error then"]
+#[must_use = "the transaction may have failed; `.committed()?` turns a failure into an error"]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// Every operation took effect.

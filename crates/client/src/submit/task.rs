@@ -24,14 +24,14 @@ use tokio::time::Instant;
 const MAX_FIRST_DELAY: Duration = Duration::from_secs(1);
 const MIN_FIRST_DELAY: Duration = Duration::from_millis(200);
 const FIRST_DELAY_LATENCIES: u32 = 8;
-/// One in this many transactions is a sample, which goes to a non-preferred gateway first.
-/// Comparing latencies then shows whether the preferred gateway delays transactions. If the
-/// preferred gateway is the primary, each sample reaches a backup. That backup suspects the primary
-/// if the sample is not ordered (V12).
+/// One in this many transactions is a sample: the client sends it to a non-preferred gateway first.
+/// Comparing latencies then shows whether the preferred gateway delays transactions. Samples also
+/// help to detect a faulty primary. If the preferred gateway is the primary, each sample reaches a
+/// backup, which suspects the primary if the sample is not ordered (V12).
 const SAMPLING_RATIO: u64 = 16;
 /// The shortest time between two samples. A sample is a transaction that goes first to a gateway
-/// other than the preferred one. Samples cost more than other transactions, since the other gateway
-/// has to forward them to the primary.
+/// other than the preferred one. The preferred gateway is usually the primary, so a sample has the
+/// extra cost of being forwarded to the primary.
 const SAMPLING_INTERVAL: Duration = Duration::from_millis(50);
 /// The longest pause that a gateway can request when it refuses a transaction.
 const MAX_REFUSAL_PAUSE: Duration = Duration::from_secs(1);
@@ -248,7 +248,8 @@ impl SubmitTask {
         };
         let url = &self.routes[index].url;
         for Submission { attempts, .. } in list.iter_mut() {
-            // A second refusal by the same gateway must not delay the attempt at the next gateway.
+            // Ignore a repeated refusal from this gateway. Otherwise each repetition would postpone
+            // sending the transaction to the next gateway.
             if attempts.waiting.remove(&index).is_none() {
                 continue;
             }

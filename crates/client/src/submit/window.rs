@@ -15,8 +15,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
 /// How many idle numbers the client remembers. A number is idle if it is taken and its transaction
-/// is not in flight. If the limit is exceeded, the client forgets all idle numbers. It then has to
-/// ask the ledger whether a session is blocked.
+/// is not in flight. If the limit is exceeded, the client forgets all idle numbers. From then on,
+/// only asking the ledger can reveal that one of them blocks a session.
 const MAX_IDLE: usize = 4_096;
 
 /// The numbers that this client has taken but has not yet seen the ledger use.

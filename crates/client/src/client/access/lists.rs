@@ -13,11 +13,12 @@ use quorate_types::{
 };
 use std::time::{Duration, Instant};
 
-/// How long the client waits for a quorum of members to report their heights. Without their
-/// answers, a list can lack the latest changes.
+/// How long the client waits for a quorum of members to report their heights. The client uses the
+/// heights to skip gateways that are behind. If the wait times out, a list can lack the latest
+/// changes.
 const HEIGHT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the client waits before asking all gateways again. It retries if at least one gateway's
-/// state was too old.
+/// How long the client waits before asking all gateways again. The client retries only if no
+/// gateway sent the list and at least one was behind.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Who may send transactions and read the ledger, and how many operators must approve a change.
@@ -296,7 +297,8 @@ fn key(bytes: Vec<u8>) -> Result<PublicKey, ClientError> {
 
 fn unreadable() -> ClientError {
     ClientError::Unreachable(
-        "a gateway's list of clients or operators cannot be read: it is faulty, or runs a newer program"
+        "a gateway's list of clients or operators cannot be read: the gateway is faulty, or runs a newer \
+         program"
             .to_owned(),
     )
 }

@@ -11,7 +11,7 @@ fn validity_counts_from_the_ledgers_time_if_that_is_later() {
     clock.observe_ledger(LedgerTime(ledger_ms));
     clock.observe_ledger(LedgerTime(1));
     assert_eq!(clock.signing_ms(), ledger_ms);
-    assert!(clock.trusted_ms() < ledger_ms, "leases and ages of blocks still count by the clock");
+    assert!(clock.trusted_ms() < ledger_ms, "leases and block ages still use the local clock");
 }
 
 #[test]
