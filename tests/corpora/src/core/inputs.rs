@@ -137,7 +137,7 @@ impl LiarContext<'_> {
     }
 
     fn seq(&self, cursor: &mut Cursor<'_>) -> Seq {
-        let ReplicaStatus { executed, stable_checkpoint: stable_checkpoint, .. } = self.status;
+        let ReplicaStatus { executed, stable_checkpoint, .. } = self.status;
         let next_checkpoint = Seq::new((executed.get() / 4).saturating_add(1).saturating_mul(4));
         match cursor.u8() {
             other @ 0..=199 => executed.plus(u64::from(other % 10)),

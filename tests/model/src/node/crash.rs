@@ -186,8 +186,8 @@ fn contradiction_of(statement: &Statement) -> Statement {
         Statement::Commit { view, seq, .. } => Statement::Commit { view, seq, digest: other },
         Statement::Attest { seq, .. } => Statement::Attest { seq, header: other },
         Statement::Checkpoint { seq, .. } => Statement::Checkpoint { seq, header: other },
-        Statement::ViewChange { view, base, checkpoint_proof, .. } => {
-            Statement::ViewChange { view, base, checkpoint_proof, prepared: other }
+        Statement::ViewChange { view, stable_checkpoint, checkpoint_proof, .. } => {
+            Statement::ViewChange { view, stable_checkpoint, checkpoint_proof, prepared: other }
         }
         Statement::NewView { view, chosen, min, .. } => {
             Statement::NewView { view, chosen, min, proposals: vec![other] }
