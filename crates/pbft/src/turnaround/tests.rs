@@ -113,10 +113,12 @@ fn v12_a_request_that_one_member_holds_is_forwarded_to_all() {
 fn v12_a_proposal_withdraws_the_suspicion() {
     let mut cluster = experienced();
     cluster.request(3, transaction(2, 0));
-    // The primary receives the FORWARD, but the resulting proposal does not reach the backups.
-    cluster.deliver_if(|_, to, _| to == id(0));
-    let late = cluster.queue.clone();
-    cluster.queue.clear();
+    // The primary receives the FORWARD, but the resulting proposal reaches the backups late.
+    for (from, to, message) in std::mem::take(&mut cluster.queue) {
+        let _ = cluster.hand(from.get(), to.get(), message);
+    }
+    let late = std::mem::take(&mut cluster.queue);
+    assert!(!late.is_empty(), "the primary has proposed");
     cluster.advance(ORDER_LEAST);
     assert_eq!(cluster.status(3).suspicion, Some(Suspicion::Slow));
     cluster.queue.extend(late);
