@@ -118,8 +118,9 @@ impl Client {
         read.await.map_err(|_| ClientError::NotCurrent(self.pool.quorum()))?
     }
 
-    /// Reads one block, and checks its transactions, results and certificate. If `height` is 0,
-    /// reads the newest block.
+    /// Reads one block, and checks its transactions and results against its header. If `height` is
+    /// 0, reads the newest block. The header is proven only if the result has a
+    /// [`certificate`](VerifiedBlock::certificate).
     ///
     /// # Errors
     /// If no gateway has the block, or no answer verifies.
