@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
@@ -36,6 +36,16 @@ const EXIT_LIMIT: Duration = Duration::from_secs(3);
 /// How long the threads may take to finish when an epoch ends. After that, the next epoch begins
 /// anyway.
 const EPOCH_END_LIMIT: Duration = Duration::from_secs(60);
+/// The shortest time between two repairs of the blocks. A replica does not vote during a repair, so
+/// a failing disk must not cause one repair after another.
+const REPAIR_INTERVAL: Duration = Duration::from_secs(600);
+
+/// Why a run ends.
+enum End {
+    Stop,
+    Epoch,
+    DamagedBlock,
+}
 
 /// A running node. Dropping this value does not stop the node.
 pub struct RunningNode {
@@ -81,6 +91,7 @@ pub async fn run_with(
     let mut previous = Previous::default();
     let mut known_keys = None;
     let mut ready = Some(ready);
+    let mut next_repair = Instant::now();
     let mut stop = std::pin::pin!(stop);
     let listen = config.api.listen;
     let listener = std::net::TcpListener::bind(listen).map_err(|error| NodeError::Listen(listen, error))?;
@@ -121,31 +132,36 @@ pub async fn run_with(
         }
         let max_bytes = config.storage.max_disk_bytes();
         tokio::spawn(disk_space::run(config.node.dir.clone(), max_bytes, shared.clone()));
-        let stopped = tokio::select! {
-            () = &mut stop => true,
-            () = shared.ended() => false,
+        let end = tokio::select! {
+            () = &mut stop => End::Stop,
+            () = shared.ended() => End::Epoch,
+            () = shared.repair_is_due(next_repair) => End::DamagedBlock,
         };
-        if stopped {
-            tracing::info!(event = "stopping", "stopping");
-        } else {
-            tracing::info!(event = "epoch_over", "the epoch is over; the next one begins");
-        }
         // `end_run` closes the clients' streams, which makes the clients reconnect. The listener
-        // stays open, so clients that connect between two epochs wait until the next epoch serves
-        // them.
+        // stays open, so clients that connect between two runs wait until the next run serves them.
         shared.end_run();
         server.abort();
-        let network = node.network.clone();
-        if stopped {
-            drop(node.stop(EXIT_LIMIT, |_| None).await);
-            network.close().await;
-            return Ok(());
+        match end {
+            End::Stop => {
+                tracing::info!(event = "stopping", "stopping");
+                let network = node.network.clone();
+                drop(node.stop(EXIT_LIMIT, |_| None).await);
+                network.close().await;
+                return Ok(());
+            }
+            End::Epoch => {
+                tracing::info!(event = "epoch_over", "the epoch is over; the next one begins");
+                previous.stores = node.make_way(Some).await;
+            }
+            End::DamagedBlock => {
+                tracing::warn!(
+                    event = "repairing",
+                    "the node checks all its block files, and does not vote meanwhile"
+                );
+                next_repair = Instant::now() + REPAIR_INTERVAL;
+                previous.stores = node.make_way(|_| None).await;
+            }
         }
-        // Peers that have already begun the next epoch may be dialling this node. Stop receiving,
-        // so that their packets stay in the socket until this node begins that epoch too.
-        network.stop_receiving();
-        previous.stores = node.stop(EPOCH_END_LIMIT, Some).await;
-        network.close_in_background();
     }
 }
 
@@ -153,6 +169,16 @@ impl RunningNode {
     /// The links to the other members.
     pub fn network(&self) -> &Network {
         &self.network
+    }
+
+    /// Like [`RunningNode::stop`], but also leaves the socket for peers to the next run.
+    async fn make_way(self, keep: fn(Stores) -> Option<Stores>) -> Option<Stores> {
+        let network = self.network.clone();
+        // Faster peers may dial already. Their packets wait in the socket for the next run.
+        network.stop_receiving();
+        let kept = self.stop(EPOCH_END_LIMIT, keep).await;
+        network.close_in_background();
+        kept
     }
 
     /// Lets the threads finish their work, then closes all files. Waits at most `limit` for the

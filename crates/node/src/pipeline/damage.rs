@@ -7,6 +7,7 @@ use crate::pipeline::shared::{Closed, Shared};
 use quorate_storage::state::{is_damage, mark_damaged};
 use quorate_storage::{BlockStore, RealDisk};
 use std::io;
+use std::time::Instant;
 
 impl Shared {
     /// Unwraps `result`, which comes from an operation on the state or the index. Ends the process
@@ -44,20 +45,27 @@ impl Shared {
         });
     }
 
-    /// Runs `work` on the block store. If `work` finds damage, marks the store so that the node
-    /// checks all block files at the next startup.
+    /// Runs `work` on the block store. If `work` finds damage, marks the store and requests a new
+    /// run. That run checks all block files before it begins.
     pub(crate) fn with_blocks<T>(
         &self,
         work: impl FnOnce(&mut BlockStore<RealDisk>) -> io::Result<T>,
     ) -> Result<io::Result<T>, Closed> {
         self.blocks.with(|blocks| {
             let result = work(blocks);
-            if let Some(error) = result.as_ref().err().filter(|error| is_damage(error))
-                && blocks.mark_damaged().unwrap_or_else(|failure| disk_failed("blocks", &failure))
-            {
-                tracing::error!(event = "block_read_failed", %error, "{error}: restart this node to repair its blocks");
+            if let Some(error) = result.as_ref().err().filter(|error| is_damage(error)) {
+                if blocks.mark_damaged().unwrap_or_else(|failure| disk_failed("blocks", &failure)) {
+                    tracing::error!(event = "block_read_failed", %error, "{error}: this node will repair its blocks");
+                }
+                self.damaged_block.notify_one();
             }
             result
         })
+    }
+
+    /// Resolves once a read has found a damaged block, but not before `earliest`.
+    pub(crate) async fn repair_is_due(&self, earliest: Instant) {
+        self.damaged_block.notified().await;
+        tokio::time::sleep_until(earliest.into()).await;
     }
 }

@@ -17,7 +17,7 @@ use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 
 /// The replica's status, as the core thread publishes it after each round.
 #[derive(Clone, Debug)]
@@ -59,8 +59,8 @@ pub(crate) struct SharedParts {
     pub(crate) published: Published,
 }
 
-/// The data that the threads of a node share during one *run*. A run ends when the epoch ends or
-/// the process stops. The next epoch begins a new run.
+/// The data that the threads of a node share during one *run*. A run ends when the process stops.
+/// A new run begins with each epoch, and when the node repairs damaged blocks.
 pub(crate) struct Shared {
     pub(crate) trust: TrustRoot,
     pub(crate) genesis_text: Arc<str>,
@@ -95,6 +95,8 @@ pub(crate) struct Shared {
     published: Mutex<Published>,
     next_client: AtomicU64,
     ended: watch::Sender<bool>,
+    /// Notified when a read finds a damaged block.
+    pub(super) damaged_block: Notify,
     /// Encodes the height that this member signs in a READ-MARK (X1), as that height plus one. Zero
     /// means that the member must not sign a READ-MARK.
     read_index: AtomicU64,
@@ -134,6 +136,7 @@ impl Shared {
             published: Mutex::new(parts.published),
             next_client: AtomicU64::new(1),
             ended: watch::Sender::new(false),
+            damaged_block: Notify::new(),
             read_index: AtomicU64::new(0),
             proven,
             reserved: Mutex::new(None),
@@ -180,8 +183,7 @@ impl Shared {
         u64::try_from(silence.as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Ends the current run. Afterwards, either the process exits or the node restarts in the next
-    /// epoch.
+    /// Ends the current run. Afterwards, either the process exits or the node begins a new run.
     pub(crate) fn end_run(&self) {
         self.ended.send_replace(true);
     }

@@ -84,14 +84,8 @@ fn round(ledger: &Ledger<'_>, (folder, ending): (&str, &str), flips: usize) -> R
     let noticed = || net.count_logged(CHANGED, event) > before;
     let place = flip(&net.path(CHANGED, folder), ending, flips)?;
     let (mut reader, mut exits, start) = (Reader::new(ledger, CHANGED), 0, Instant::now());
-    let mut failed_reads = net.count_logged(CHANGED, "block_read_failed");
     ledger.revive(CHANGED)?;
     let recovered = ledger.until("the member is healthy", || {
-        // A member with a damaged old block goes on voting, and asks for a restart.
-        if net.count_logged(CHANGED, "block_read_failed") > failed_reads {
-            ledger.stop(CHANGED)?;
-            failed_reads = net.count_logged(CHANGED, "block_read_failed");
-        }
         exits += usize::from(ledger.revive(CHANGED)?);
         if exits > MAX_EXITS {
             return Err(format!("the member exited {exits} times"));
