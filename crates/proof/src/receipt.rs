@@ -49,7 +49,7 @@ pub enum ReceiptError {
     OtherMembers,
     /// The verifier does not know the members of this epoch, and the receipt lacks the handovers
     /// that would prove them.
-    #[error("it is of epoch {0}, but has no handovers that prove who the members of epoch {0} are")]
+    #[error("it belongs to epoch {0}, but has no handovers that prove who the members of epoch {0} are")]
     UnknownEpoch(u64),
     /// A handover is invalid.
     #[error("a handover to the next members does not verify: {0}")]

@@ -80,7 +80,7 @@ pub enum HandoverError {
     #[error("its certificate does not verify: {0}")]
     Certificate(#[from] CertificateError),
     /// The listed members do not match the header.
-    #[error("its header names other members than its member list does")]
+    #[error("its header and its member list name different members")]
     OtherMembers,
 }
 
@@ -107,10 +107,10 @@ pub enum TrustError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateError {
     /// The members of the certificate's epoch are not known.
-    #[error("it is of epoch {0}, whose members are not known")]
+    #[error("it belongs to epoch {0}, whose members are not known")]
     Epoch(u64),
     /// The block does not belong to the certificate's epoch.
-    #[error("it is of epoch {0}, to which the block does not belong")]
+    #[error("it belongs to epoch {0}, but the block belongs to another epoch")]
     OutsideEpoch(u64),
     /// Fewer members than a quorum have signed.
     #[error("it has valid signatures of {valid} members, but needs {needed}")]

@@ -58,7 +58,7 @@ pub enum BackupError {
         first: Seq,
     },
     /// The last block of the backup is below the height of the new state.
-    #[error("the blocks end at {tip}, but the state is of block {state}")]
+    #[error("the blocks end at {tip}, but the state is from block {state}")]
     Short {
         /// The last block.
         tip: Seq,

@@ -297,7 +297,8 @@ impl DataDirectory {
     }
 
     /// Opens and locks the data directory of this node. `identities` has an entry for each pair of
-    /// keys that the node holds. After a key rotation, META.toml may still contain the old keys.
+    /// keys that the node holds. META.toml must match one entry. After a key rotation, that may
+    /// still be the entry for the old keys.
     ///
     /// # Errors
     /// If the directory is uninitialised, in use or damaged, belongs to another ledger or member,

@@ -138,8 +138,8 @@ impl<D: Disk> SegmentedLog<D> {
     fn recover(&mut self) -> Result<RecoveredLog, LogError> {
         let (segments, mut obsolete, highest) = self.read_segments()?;
         // Remove spare.log. When the log reuses this file, it renames the file to segment N. A
-        // crash can undo the rename but keep the new frames. If the file became segment N again,
-        // those stale frames would look valid.
+        // crash can undo the rename but keep the new frames. If recovery kept spare.log, the log
+        // could later reuse it as segment N, and those stale frames would look valid.
         if self.disk.list()?.iter().any(|name| name == SPARE) {
             obsolete.push(SPARE.to_owned());
         }

@@ -197,7 +197,9 @@ pub fn replay<D: Disk>(
 }
 
 fn differs(height: Seq) -> RecoveryError {
-    RecoveryError::Corrupt(format!("block {height} got another header when this replica executed it again"))
+    RecoveryError::Corrupt(format!(
+        "block {height} got a different header when this replica executed it again"
+    ))
 }
 
 /// The result of executing the stored blocks again.

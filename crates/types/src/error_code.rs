@@ -49,7 +49,7 @@ error_codes! {
     BadInput = "Q0106", exit 1, "the input cannot be read", "a file or argument is not in the format that the command expects", "see the message; to print the formats: quorate schema";
     // Q02: the operating system
     PortInUse = "Q0201", exit 2, "a port is in use", "another process listens on it", "stop that process, or choose another port (0 for any)";
-    DiskFailed = "Q0202", exit 74, "the disk failed", "a write or sync of the log failed, so the node cannot vote safely any more", "repair the disk or free space, then start the node again";
+    DiskFailed = "Q0202", exit 74, "the disk failed", "a read, write or sync failed, so the node cannot vote safely any more", "repair the disk or free space, then start the node again";
     Permissions = "Q0203", exit 1, "a file has the wrong permissions", "the program has no permission to use the file, or users other than the owner can read a key file", "chmod 0600 FILE";
     Io = "Q0204", exit 1, "a file or socket operation failed", "the message has the operating system's reason", "remove the cause, then try again";
     Internal = "Q0205", exit 70, "internal error", "an assertion of the program failed; a report was written", "send the report to the developers";

@@ -299,7 +299,7 @@ const FAULTS: [Fault; 12] = [
             net.succeed(&["testnet", "start", "3"]);
         },
         found: &[("node3", "learner")],
-        cause: "the members name",
+        cause: "not admitted to vote",
         action: "node recover",
         undone: do_nothing,
     },

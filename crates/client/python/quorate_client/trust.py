@@ -167,7 +167,7 @@ class Trust:
                 raise ProofError("the headers between the block and the certificate do not form a chain")
             last = link
         if not all(self.names_members(one) for one in (header, *links)):
-            raise ProofError("a header names other members than those of the next block")
+            raise ProofError("a header does not name the members of the next block")
         if (certificate.epoch, certificate.height, certificate.header_hash) != (last.epoch, last.height, last.hash):
             raise ProofError("the certificate is for another header")
         return self.signers(certificate)
@@ -177,9 +177,9 @@ class Trust:
         members.
         """
         if certificate.epoch > self.epoch:
-            raise ProofError(f"the certificate is of epoch {certificate.epoch}, whose members are not known")
+            raise ProofError(f"the certificate belongs to epoch {certificate.epoch}, whose members are not known")
         if self.owner(certificate.height) != certificate.epoch:
-            raise ProofError(f"the certificate is of epoch {certificate.epoch}, to which the block does not belong")
+            raise ProofError(f"the certificate belongs to epoch {certificate.epoch}, but the block does not")
         owners = self.sets[certificate.epoch]
         message = _TAGS[certificate.kind] + self.ledger + u64(certificate.epoch)
         message += u64(certificate.height) + certificate.header_hash
@@ -228,5 +228,5 @@ class Trust:
         if not following.members or following.faults > most:
             raise ProofError("a handover's members are too few for their number of faults")
         if following.after != header.height or following.hash(self.ledger, self.epoch + 1) != header.members_hash:
-            raise ProofError("a handover's header names other members than it lists")
+            raise ProofError("a handover's header and its member list name different members")
         return replace(self, sets=(*self.sets, following), handovers=(*self.handovers, handover))

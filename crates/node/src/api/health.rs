@@ -59,7 +59,7 @@ fn why_no_quorum(reachable: usize, needed: usize, silence_ms: u64) -> Option<Str
     if needed == 1 {
         None
     } else if reachable < needed {
-        Some(format!("a quorum needs {needed} members, but only {reachable} are in reach"))
+        Some(format!("a quorum needs {needed} members, but only {reachable} are reachable"))
     } else if silence_ms > MAX_SILENCE_MS {
         Some(format!("has not heard from a quorum for {} s", silence_ms / 1_000))
     } else {

@@ -235,7 +235,7 @@ fn describe(published: &Published, may_vote: bool) -> (&'static str, String) {
             format!("executing blocks from {} to {}", status.executed, status.stable_checkpoint),
         ),
         Phase::Learner if !may_vote => {
-            let why = "its store is not the one that the members name; to have them name it, run: \
+            let why = "its data directory is not admitted to vote; to admit it, run: \
                        quorate node recover --dir DIR";
             ("learner", why.to_owned())
         }

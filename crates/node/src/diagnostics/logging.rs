@@ -92,8 +92,9 @@ fn level(word: &str) -> Option<&'static str> {
 /// unknown level, since `tracing` would mistake the level for a module name and log only that
 /// module. If `text` names only modules, all other modules still log their warnings.
 fn directives(text: &str) -> Result<String, String> {
-    let unknown =
-        |word: &str| format!("{word:?} is no level. The levels are off, error, warn, info, debug and trace");
+    let unknown = |word: &str| {
+        format!("{word:?} is not a log level. The levels are off, error, warn, info, debug and trace")
+    };
     let parts: Vec<&str> = text.split(',').map(str::trim).filter(|part| !part.is_empty()).collect();
     let has_level = parts.iter().any(|part| level(part).is_some());
     let has_module = parts.iter().any(|part| part.contains('='));

@@ -101,7 +101,7 @@ fn reported(OpenedLedger { blocks, state, machine, opened, disputed }: OpenedLed
         tracing::error!(
             event = "blocks_disputed",
             %from, %to,
-            "block {from} got another header when this replica executed it again. The replica keeps this block and all later ones as *.disputed, fetches them again from peers, and signs nothing up to block {to}. Test this machine's memory"
+            "block {from} got a different header when this replica executed it again. The replica keeps this block and all later ones as *.disputed, fetches them again from peers, and signs nothing up to block {to}. Test this machine's memory"
         );
     }
     Stores { blocks, state, machine }

@@ -347,7 +347,7 @@ fn a_source_that_ends_early_can_be_copied_again() {
     let backup = copied(&path, &disk, 16).unwrap();
     assert_eq!(backup.tip(), Seq::new(10));
     let refused = finish(backup, state(16)).unwrap_err();
-    assert_eq!(refused.to_string(), "the blocks end at 10, but the state is of block 16");
+    assert_eq!(refused.to_string(), "the blocks end at 10, but the state is from block 16");
     grow(&mut blocks, 20);
     assert_eq!(finish(copied(&path, &disk, 16).unwrap(), state(16)).unwrap(), header(16));
 }

@@ -339,7 +339,7 @@ fn a_member_with_an_admitted_new_store_only_has_to_wait() {
 fn a_new_store_needs_admission_and_one_with_lost_votes_needs_its_disk() {
     let mut snapshot = healthy();
     snapshot.answers[1] = Some(Ok(waits(1, "learner")));
-    snapshot.of(1).status.as_mut().unwrap().why = "its store is not the one that the members name".to_owned();
+    snapshot.of(1).status.as_mut().unwrap().why = "its data directory is not admitted to vote".to_owned();
     let new = snapshot.only(Commits::Flow);
     assert!(new.action.contains("quorate node recover") && !new.action.contains("move"), "{new:?}");
     snapshot.of(1).status.as_mut().unwrap().why = "Q0807: other members have votes".to_owned();

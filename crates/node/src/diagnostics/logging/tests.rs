@@ -33,7 +33,7 @@ fn no_level_silences_a_node_by_mistake() {
     }
     for text in ["warnign", "quorate_node=loud", "quorate_node="] {
         let why = directives(text).expect_err(text);
-        assert!(why.contains("no level") && why.contains("debug"), "{why}");
+        assert!(why.contains("not a log level") && why.contains("debug"), "{why}");
     }
 }
 
