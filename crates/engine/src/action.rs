@@ -25,10 +25,10 @@ pub enum Action {
     /// Perform the effect as if the replica had asked for it. The host sends its own messages with
     /// this action.
     Core(Effect),
-    /// Once all earlier slots are executed, durably replace the executed state with the fetched
-    /// state. Then report [`crate::Event::Installed`]. Read the state's leaves from the records
-    /// that earlier `KeepTransfer` actions stored. The host issues no further `KeepTransfer` until
-    /// it receives that event.
+    /// Wait until all earlier slots are executed, then durably replace the executed state with the
+    /// fetched state. The fetched leaves are in the records that earlier `KeepTransfer` actions
+    /// stored. When done, report [`crate::Event::Installed`]. The host issues no further
+    /// `KeepTransfer` until it receives that event.
     Install(Box<StateProof>),
     /// Store the record before performing any later action. The records are the only copy of the
     /// fetched leaves, so the process must stop if the write fails.
@@ -47,8 +47,8 @@ pub enum Answer {
     Refused(Refusal),
 }
 
-/// Why a gateway refused a transaction. The gateway may be lying. A client can trust the reason
-/// only if it can confirm the reason by inspecting the transaction itself (C3).
+/// Why a gateway refused a transaction. The gateway may be lying, so a client should believe only a
+/// reason that it can check against the transaction itself (C3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
     pub code: ErrorCode,

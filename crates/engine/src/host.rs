@@ -123,8 +123,9 @@ pub struct Host<S> {
     replica: Replica<S>,
     /// The replica's status after its last input.
     status: ReplicaStatus,
-    /// The replica's view, and whether that view was active, when `forget_proposed` last ran. When
-    /// the pair changes to an active view, the host checks the pool for unregistered senders.
+    /// The replica's view, and whether that view was active, when `forget_proposed` last ran. Each
+    /// time the replica becomes active in a new view, the host checks the pool for unregistered
+    /// senders.
     checked_view: (View, bool),
     admission: AdmissionControl,
     recent: RecentBlocks,
@@ -284,14 +285,14 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// Whether the admission rules let a forwarded transaction pass. If the transaction's number is
-    /// used up or its sender is unregistered, the transaction would be void and is not worth
-    /// ordering.
+    /// Whether a forwarded transaction passes the admission rules. For example, a transaction is
+    /// not worth ordering if its number is used up or its sender is unregistered, because it would
+    /// be void.
     fn is_worth_ordering(&self, now: Now, transaction: &HashedTransaction) -> bool {
-        // Accept the transaction even if it opens a session too soon after the sender's previous
-        // ones. Once ordered, the transaction is void and leaves every replica's pool. If the
-        // primary dropped the transaction instead, the forwarding peer would keep waiting and would
-        // suspect the primary.
+        // Accept the transaction even if its sender is opening sessions too quickly. Ordering such
+        // a transaction makes it void and removes it from every replica's pool. If the primary
+        // dropped the transaction instead, the forwarding peer would keep waiting and would suspect
+        // the primary.
         let transaction = &transaction.signed().transaction;
         match self.admission.check(transaction, now.wall) {
             Admission::Ok | Admission::NextSessionLater => true,
@@ -325,8 +326,8 @@ impl<S: Signer> Host<S> {
         status.waiting && status.active && status.primary != status.me
     }
 
-    /// When the next [`Event::Deadline`] is due. Only an event can make the deadline earlier, so
-    /// the caller need not ask again before the next event.
+    /// When the next [`Event::Deadline`] is due. The deadline can move earlier only while the host
+    /// handles an event. So it is enough to call this method once after each event.
     pub fn next_deadline(&self, now: Now) -> Monotonic {
         let look = self.peers.next_look(self.backup_waits(), now.monotonic);
         let fetching = self.transfer.next_deadline().filter(|_| self.status.needs_state);

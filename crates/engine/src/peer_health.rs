@@ -4,8 +4,9 @@ use quorate_types::{Message, Monotonic, Notice, ReplicaId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How often the replica checks for silent peers while it watches the primary. Once the primary has
-/// been silent for this long, the replica pings every peer that has also been silent for this long.
+/// How often the replica checks for silent peers while it watches the primary. If the primary has
+/// been silent for a whole interval, the replica pings every peer that has been silent for an
+/// interval too.
 const PING_INTERVAL: Duration = Duration::from_millis(25);
 /// How often each peer is pinged even when this replica is not watching the primary. These PINGs
 /// measure the round-trip time.
@@ -13,17 +14,18 @@ const IDLE_PING_INTERVAL: Duration = Duration::from_secs(1);
 /// The minimum time that the primary must be silent before it is suspected. On a busy machine, a
 /// working primary can wait nearly this long for the CPU.
 const MIN_SILENCE: Duration = Duration::from_millis(200);
-/// The minimum time that the primary must be silent if another member already suspects it. Two
-/// members are rarely wrong at once, so this limit can be shorter than [`MIN_SILENCE`]. A short
+/// The minimum silence before this replica suspects a primary that another member already suspects.
+/// Two members are rarely wrong at once, so this limit can be shorter than [`MIN_SILENCE`]. A short
 /// limit matters, because clients wait at least this long when the primary dies.
 const MIN_SECONDED_SILENCE: Duration = Duration::from_millis(100);
 /// The longest normal gap between two checks, in [`PING_INTERVAL`]s. A longer gap means that this
 /// process may have been suspended, or was not watching the primary. Silence during such a gap
 /// therefore says nothing about the peers.
 const MAX_INTERVALS_BETWEEN_LOOKS: u32 = 2;
-/// This replica counts on a peer for a view change only if it has heard from the peer within this
-/// time, or within two round trips if that is longer. While the primary is silent, the replica
-/// pings quiet peers every [`PING_INTERVAL`], so a working peer answers in time.
+/// A peer counts as available for a view change only if this replica has heard from it recently.
+/// "Recently" means within this time or within two round trips, whichever is longer. While the
+/// primary is silent, the replica pings quiet peers every [`PING_INTERVAL`], so a working peer
+/// answers in time.
 const HEARD_RECENTLY: Duration = Duration::from_millis(75);
 /// How many unanswered PINGs the replica tracks per peer.
 const MAX_UNANSWERED_PINGS: usize = 64;
@@ -107,8 +109,8 @@ impl PeerHealth {
         self.peers.get(&peer).filter(|link| link.connected).and_then(|link| link.smoothed)
     }
 
-    /// Records a check of the peers at `now`. If silence since the previous check proves nothing
-    /// about the peers, adds that interval to `blind`.
+    /// Records a check of the peers at `now`. Adds the time since the previous check to `blind` if
+    /// the gap was too long, or if too few peers are being heard.
     fn look(&mut self, now: Monotonic) {
         let gap = now.since(self.looked);
         if gap > PING_INTERVAL * MAX_INTERVALS_BETWEEN_LOOKS || self.hears_too_few(now) {
@@ -145,8 +147,8 @@ impl PeerHealth {
     }
 
     /// The PINGs that are due. `watched` is the primary, if this replica watches it (see
-    /// [`Self::watches`]). While the primary is silent, all other silent peers get PINGs too. If
-    /// those peers answer, the silence is the primary's alone.
+    /// [`Self::watches`]). While the primary is silent, all other silent peers get PINGs too. Their
+    /// answers show that only the primary has gone silent.
     pub(crate) fn pings(&mut self, now: Monotonic, watched: Option<ReplicaId>) -> Vec<(ReplicaId, Message)> {
         let mut pings = Vec::new();
         self.look(now);
@@ -163,8 +165,9 @@ impl PeerHealth {
             self.next_number += 1;
             link.pinged = Some(now);
             link.waiting.retain(|_, sent| now.since(*sent) <= SAMPLE_LIFETIME);
-            // At the limit, keep tracking the oldest PINGs rather than the new one. If a peer takes
-            // very long to answer, only the oldest PINGs can measure the delay.
+            // If too many PINGs are unanswered, keep tracking the oldest ones and do not track the
+            // new one. If a peer takes very long to answer, only the oldest PINGs can measure the
+            // delay.
             if link.waiting.len() < MAX_UNANSWERED_PINGS {
                 link.waiting.insert(number, now);
             }
@@ -203,9 +206,9 @@ impl PeerHealth {
     /// The primary is silent if requests are waiting and the primary has sent nothing for longer
     /// than a limit. The limit is the longest of these durations: [`MIN_SILENCE`], 8 times the
     /// smoothed round trip, and 4 times the worst recent round trip. If another member suspects the
-    /// primary too (`doubted`), the limit is shorter: the minimum is [`MIN_SECONDED_SILENCE`], and
-    /// the factors are 4 and 1. Silence counts only while this process runs and hears from enough
-    /// other members for a view change.
+    /// primary too (`doubted`), the three durations are shorter: [`MIN_SECONDED_SILENCE`], 4 times
+    /// the smoothed round trip, and the worst recent round trip. Silence counts only while this
+    /// process runs and hears from enough other members for a view change.
     pub(crate) fn silence_changed(
         &mut self,
         primary: ReplicaId,

@@ -49,7 +49,8 @@ impl RecentBlocks {
             let old = entry.remove();
             self.certificates.remove(&old.header.height);
             for (id, signed, result) in old.transactions() {
-                // A transaction that is void in this block may have its outcome in a later block.
+                // Skip void transactions. If such a transaction is in the index, the entry belongs
+                // to its outcome in a later block and must stay.
                 if result.is_outcome() {
                     self.by_id.remove(&id);
                     self.by_nonce.remove(&signed.transaction.nonce());

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// How long a peer may take to answer before the host asks another one. The network may just be
-/// slow, so this timeout doubles each time the host has tried all peers without getting an answer.
+/// slow, so this timeout doubles after each round in which no peer answered.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_ANSWER_TIMEOUT: Duration = Duration::from_secs(32);
 
@@ -60,8 +60,9 @@ pub(crate) struct Transfer {
     silent: BTreeSet<ReplicaId>,
     /// The search for the next peer to ask begins at this id.
     next: u16,
-    /// `overdue` goes up when a peer times out, and down when an answer arrives. `peers` is the
-    /// number of peers. The answer timeout doubles `overdue / peers` times, up to its maximum.
+    /// Counts timeouts: it goes up when a peer times out, and down when an answer arrives. The
+    /// answer timeout doubles once for every `peers` timeouts, up to its maximum. `peers` is the
+    /// number of peers.
     overdue: usize,
     peers: usize,
     /// f + 1, the smallest number of members that is sure to include a correct one.
@@ -275,8 +276,9 @@ impl Transfer {
     }
 
     /// Drops the list of parts after f + 1 peers have sent leaves that contradict it. At least one
-    /// of these peers is correct, so the sender of the list lied. A false list can still hash to
-    /// the right root, if it splits the state differently than correct members do.
+    /// of these peers is correct, so the sender of the list lied. The earlier check against the
+    /// certified root cannot catch every false list: a list can hash to the right root and yet
+    /// split the state differently than correct members do.
     fn reject_source(&mut self) {
         let Some(Target { source, others, .. }) = self.target.take() else { return };
         self.liars.retain(|peer| !others.contains(peer));
@@ -295,7 +297,8 @@ impl Transfer {
             self.target = Some(target);
             return None;
         }
-        // The host keeps the records of the transfer until the state is installed.
+        // Reset the transfer, but do not tell the host to remove the stored records. The host needs
+        // them until the state is installed.
         *self = Self { records: std::mem::take(&mut self.records), ..Self::default() };
         Some(StateProof { header: target.header, certificate: target.certificate })
     }

@@ -3,8 +3,8 @@
 //! Members with lower indices dial this node. If another node has the same keys, these members may
 //! dial the other node and never notice this one. So if one of these members stays disconnected,
 //! this node *knocks*: it opens a probe connection, which the member closes at once. If the member
-//! is already connected to the other node, it now sees the same keys at two addresses. The member
-//! reports this conflict through the error code with which it closes the probe connection.
+//! is already connected to the other node, it now sees the same keys at two addresses. It then
+//! closes the probe connection with an error code that tells this node about the conflict.
 
 use crate::dial::connect;
 use crate::link::HANDSHAKE_TIMEOUT;
@@ -24,9 +24,9 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 const LOOKS_BEFORE_KNOCK: u32 = 15;
 /// After a knock, this node waits for this many further checks before it knocks again.
 const LOOKS_BETWEEN_KNOCKS: u32 = 10;
-/// A node knocks only after it has been disconnected for longer than `MIN_AGE`. So a live
-/// connection that is at least this old cannot belong to the knocking node. If such a connection
-/// uses the same keys as the knock, a second node has those keys.
+/// How old a live connection must be before a knock with the same keys proves that a second node
+/// has those keys. A node knocks only after it has been disconnected for longer than this, so such
+/// an old connection cannot be its own.
 const MIN_AGE: Duration = Duration::from_secs(10);
 
 /// Knocks at `peer`, a member with a lower index, whenever `peer` has been disconnected for some

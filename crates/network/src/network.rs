@@ -31,8 +31,8 @@ const JUMBO_PAYLOAD_BYTES: u16 = 8_952;
 /// reading from all peers.
 const EVENT_QUEUE_LEN: usize = 1_024;
 
-/// A node closes a connection with this code in two cases: the peer has opened a newer connection,
-/// or another node with the peer's keys is connected.
+/// A node closes a peer's connection with this code in two cases: the peer has opened a newer
+/// connection, or a second node that uses the peer's keys is already connected.
 pub(crate) const REPLACED: u8 = 2;
 
 /// The maximum number of unhandled frames per peer. The limit keeps one flooding peer from delaying
@@ -106,7 +106,7 @@ pub enum NetworkEvent {
         peer: ReplicaId,
         reason: String,
     },
-    /// Two nodes use the peer's keys, and both try to hold the one connection to this node. This
+    /// Two nodes use the peer's keys, and keep replacing each other's connection to this node. This
     /// event repeats as long as the conflict lasts.
     Rivals {
         peer: ReplicaId,
@@ -427,10 +427,12 @@ impl Statistics {
 
 /// Makes the endpoint. Its connection ids and stateless resets (RFC 9000, 10.3) are derived from
 /// the transport key. A node that is killed and restarted therefore derives the same secrets, and
-/// can reset the connections of its previous process. Without the reset, peers that dial the node
-/// would notice the restart only at the idle timeout. Until then, they could not exchange messages
-/// with the node, and a view change could lack a quorum. A shorter idle timeout is no remedy, since
-/// it would close working connections.
+/// can reset the connections of its previous process.
+///
+/// Without the reset, peers that dial the node would notice the restart only at the idle timeout.
+/// Until then, they could not exchange messages with the node, and a view change could lack a
+/// quorum. Shortening the idle timeout would not help, since a short timeout also closes working
+/// connections.
 fn endpoint(
     config: &Config,
     server: quinn::ServerConfig,

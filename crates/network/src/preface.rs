@@ -1,8 +1,8 @@
 //! The preface: the first message in each direction of a connection. It names the ledger, the
 //! program's version and the member.
 //!
-//! A peer counts as connected only when both prefaces have arrived. Until then the dialling side
-//! may have a connection that the other side is about to refuse.
+//! A peer counts as connected only when both prefaces have arrived. The TLS handshake alone is not
+//! enough, because the listening side may still refuse the dialler's preface.
 
 use quorate_types::layout::{LayoutError, Reader, Writer};
 use quorate_types::{LedgerId, limits};
@@ -16,8 +16,8 @@ pub(crate) const MAX_BYTES: usize = 256;
 /// decode a preface without a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Preface {
-    /// The version of the message format that the sender uses. A node refuses peers with a higher
-    /// version than its own.
+    /// The version of the message format that the sender uses. A node refuses a peer whose format
+    /// is newer than the node's own.
     pub format: u32,
     pub ledger: LedgerId,
     pub version: String,

@@ -129,16 +129,16 @@ impl<S: Signer> Replica<S> {
 
     /// N2: how many milliseconds the timestamp of a new proposal may lag behind this replica's
     /// clock. The primary's clock and this replica's clock may each be off by the allowed skew.
-    /// Under load, a correct primary's proposal may also wait up to the view timeout (V6) before
-    /// this replica checks the proposal.
+    /// Also, under load, this replica may get to a correct proposal as much as one view timeout
+    /// (V6) after it was sent.
     fn allowed_lag_ms(&self) -> u64 {
         let timeout = u64::try_from(self.view.timeout().as_millis()).unwrap_or(u64::MAX);
         (2 * self.config.parameters.max_clock_skew_ms).saturating_add(timeout)
     }
 
-    /// The highest slot other than `seq` that has a proposal. Used to tell whether `seq` is the
-    /// newest proposal, because only the newest one counts as evidence that the primary's clock is
-    /// behind (N2).
+    /// The highest slot other than `seq` that has a proposal. The caller uses it to tell whether
+    /// `seq` is the newest proposal. An old timestamp counts against the primary only if it is on
+    /// the newest proposal (N2).
     fn highest_other_proposal(&self, seq: Seq) -> Seq {
         let others =
             self.slots.iter().rev().find(|(other, slot)| **other != seq && !slot.pre_prepares.is_empty());
@@ -392,8 +392,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// D7: whether this replica must not propose or prepare the next slot, because it reserved that
-    /// slot before a restart.
+    /// D7: whether this replica must abstain in the next slot, because it reserved that slot before
+    /// a restart. An abstaining replica sends no PRE-PREPARE or PREPARE for the slot.
     pub(crate) fn is_abstaining(&self) -> bool {
         self.safety.abstains(
             self.view.number(),

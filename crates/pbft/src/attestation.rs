@@ -141,8 +141,8 @@ impl<S: Signer> Replica<S> {
     /// M8: re-attests the uncertified blocks that were executed before a restart.
     pub(crate) fn attest_recovered(&mut self, out: &mut Outbox) {
         if let CheckpointProof::Checkpoint(certificate) = self.progress.local_proof() {
-            // An earlier run may have stopped after logging the certificate, but before adding it
-            // to the block store. So ask the host to store it again.
+            // An earlier run may have stopped after logging the local checkpoint's certificate, but
+            // before adding it to the block store. So ask the host to store it again.
             out.push(Effect::StoreCertificate(certificate.clone()));
         }
         let uncertified: Vec<(Seq, Digest)> = self

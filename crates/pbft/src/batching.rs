@@ -11,8 +11,9 @@ use quorate_types::{LedgerTime, Message, Monotonic, Now, Proposal, Seq, Statemen
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A batch is small if it has at most `gather_requests / SMALL_BLOCK_DIVISOR` requests. After a
-/// small batch, a primary without uncommitted proposals proposes the next batch at once (N1).
+/// A batch is small if it has at most `gather_requests / SMALL_BLOCK_DIVISOR` requests. If the last
+/// batch was small and all proposals have committed, the primary proposes the next batch at once
+/// (N1).
 const SMALL_BLOCK_DIVISOR: usize = 32;
 
 /// How long a primary waits for more requests before it proposes (N1).
@@ -83,15 +84,16 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Whether the primary may propose some of the waiting requests now. Requests beyond their
-    /// sender's fair share of a batch justify a new block only when no proposal is uncommitted.
-    /// This keeps one busy sender from delaying the others (C5).
+    /// Whether the primary may propose some of the waiting requests now. If the only waiting
+    /// requests exceed their senders' fair share of a batch, the primary first waits until all its
+    /// proposals have committed. This keeps one busy sender from delaying the others (C5).
     fn has_more_to_propose(&self) -> bool {
         self.pool.count_within_share() > 0 || (self.pool.has_ready() && self.uncommitted_proposals() == 0)
     }
 
-    /// Whether enough requests are waiting to justify a new block. Each uncommitted block after the
-    /// first multiplies the required number of requests by four.
+    /// Whether enough requests are waiting to justify a new block. The required number grows with
+    /// the uncommitted blocks: it is four times as large with two of them, 16 times with three, and
+    /// so on.
     fn has_enough_for_a_block(&self) -> bool {
         let enough = self.config.tuning.gather_requests;
         let under_way = self.uncommitted_proposals();

@@ -69,8 +69,8 @@ impl<S: Signer> Replica<S> {
         // peer may have pruned the blocks. Ignore the hint in that case, or this replica would keep
         // asking the same peer in vain.
         let hint = self.peers.fetch.hint.take().filter(|peer| !self.peers.lacks(*peer, from));
-        // If no block has arrived since the last FETCH, ignore a hint to ask the same peer again.
-        // Following the hint could leave this replica stuck on one peer.
+        // If the last FETCH brought no block, ignore a hint that points to the peer that was just
+        // asked. Following the hint could leave this replica stuck on one peer.
         let fruitless = self.peers.fetch.asked.filter(|_| !self.peers.fetch.brought);
         let hint = hint.filter(|peer| Some(*peer) != fruitless);
         if let Some(peer) = hint.or_else(|| self.next_source(from)) {

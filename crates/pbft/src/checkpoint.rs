@@ -1,6 +1,6 @@
 //! Checkpoints: how members sign them, and what a replica forgets after them (K1 – K5). A
 //! checkpoint is stable once q members have signed it. A stable checkpoint becomes the local
-//! checkpoint once this replica can restore its state from disk.
+//! checkpoint once this replica can restore the checkpoint's state from disk.
 
 use crate::attestation::Tally;
 use crate::outbox::{Effect, Outbox, Report};
@@ -16,8 +16,8 @@ use quorate_types::{
 };
 use std::collections::BTreeMap;
 
-/// The CHECKPOINT votes above the stable checkpoint. For votes beyond the window, only each
-/// member's highest height is kept (K5).
+/// The CHECKPOINT votes above the stable checkpoint. Beyond the window, the replica remembers only
+/// the highest checkpoint that each member has signed (K5).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Checkpoints {
     pub(crate) tallies: BTreeMap<Seq, Tally>,
@@ -196,9 +196,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// The last settled slot. A slot is settled when no member votes in it or needs its votes any
-    /// more. The last such slot is the local checkpoint, or the slot one window below the stable
-    /// checkpoint, whichever is higher.
+    /// The last settled slot. A slot is settled when voting in it is over and no member needs the
+    /// votes any more. The last such slot is the local checkpoint, or the slot one window below the
+    /// stable checkpoint, whichever is higher.
     pub(crate) fn settled(&self) -> Seq {
         self.progress
             .local_checkpoint()
@@ -213,7 +213,7 @@ impl<S: Signer> Replica<S> {
         if seq < self.progress.stable_checkpoint() {
             hit("a checkpoint on the way of a transfer is stable");
         }
-        // The checkpoint that opens an epoch needs no record of its own. The log's first record,
+        // The checkpoint that opens an epoch needs no separate log record. The log's first record,
         // the anchor, already says how the previous epoch ended.
         let certificate = match &proof {
             CheckpointProof::Checkpoint(certificate) => {
@@ -234,8 +234,9 @@ impl<S: Signer> Replica<S> {
     /// The proof of the next local checkpoint, if this replica has reached one. Normally that is
     /// the stable checkpoint. During a catch-up, it may also be a certified block of this epoch
     /// below the stable checkpoint. Forgetting the slots up to such a block is safe, because no
-    /// member votes below the stable checkpoint. If the replica waited until it reached the stable
-    /// checkpoint, a long catch-up would keep all fetched blocks in memory and in the log (T1).
+    /// member votes below the stable checkpoint. If the local checkpoint could move only to the
+    /// stable checkpoint, a long catch-up would keep all fetched blocks in memory and in the log
+    /// (T1).
     fn next_local_checkpoint(&self) -> Option<CheckpointProof> {
         if self.halted {
             return None;

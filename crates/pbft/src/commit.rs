@@ -53,19 +53,23 @@ impl<S: Signer> Replica<S> {
     }
 
     /// The view in which slot `seq` was committed. Returns `None` if this replica has no commit
-    /// certificate for the slot, because a block certificate names no view. Callers need the view
-    /// to detect contradictions: a different batch that was prepared before that view does not
-    /// contradict the commit (N9).
+    /// certificate for the slot. A slot that was committed through a certified block has no known
+    /// view, because block certificates name none.
+    ///
+    /// Callers need the view to detect contradictions. Another batch for the slot is harmless if it
+    /// was prepared in a view before the commit (N9).
     pub(crate) fn view_of_commit(&self, seq: Seq) -> Option<View> {
         let certificate = self.slots.get(&seq).and_then(|slot| slot.commit_certificate.as_ref());
         certificate.map(|certificate| certificate.view)
     }
 
     /// N9: whether the NEW-VIEW for `view` proposes a different batch for a slot that this replica
-    /// has executed. If so, this replica does not enter the view. It also halts if it knows that
-    /// the slot was committed before `view`, because then more than f members are faulty. Otherwise
-    /// the mismatch does not prove that too many members are faulty: the slot may have been
-    /// committed after `view`, or in `view` itself if a faulty primary sent two NEW-VIEWs.
+    /// has executed. If so, this replica does not enter the view.
+    ///
+    /// If the slot is known to have been committed before `view`, more than f members are faulty,
+    /// and this replica also halts. In all other cases the mismatch is possible with at most f
+    /// faulty members. The slot may have been committed in a later view. Or it was committed in
+    /// `view` itself, and a faulty primary sent two different NEW-VIEWs.
     pub(crate) fn reproposes_another(
         &mut self,
         view: View,

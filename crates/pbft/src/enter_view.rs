@@ -178,8 +178,8 @@ impl<S: Signer> Replica<S> {
         self.note_adoption(reproposals);
         self.view.enter(new_view.clone());
         self.timers.cancel(Timer::NewView);
-        // V7: records the batches first. A crash may leave only a prefix of the new records in the
-        // log. The log must never contain a NEW-VIEW without its batches.
+        // V7: records the batches before the NEW-VIEW. A crash may cut off the last records, and
+        // the log must never contain a NEW-VIEW without its batches.
         for (seq, digest) in reproposals.slots() {
             self.record_batch(seq, digest, out);
         }

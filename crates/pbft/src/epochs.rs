@@ -4,9 +4,8 @@
 //! A replica learns the last slot of its epoch when it executes the block that changes the members.
 //! The last slot is the first checkpoint at or above that block. Members that do not know the last
 //! slot yet may vote on later slots, and even commit them. Such votes have no effect (F1), because
-//! no replica executes those slots. Before a replica executes a slot, it waits until all slots up
-//! to the preceding checkpoint have been executed. By then the replica knows whether the epoch
-//! ended at that checkpoint.
+//! no replica executes those slots. A replica executes a slot above a checkpoint only after it has
+//! finished executing the checkpoint itself. By then it knows whether the epoch ends there.
 
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
@@ -17,8 +16,8 @@ use quorate_types::probes::hit;
 use quorate_types::{Now, PendingWork, ReplicaId, Seq, Status};
 
 impl<S: Signer> Replica<S> {
-    /// Records when the executed state needs its next block and, if known, which slot ends this
-    /// epoch.
+    /// Stores the time at which the executed state needs its next block. Also stores the epoch's
+    /// last slot, if that is known.
     pub(crate) fn apply_pending_work(&mut self, pending_work: PendingWork, out: &mut Outbox) {
         self.obligation = pending_work.obligation;
         // In this epoch's initial state, `pending_work.closes` still names the last slot of the
@@ -74,8 +73,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Stores this epoch's initial state, in case an earlier run stopped before storing it. New
-    /// members need that state, because they cannot verify older states or blocks, which were
-    /// certified in earlier epochs (T1).
+    /// members must start from that state. They cannot verify older states or blocks, whose
+    /// certificates come from earlier epochs (T1).
     pub(crate) fn store_opening(&self, out: &mut Outbox) {
         let seq = self.config.members.after();
         if seq > Seq::ZERO && self.progress.local_checkpoint() == seq && self.progress.executed() >= seq {

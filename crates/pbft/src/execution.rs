@@ -88,8 +88,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// The slots up to the stable checkpoint that this replica will not execute soon. Such a slot
-    /// has not been handed to execution, and is more than two FETCH responses ahead of the last
-    /// executed block.
+    /// has not been handed to execution, and is so far ahead of the last executed block that two
+    /// FETCH responses would not reach it.
     pub(crate) fn overtaken(&self) -> std::ops::RangeInclusive<Seq> {
         let near =
             self.progress.executed().plus(2 * limits::FETCH_BLOCKS as u64).max(self.progress.committed());
@@ -143,10 +143,10 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// Whether the number of committed slots that wait for execution has reached its limit. Without
-    /// this limit, slots would pile up in a replica with a slow disk. The stable checkpoint may
-    /// meanwhile move past slots that were held back. This replica then fetches those slots later
-    /// as certified blocks (N9).
+    /// Whether the queue of committed slots that await execution is full. Without a limit, slots
+    /// would pile up in a replica with a slow disk. While the queue is full, further slots are held
+    /// back. If the stable checkpoint moves past those slots, this replica later fetches them as
+    /// certified blocks (N9).
     pub(crate) fn execution_is_full(&self) -> bool {
         let most = self.config.parameters.window.max(2 * limits::FETCH_BLOCKS as u64);
         self.progress.committed().above(self.progress.executed()) >= most

@@ -80,8 +80,8 @@ pub struct Recovered {
     /// This replica may have signed wrong headers up to this height. It signs no ATTEST or
     /// CHECKPOINT at or below this height (K4).
     ///
-    /// If the replica has discarded a damaged state, this field holds its stable checkpoint. The
-    /// replica may already have reported the blocks up to that checkpoint as executed. It has also
-    /// dropped its votes for some of those blocks (D4).
+    /// If the replica has discarded a damaged state, this field is the height of the stable
+    /// checkpoint. Before the damage, the replica may have reported the blocks up to that height as
+    /// executed, and it has already dropped its votes for some of them (D4).
     pub disputed: Seq,
 }

@@ -18,8 +18,8 @@ use std::time::Duration;
 /// the replica may suspect only one more view per interval (see [`INTERVAL_TIMEOUTS`]). The cap
 /// limits the harm that a faulty member can do by pretending to wait.
 const MAX_VIEW_CHANGES: u32 = 4;
-/// The length of an interval, as a multiple of the maximum view timeout. After reaching
-/// `MAX_VIEW_CHANGES`, a replica must wait this long before it suspects another view.
+/// How long a replica waits between suspicions once it has reached `MAX_VIEW_CHANGES` for a member.
+/// The unit is the maximum view timeout.
 const INTERVAL_TIMEOUTS: u32 = 16;
 
 /// The members that are waiting in the next view. Records each member's view and when its wait

@@ -19,7 +19,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[must_use]
 pub struct Outbox {
-    /// Records to append to the log, after applying `compaction` if there is one.
+    /// Records to append to the log. If there is a `compaction`, it is applied first.
     records: Vec<Record>,
     /// Records that replace the whole log.
     compaction: Option<Vec<Record>>,

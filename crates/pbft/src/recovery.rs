@@ -47,9 +47,9 @@ impl<S: Signer> Replica<S> {
         self.adopt_executed(batches);
         self.void_slots_beyond_end();
         self.hold_recorded_requests(now);
-        // A client accepts a linearizable read from any quorum of this epoch, and that quorum may
-        // include new members. To keep the read from missing older writes, a member answers only
-        // after it has executed all blocks of earlier epochs.
+        // A client may send a linearizable read to any quorum of this epoch. That quorum may
+        // include new members, which might not have the writes of earlier epochs yet. So a member
+        // answers reads only after it has executed all blocks of earlier epochs.
         self.read_index_floor =
             self.highest_certificate().max(self.config.members.after()).max(self.given_up());
         self.next_proposal = self.highest_proposed().max(self.progress.stable_checkpoint()).next();
@@ -60,8 +60,9 @@ impl<S: Signer> Replica<S> {
         self.close_epoch(out);
     }
 
-    /// D4: the height up to which this replica may have executed blocks and later set them aside,
-    /// because they were disputed or its state was damaged. Never exceeds the stable checkpoint.
+    /// D4: the height up to which this replica may have discarded blocks that it had already
+    /// executed. A replica discards executed blocks if their results are disputed or its state is
+    /// damaged. Never exceeds the stable checkpoint.
     pub(crate) fn given_up(&self) -> Seq {
         self.disputed.min(self.progress.stable_checkpoint())
     }
@@ -214,9 +215,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// C2, V10: puts the requests of recorded proposals back into the pool. After all members have
-    /// lost power, the log records may be the only copy of these requests, because a client that
-    /// has already received the outcome does not resend its request.
+    /// C2, V10: puts the requests of recorded proposals back into the pool. If all members have
+    /// lost power, the logs may hold the only copies of these requests. A client that received its
+    /// outcome before the power cut will not send the request again.
     fn hold_recorded_requests(&mut self, now: Now) {
         let end = self.closes.unwrap_or(Seq::MAX);
         for (seq, slot) in

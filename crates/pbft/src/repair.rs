@@ -190,7 +190,8 @@ impl<S: Signer> Replica<S> {
             return;
         }
         let lacks_mine = status.view_changes & bit(self.me()) == 0;
-        // L1: a replica whose log has lost votes must not resend even the votes that it still has.
+        // L1: `can_vote` is false if the log has lost votes. Such a replica must not resend any
+        // vote, not even one that is still in its log.
         if (status.view < self.view.number() || (waiting && lacks_mine))
             && self.can_vote()
             && let Some(own) = self.view.own_view_change().filter(|own| own.view() == self.view.number())

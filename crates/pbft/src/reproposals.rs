@@ -98,8 +98,8 @@ pub(crate) fn compute_reproposals(view_changes: &[Arc<ViewChange>]) -> Reproposa
 /// batches to re-propose, and this replica must hold them all.
 ///
 /// A certificate can name a batch that no member supplies. To keep the cluster from stalling, this
-/// function drops a VIEW-CHANGE whose batch is missing and tries another member's instead (F9). If
-/// that fails too, it returns the missing batches.
+/// function drops any VIEW-CHANGE that names a missing batch, and tries the VIEW-CHANGE of another
+/// member instead (F9). If that fails too, it returns the missing batches.
 pub(crate) fn select_view_changes(
     me: ReplicaId,
     candidates: &[Arc<ViewChange>],

@@ -9,8 +9,9 @@ use quorate_types::{
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// When several senders are active, each may put an equal share of this many requests into a batch.
-/// A share is never smaller than [`MIN_SHARE_REQUESTS`].
+/// When several senders are active, this number is divided equally among them. Each sender may put
+/// at most its share of requests into a batch. A share is never smaller than
+/// [`MIN_SHARE_REQUESTS`].
 const SHARED_BATCH_REQUESTS: usize = 512;
 const MIN_SHARE_REQUESTS: usize = 16;
 
@@ -89,8 +90,8 @@ pub(crate) struct RequestPool {
     ready: BTreeMap<PublicKey, BTreeSet<u64>>,
     /// All unproposed requests.
     all_ready: BTreeSet<u64>,
-    /// The senders that used up their share of the last batch. Empty unless they were fewer than
-    /// half of the active senders.
+    /// The senders that used up their share of the last batch. The set is left empty if half or
+    /// more of the active senders did so.
     greedy: BTreeSet<PublicKey>,
     /// The round-robin queue of senders. Each batch resumes where the previous one stopped.
     round: VecDeque<PublicKey>,

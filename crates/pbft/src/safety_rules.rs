@@ -21,14 +21,17 @@
 //! Why D7 is safe: a prepared certificate has the primary's PRE-PREPARE and PREPAREs of q−1
 //! backups. If two certificates of one view and slot named different digests, some correct member
 //! would have signed votes for both digests. But no correct member signs both. Within one run, a
-//! member remembers its votes. After a restart its log may lack a vote, but only a vote that was
-//! sent under a durable reservation. That reservation stops the member from voting again in the
-//! same slot and view.
+//! member remembers its votes. After a restart, its log may lack a vote that it sent. But such a
+//! vote is always covered by a durable reservation. That reservation stops the member from voting
+//! again in the same slot and view.
 //!
-//! A COMMIT still waits until the certificate and the batch are durable (table D). A VIEW-CHANGE
-//! therefore names everything that was committed. A view change ignores any PREPARE that is not
-//! part of a certificate (V2, V7). The reservation does not restrict higher views. A replica enters
-//! such a view only with a durable VIEW-CHANGE or NEW-VIEW, so it may vote freely there.
+//! D7 does not weaken view changes. A COMMIT still waits until the prepared certificate and the
+//! batch are durable (table D), so the VIEW-CHANGEs name everything that was committed. A lost
+//! PREPARE does not matter, because a view change considers only the PREPAREs inside certificates
+//! (V2, V7).
+//!
+//! A reservation applies to one view only. A replica may vote freely in a higher view, because it
+//! enters that view only with a durable VIEW-CHANGE or NEW-VIEW.
 
 use crate::outbox::Outbox;
 use quorate_crypto::Signer;

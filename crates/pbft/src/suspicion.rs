@@ -107,10 +107,10 @@ impl<S: Signer> Replica<S> {
             return;
         }
         match wanted {
-            // A late checkpoint is not the primary's fault, so allow the maximum view timeout.
-            // After that, the view must still end. Some members may lack the proposals that they
-            // need to execute the window's slots and sign the checkpoint, and a NEW-VIEW supplies
-            // those proposals.
+            // A late checkpoint is not the primary's fault, so allow the maximum view timeout. If
+            // even that timeout expires, the view must end. Some members may be unable to execute
+            // the window's slots and sign the checkpoint because they lack proposals. A NEW-VIEW
+            // supplies those proposals.
             Some(RequestTimer { work: TimedWork::Window(_), .. }) => {
                 let longest = self.config.parameters.view_timeout_max();
                 self.timers.set(Timer::Request, now.monotonic.plus(longest));
@@ -143,8 +143,8 @@ impl<S: Signer> Replica<S> {
         self.view.is_active() && !self.catching_up && !self.halted
     }
 
-    /// V10: whether this replica may blame the primary for delayed requests, because nothing else
-    /// holds them up.
+    /// V10: whether this replica may blame the primary for delayed requests. It may do so only if
+    /// nothing else is holding the requests up.
     pub(crate) fn may_time_primary(&self) -> bool {
         self.follows_primary() && !self.window_waits() && !self.execution_is_full()
     }

@@ -2,11 +2,13 @@
 //!
 //! The request timer alone would let a primary delay every request until just before the timer
 //! expires. So this file sets a shorter limit: a multiple of the measured time from proposal to
-//! commit. Faulty members can inflate that measured time at no more than f correct members, for two
-//! reasons. First, the correct members form a quorum on their own, so a commit needs no faulty
-//! member's vote. Second, if the primary withholds a proposal from a member, f + 1 other members
-//! relay the proposal to that member. Prime (Amir et al., DSN'08) and Aardvark (Clement et al.,
-//! NSDI'09) limit a primary in a similar way.
+//! commit.
+//!
+//! Faulty members could try to loosen the limit by slowing commits down. They can inflate the
+//! measurements of at most f correct members, for two reasons. First, the correct members form a
+//! quorum on their own, so a commit needs no faulty member's vote. Second, if the primary withholds
+//! a proposal from a member, f + 1 other members relay the proposal to that member. Prime (Amir et
+//! al., DSN'08) and Aardvark (Clement et al., NSDI'09) limit a primary in a similar way.
 
 use crate::outbox::Outbox;
 use crate::replica::Replica;
@@ -31,7 +33,7 @@ const BUSY_BATCH_TRANSACTIONS: usize = 32;
 /// at least [`BUSY_BATCH_TRANSACTIONS`] transactions.
 const MAX_BUSY_BATCHES: usize = 64;
 /// How many commits must be measured before the primary's time limit applies. The number is small,
-/// so that the limit soon applies to a primary that is slow from the start.
+/// so that a primary that is slow from the start is caught early.
 const MIN_SAMPLES: u32 = 2;
 /// The largest value of [`Turnaround::multiplier`].
 const MAX_MULTIPLIER: u32 = 64;
@@ -97,8 +99,8 @@ impl Turnaround {
         self.samples = self.samples.saturating_add(1);
     }
 
-    /// How long work may wait for the primary. `None` until enough commits were measured, or if the
-    /// request timer would expire sooner.
+    /// How long work may wait for the primary. Returns `None` if too few commits have been
+    /// measured, or if the request timer would expire sooner.
     fn limit(&self, since: Monotonic, least: Duration, timeout: Duration) -> Option<Duration> {
         let busy = self.busy.iter().filter(|at| **at >= since).count();
         let rounds = self.multiplier.saturating_add(u32::try_from(busy).unwrap_or(u32::MAX));

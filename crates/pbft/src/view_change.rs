@@ -157,9 +157,8 @@ impl<S: Signer> Replica<S> {
             }
         }
         self.view.keep_view_change(view_change.clone());
-        // K2: adopts the checkpoint that the VIEW-CHANGE proves. If this replica became primary
-        // without that checkpoint, it might need older batches that other members have already
-        // dropped.
+        // K2: adopts the checkpoint that the VIEW-CHANGE proves. Otherwise, as the next primary,
+        // this replica might need older batches that other members have already dropped.
         if let CheckpointProof::Checkpoint(certificate) = &view_change.checkpoint_proof {
             self.adopt_checkpoint(certificate.clone(), out);
         }
@@ -211,9 +210,9 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V6: doubles the timeout if it was too short for the view that this replica is leaving. The
-    /// sign of a short timeout is that the NEW-VIEW came in time, but the request timer then
-    /// expired before anything new was executed. If the timeout stayed too short, slow members
-    /// could keep changing views forever.
+    /// timeout looks too short if the NEW-VIEW came in time, but the request timer then expired
+    /// before anything new was executed. If the timeout stayed too short, slow members could keep
+    /// changing views forever.
     ///
     /// The request timer also expires if a faulty primary opens its view and then orders nothing.
     /// So one expiry is not enough to double the timeout. The timer must also have expired in an

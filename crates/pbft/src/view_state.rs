@@ -200,8 +200,8 @@ impl ViewState {
     }
 
     /// V6: records how the current view ended. `timed_out` says whether the request timer expired.
-    /// `idle` says whether the view ordered nothing new. Returns whether the request timer expired
-    /// in an earlier view and no view has ordered anything new since then.
+    /// `idle` says whether the view ordered nothing new. Returns true if two things hold: the
+    /// request timer expired in an earlier view, and no view has ordered anything new since then.
     pub(crate) fn note_end(&mut self, timed_out: bool, idle: bool) -> bool {
         let before = self.timed_out && idle;
         self.timed_out = timed_out || before;

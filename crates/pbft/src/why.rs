@@ -9,8 +9,8 @@ use quorate_types::{Monotonic, ReplicaId, Seq, Suspicion, View};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What a replica waits for, as far as it knows. Each list names members whose messages this
-/// replica has received. Some of these members may be faulty.
+/// What a replica waits for, as far as it knows. The lists of members show whose messages have
+/// already arrived, not whose are missing. A listed member may be faulty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Waits {
     /// How many votes are needed to commit a slot.

@@ -20,9 +20,8 @@ const ROTATE: u8 = 7;
 /// limit, [`crate::rules::AccessRules::max_changes`].
 ///
 /// If a list exceeds `MAX_CHANGES` or contains an unknown kind of change, replicas record the
-/// transaction as malformed. A future release may be able to decode such a list, but all replicas
-/// must record the same result. That release must therefore keep treating the list as malformed
-/// until the ledger moves to newer rules.
+/// transaction as malformed. All replicas must record the same result. So even a future release
+/// that can decode such a list must treat it as malformed, until the ledger moves to newer rules.
 const MAX_CHANGES: usize = 10_000;
 
 /// A request from an operator or a client to change access rights.
@@ -63,8 +62,9 @@ pub enum AccessChange {
     AddOperator {
         /// The operator's name and key.
         operator: NamedKey,
-        /// If the new key is a spare, this field holds another operator key of the same person. A
-        /// person's approval counts once, even if they approve with several keys.
+        /// Set if the new key is a spare key for a person who is already an operator. The field
+        /// then holds one of that person's existing keys. A person's approval counts once, even if
+        /// they approve with several keys.
         spare_of: Option<PublicKey>,
     },
     /// Removes an operator.
@@ -123,8 +123,8 @@ pub struct KeyRecord {
     pub frozen: bool,
     /// Whether the client was removed.
     pub removed: bool,
-    /// The client's name; empty if the client was never registered. The name is copied into the
-    /// record because an expired key has no other leaf in the state.
+    /// The client's name; empty if the client was never registered. The record has its own copy of
+    /// the name, because it is the only leaf that remains after the key expires.
     pub name: String,
 }
 

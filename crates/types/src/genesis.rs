@@ -248,10 +248,10 @@ impl Parameters {
         u64::from(limits::LINK_WINDOWS) * self.window
     }
 
-    /// Whether the state at `time` would still show that a transaction was executed, given the
-    /// transaction's `valid_until`. The earliest possible execution is at
-    /// `valid_until − max_validity_ms`, and the ledger keeps the session for at least
-    /// `evict_after_ms` after the execution (C3, F5).
+    /// Suppose that a transaction with the given `valid_until` was executed. Returns whether the
+    /// state at `time` is sure to still show that execution (C3, F5). The transaction cannot have
+    /// been executed before `valid_until − max_validity_ms`. After an execution, the ledger keeps
+    /// the session for at least `evict_after_ms`.
     pub fn remembers(&self, valid_until: LedgerTime, time: LedgerTime) -> bool {
         let forgotten =
             valid_until.0.saturating_sub(self.max_validity_ms).saturating_add(self.evict_after_ms);

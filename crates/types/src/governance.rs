@@ -25,8 +25,8 @@ pub enum Governance {
     Propose {
         /// The proposed change.
         change: Change,
-        /// The joining member's [`Ready`] message. Required if the change adds a member and needs
-        /// only the proposer's approval.
+        /// The joining member's [`Ready`] message. Required if the change adds a member and no
+        /// further operator has to approve it.
         ready: Option<Ready>,
     },
     /// An operator approves a proposed change. When enough operators have approved, the ledger
@@ -492,8 +492,9 @@ pub struct MemberSet {
 }
 
 impl MemberSet {
-    /// The members listed in `genesis`, without their addresses. The genesis hash does not cover
-    /// addresses, so two replicas may have different addresses in their genesis files.
+    /// The members listed in `genesis`. Their addresses are left out, because the state must be the
+    /// same on all replicas. The genesis hash does not cover addresses, so the replicas' genesis
+    /// files may list different ones.
     pub fn of_genesis(genesis: &Genesis) -> Self {
         let seat = |member: &GenesisMember| Seat {
             member: Member {

@@ -64,9 +64,9 @@ pub enum CheckpointProof {
     Genesis,
     /// A quorum has signed a CHECKPOINT for the block (K2).
     Checkpoint(BlockCertificate),
-    /// The checkpoint is the previous epoch's last block, and the field is that block's height.
-    /// Every member of the current epoch got the block's certificate with the handover, so the
-    /// proof omits it (G2).
+    /// The checkpoint is the previous epoch's last block, and the field is that block's height. The
+    /// proof omits the block's certificate, because every member of the current epoch already
+    /// received it in the handover (G2).
     Opening(Seq),
 }
 

@@ -62,12 +62,12 @@ pub struct Status {
     /// The members from which the sender has a VIEW-CHANGE for `view` or a higher view. Like every
     /// member set in this file, the field is a bitmap with one bit per member index.
     pub view_changes: u128,
-    /// The status of the slots that follow `executed`. The NEW-VIEW for `view` may re-propose slots
-    /// that the sender has already executed. Such a slot is listed too, until the sender has sent a
-    /// COMMIT for it in `view` (R1). The list is sorted by slot and has at most
-    /// [`crate::limits::STATUS_SLOTS`] entries.
+    /// The status of the slots that follow `executed`. The list also includes executed slots that
+    /// the NEW-VIEW for `view` re-proposed, until the sender has sent its COMMIT for them in `view`
+    /// (R1). The list is sorted by slot and has at most [`crate::limits::STATUS_SLOTS`] entries.
     pub slots: Vec<SlotStatus>,
-    /// The members from which the sender has a CHECKPOINT for its lowest uncertified checkpoint.
+    /// The members whose CHECKPOINT the sender has received. Refers to the lowest checkpoint for
+    /// which the sender has no certificate yet.
     pub checkpoints: u128,
     /// The members from which the sender has an ATTEST for block `certified + 1`.
     pub attests: u128,

@@ -1,10 +1,11 @@
 //! A raise is a transaction that upgrades a ledger to the next version of its rules. This module
 //! defines the payload of a raise, and the statements that operators and members sign for it.
 //!
-//! A program that does not support raises records every raise as malformed. A newer program also
-//! records a raise as malformed if one of the raise's preconditions fails. One precondition is that
-//! every member has signed a declaration of support. An old program signs no declaration. So while
-//! any member runs an old program, a raise changes nothing and all programs agree on the result.
+//! Old and new programs must agree on the result of a raise. An old program, which does not support
+//! raises, records every raise as malformed. A new program does the same unless all preconditions
+//! of the raise hold. One precondition is that every member has signed a declaration of support,
+//! and an old program never signs one. So while any member runs an old program, all programs record
+//! the raise as malformed, and it changes nothing.
 
 use crate::bytes::{LedgerId, PublicKey, Signature, StoreId};
 use crate::ids::Epoch;
@@ -16,8 +17,8 @@ use crate::time::LedgerTime;
 pub const LEDGER: &str = "";
 
 /// How far a raise's deadline ([`RaiseTarget::until`]) may be ahead of the current ledger time, in
-/// milliseconds. A member that has signed a declaration cannot downgrade its program before the
-/// deadline.
+/// milliseconds. The limit matters because a member that has signed a declaration cannot downgrade
+/// its program until the deadline has passed.
 pub const LONGEST_MS: u64 = 86_400_000;
 
 /// The first byte of the payload. No [`crate::Governance`] payload begins with this byte.

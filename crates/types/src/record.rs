@@ -11,11 +11,12 @@ use crate::transaction::Batch;
 use bincode::{Decode, Encode};
 use std::sync::Arc;
 
-/// Allows a replica to send PRE-PREPAREs and PREPAREs before they are durable. A reservation
-/// applies to one view (D7).
+/// A reservation of slots in one view (D7). In a reserved slot, a replica may send a PRE-PREPARE or
+/// PREPARE before that statement is durable.
 ///
-/// A crash can therefore lose statements that were already sent. So after a restart, the replica
-/// sends a PRE-PREPARE or PREPARE for a reserved slot only if it finds that statement in its log.
+/// A crash can therefore erase statements from the log that peers have already received. So after a
+/// restart, the replica sends a PRE-PREPARE or PREPARE for a reserved slot only if it finds that
+/// statement in its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct Reservation {
     /// The epoch of the reserved statements.

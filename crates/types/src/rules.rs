@@ -7,8 +7,10 @@
 //!
 //! A published rule set never changes, not even to correct a mistake, since replicas re-execute old
 //! blocks. To add an operation, change a limit or correct a mistake, add a version to `TABLE` and a
-//! line to `docs/upgrading.md`. Replicas also check each transaction before ordering it. Those
-//! checks must not depend on the version, or replicas would refuse each other's proposals.
+//! line to `docs/upgrading.md`.
+//!
+//! The checks that replicas make before ordering a transaction must not depend on the rules
+//! version. Otherwise replicas would refuse each other's proposals.
 
 use std::ops::RangeInclusive;
 
@@ -142,8 +144,8 @@ const VERSION_1: RuleSet = RuleSet {
 const VERSION_2: RuleSet = RuleSet {
     version: 2,
     summary: "ended leases leave the state; a key may open sessions beyond its limit, one every ten seconds",
-    // A write can add one lease. If each write examined only one lease, ended leases could
-    // accumulate.
+    // Each write can add one lease, so each write must check more than one. Otherwise ended leases
+    // could accumulate.
     lease_reviews_per_write: 2,
     extra_sessions: Some(ExtraSessions { burst: 1_024, interval_ms: 10_000 }),
     ..VERSION_1
@@ -156,8 +158,8 @@ const VERSION_3: RuleSet = RuleSet {
         max_changes: 1_024,
         max_proposals_each: 4,
         max_operators: 1_000,
-        // The old key has expired by the time the client may replace the new key. So a client has
-        // at most two keys at any time.
+        // These two durations are equal, so a replaced key expires by the time the client may
+        // rotate again. A client therefore has at most two valid keys at any time.
         rotation_interval_ms: 3_600_000,
         replaced_key_lasts_ms: 3_600_000,
         // `max_key_ends` exceeds the number of keys that clients can replace in one block.

@@ -87,8 +87,10 @@ pub enum StateKey<'a> {
 }
 
 /// One part of a state transfer (T2). The sender cuts the state tree at some depth, and each of the
-/// 2^depth subtrees is a part. A subtree with a single leaf has the same hash at every depth, so
-/// that hash does not show where the leaf belongs. [`StatePart::One`] therefore carries the key
+/// 2^depth subtrees is a part.
+///
+/// A subtree with a single leaf has the same hash at every depth. From that hash alone, the
+/// receiver could not tell where the leaf belongs. [`StatePart::One`] therefore carries the key
 /// hash and the value hash separately. The key hash determines the leaf's position in the tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum StatePart {

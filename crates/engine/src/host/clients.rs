@@ -135,7 +135,8 @@ impl<S: Signer> Host<S> {
         self.drop_requests(now, removed, output);
     }
 
-    /// The senders that have requests in this replica's pool, but no right to send transactions.
+    /// The senders that are not allowed to send transactions but still have requests in this
+    /// replica's pool.
     fn unregistered(&self) -> Vec<PublicKey> {
         self.replica.senders().filter(|sender| !self.admission.may_send(sender)).copied().collect()
     }

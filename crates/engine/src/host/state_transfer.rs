@@ -13,9 +13,9 @@ impl<S: Signer> Host<S> {
     /// Resumes a state transfer after a restart. `kept` describes the records that an earlier run
     /// stored ([`Action::KeepTransfer`]).
     pub fn resume_transfer(&mut self, kept: Option<ResumedTransfer>) {
-        // The partly fetched state can be above the stable checkpoint only if the log has lost the
-        // certificate of that state's checkpoint. The core would refuse such a state, so start the
-        // transfer over.
+        // Start the transfer over if the partly fetched state is above the stable checkpoint,
+        // because the core would refuse that state. This happens only if the log has lost the
+        // certificate of the state's checkpoint.
         if let Some(kept) = kept.filter(|kept| kept.header.height <= self.status.stable_checkpoint) {
             self.transfer.resume(kept);
         }
@@ -35,8 +35,8 @@ impl<S: Signer> Host<S> {
     /// T1, T2: continues the transfer of a state, if one is needed.
     pub(super) fn fetch_state(&mut self, now: Now, output: &mut Output) {
         let status = self.status;
-        // The installation is reading the stored transfer records, so the host must not change
-        // them.
+        // While a state is being installed, the installer reads the stored transfer records, so the
+        // host must not change them.
         if status.installing {
             return;
         }

@@ -158,9 +158,9 @@ fn v1_a_second_suspicion_halves_the_silence_limit() {
     );
 }
 
-/// V1: no new view can begin while this replica hears from too few other members. Also, the primary
-/// and the unresponsive members may share one cause of silence, such as a paused machine. For both
-/// reasons, such a period does not count against the primary.
+/// V1: the primary's silence does not count while this replica hears from too few other members. No
+/// new view could begin at such a time anyway. Also, the primary and the other silent members may
+/// all be silent for the same reason, such as a paused machine.
 #[test]
 fn silence_of_the_primary_counts_only_while_a_quorum_is_heard_without_it() {
     let (mut links, others) = (links(1), [ReplicaId::new(2), ReplicaId::new(3)]);

@@ -14,8 +14,8 @@ fn at(millis: u64) -> Monotonic {
     Monotonic::default().plus(Duration::from_millis(millis))
 }
 
-/// A peer with the state after block `height`. The state has 2,000 keys. The values consist of ones
-/// for the first `changed` keys, and of zeros for the rest.
+/// A peer with the state after block `height`. The state has 2,000 keys. The first `changed` keys
+/// have values filled with ones. All other values are filled with zeros.
 struct Source {
     parts: StateParts,
     state: PartedState,

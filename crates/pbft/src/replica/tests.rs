@@ -85,9 +85,9 @@ fn a_power_cut_at_all_members_loses_nothing() {
 }
 
 /// Two members have prepared and committed a request. Member 3 has received nothing about the
-/// request, and the primary is gone for good. A client that got its answer before the power cut
-/// does not submit the request again. The client may even send further requests that depend on the
-/// first. So the original request must still be executed.
+/// request, and the primary is gone for good. The request must still be executed after a power cut.
+/// A client that already got its answer will not submit the request again, and may even send
+/// further requests that depend on it.
 #[test]
 fn v10_requests_prepared_before_a_power_cut_are_executed() {
     let mut cluster = Cluster::new(4);

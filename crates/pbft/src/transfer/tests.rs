@@ -227,8 +227,8 @@ fn k3_a_long_wait_for_a_state_keeps_no_old_votes() {
     let window = usize::try_from(parameters().window).expect("small");
     let bounded = |(votes, records): &(usize, usize)| *votes <= 8 * window && *records <= 32 * window;
     assert!(kept.iter().all(bounded), "{kept:?}");
-    // Member 3 remembers the votes that peers may still ask about, so a restart finds no lost
-    // votes.
+    // Member 3 has dropped its old votes, but kept those that peers may return in answer to its
+    // HELLO. So after a restart, it must not conclude that its log has lost votes.
     cluster.crash(3);
     cluster.start(3);
     cluster.deliver_all();

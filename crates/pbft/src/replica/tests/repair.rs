@@ -187,9 +187,9 @@ fn r1_executed_slots_reach_a_member_after_their_primary_died() {
 }
 
 /// As in the test above, but the faulty primary has sent member 3 a conflicting proposal for the
-/// first slot. Member 3 cannot vote for the right proposal before a NEW-VIEW names it. A view
-/// change is therefore needed, and members 1 and 2 must suspect the view although they have
-/// executed every slot.
+/// first slot. Member 3 can vote for the batch that the others executed only after a NEW-VIEW
+/// re-proposes that batch. A view change is therefore needed, and members 1 and 2 must suspect the
+/// view although they have executed every slot.
 #[test]
 fn v10_a_window_that_stays_full_ends_the_view() {
     let mut cluster = window_filled_without_one();
