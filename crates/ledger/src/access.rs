@@ -1,8 +1,9 @@
 //! Executes requests that change clients, operators and settings (section A of `docs/protocol.md`).
 //!
 //! The state before a block determines who may send transactions in that block. So granting or
-//! revoking the right to send takes effect in the next block. In contrast, an operator's request
-//! sees the changes that earlier requests in the same block have made.
+//! revoking the right to send takes effect in the next block. Operators' requests are different:
+//! each one is checked against the latest state, including the changes made earlier in the same
+//! block.
 
 mod draft;
 
@@ -214,8 +215,8 @@ impl GovernanceCall<'_> {
         if old.ends.is_some() {
             return Err(Refusal::NotNewestKey);
         }
-        // The genesis can list one key as both a client and an operator. After rotating that key,
-        // the operator could not approve anything, but the ledger would still count them as an
+        // The genesis can list one key as both a client and an operator. If the client could rotate
+        // that key, the operator would be unable to approve anything, yet would still count as an
         // available approver.
         if is_operator(&self.sender, state) {
             return Err(Refusal::StillOperator);

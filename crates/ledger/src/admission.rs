@@ -103,9 +103,9 @@ impl AdmissionControl {
         }
     }
 
-    /// Applies the changes of `block`, which must be the next block. Returns the senders whose
-    /// registry entry changed and who may not send after the block. A new registry mode can lock
-    /// out other senders too, which the list omits; see [`AdmissionControl::changes_mode`].
+    /// Applies the changes of `block`, which must be the next block. Of the senders whose registry
+    /// entries the block changed, returns those that may not send now. A new registry mode can lock
+    /// out other senders too. The list omits them; see [`AdmissionControl::changes_mode`].
     pub fn executed(&mut self, block: &ExecutedBlock) -> Vec<PublicKey> {
         self.time = block.header.time;
         let mut concerned = BTreeSet::new();
@@ -152,11 +152,12 @@ impl AdmissionControl {
         rules::rules(version_in(&self.leaves, raise::LEDGER)).unwrap_or_else(rules::newest)
     }
 
-    /// Whether `transaction` needs newer rules than the ledger follows. A gateway refuses such a
-    /// transaction, because it would fail and use up its transaction number. But a peer that runs
-    /// an older release cannot detect the problem, and forwards the transaction. Replicas must
-    /// accept the forwarded transaction. Otherwise it would never be ordered, and that peer would
-    /// suspect the primary.
+    /// Whether `transaction` needs newer rules than the ledger follows. Such a transaction would
+    /// fail and waste its number, so gateways refuse it when a client submits it.
+    ///
+    /// Do not apply this check to forwarded transactions. A peer with an older release cannot
+    /// detect the problem, and forwards the transaction. If replicas refused to order it, that peer
+    /// would suspect the primary.
     pub fn needs_later_rules(&self, transaction: &Transaction) -> bool {
         let (active, newest) = (self.active(), rules::newest());
         if transaction.app == governance::APP {
@@ -177,8 +178,8 @@ impl AdmissionControl {
         sessions::check_number(session.as_ref(), transaction.number, &config.parameters)?;
         let count = sessions::session_count(leaves, transaction.sender);
         // Skip the session limit if an idle check is due. The next block may evict idle sessions
-        // and so make room for the new one. On an idle ledger, that block is produced only if the
-        // gateway accepts this transaction.
+        // and so make room for the new one. If the gateway refused this transaction, an idle ledger
+        // would never produce that block.
         if session.is_none()
             && count >= config.parameters.sessions_per_client
             && !sessions::review_is_due(leaves.reviews(), time)

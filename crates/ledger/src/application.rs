@@ -53,9 +53,8 @@ impl Execution {
         Self::Failed { reason: FailReason::Application, operation: 0, output: why.into() }
     }
 
-    /// Enforces the output limit on this result. A successful result becomes a failure if its
-    /// output exceeds `limit` bytes. A failed transaction loses its output if the output exceeds
-    /// `limit`.
+    /// Enforces the output limit on this result. If the output exceeds `limit` bytes, a success
+    /// becomes a failure, and a failure loses its output.
     pub(crate) fn within(self, limit: usize) -> Self {
         match self {
             Self::Committed { output } if output.len() > limit => {

@@ -27,8 +27,8 @@ pub(crate) struct BlockEffects {
     /// The nonces that transactions of this block have used up, in order.
     pub(crate) consumed: Vec<TransactionNonce>,
     pub(crate) changes: Changes,
-    /// The puts that did not read the old value. Their outputs in `results` may still need
-    /// correcting.
+    /// The puts that did not read the old value. Their outputs in `results` say that the key did
+    /// not exist, and may still need correcting.
     pub(crate) blind_puts: BlindPuts,
     pub(crate) panics: Vec<ApplicationPanic>,
 }
@@ -79,9 +79,9 @@ impl<'a> BlockExecution<'a> {
             results: Vec::new(),
             consumed: Vec::new(),
             output_left: active.ledger.max_block_output_bytes,
-            // A blind put delays reading the key's pages until the tree applies the block, which
-            // locks out readers. So allow blind puts only if those reads are unlikely to wait for
-            // the disk.
+            // With a blind put, the key's pages are not read until the tree applies the block.
+            // Readers of the state are locked out during that step. So allow blind puts only if the
+            // pages are probably cached.
             allows_blind_puts: Arc::ptr_eq(&program.application, &kv::BUILT_IN)
                 && before.tree.is_probably_cached(),
             blind_puts: BlindPuts::default(),

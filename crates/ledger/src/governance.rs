@@ -250,9 +250,9 @@ impl GovernanceCall<'_> {
     }
 
     /// Rate-limits the recoveries of the member whose vote key is `vote`. A recovery replaces the
-    /// member's data directory. The rules allow each member a small burst of recoveries, and then
-    /// one per interval. The member's `Recovery` leaf stores the ledger time at which the member
-    /// regains its full burst allowance.
+    /// member's data directory. The limit works like a token bucket: a member may recover a few
+    /// times in a row, and then once per interval. The member's `Recovery` leaf stores the ledger
+    /// time at which the bucket is full again.
     fn count_recovery(&self, vote: &PublicKey, state: &BlockState<'_>) -> Result<Changes, Refusal> {
         let key = StateKey::Recovery(*vote).to_bytes();
         let counts_until = state.get(&key).map_or(0, |leaf| {
@@ -303,9 +303,8 @@ impl GovernanceCall<'_> {
         read(&leaf.expect("the state must have the members of the current epoch"))
     }
 
-    /// The keys of the next epoch's members. Empty if no membership change is scheduled.
-    /// [`Epochs::keys`] can lack these keys if the membership change was executed earlier in this
-    /// block.
+    /// The keys of the next epoch's members. Empty if no membership change is scheduled. Unlike
+    /// [`Epochs::keys`], the result reflects a membership change made earlier in this block.
     pub(crate) fn next_keys(&self, state: &BlockState<'_>) -> BTreeSet<PublicKey> {
         let next = state.get(&StateKey::MemberSet(self.epoch.next()).to_bytes()).map(|leaf| read(&leaf));
         let seats = next.iter().flat_map(|set| &set.seats);

@@ -20,8 +20,9 @@ use std::sync::{Arc, LazyLock};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kv;
 
-/// The only instance of [`Kv`] that makes blind puts (see `blind_puts`). Other instances may be
-/// wrapped by an application, which could read a put's output before the machine corrects it.
+/// The only instance of [`Kv`] that makes blind puts (see `blind_puts`). Other instances must not
+/// make them: an application may wrap such an instance, and could then read a put's output before
+/// the machine has corrected it.
 pub(crate) static BUILT_IN: LazyLock<Arc<dyn Application>> = LazyLock::new(|| Arc::new(Kv));
 
 /// Why an operation failed. If the operation found an unexpected value or lease, `found` holds it.
@@ -64,8 +65,8 @@ impl Application for Kv {
             return Failure { reason: FailReason::Malformed, found: None }.execution(0, context.output_limit);
         };
         let mut outputs = Vec::with_capacity(operations.len());
-        // A short `get` can have a long output, so the total size of the outputs is checked after
-        // each operation.
+        // Even a small `get` operation can return a large value. So check the total size of the
+        // outputs after each operation.
         let mut size = output_bytes(&[]);
         for (index, operation) in operations.into_iter().enumerate() {
             let result = run(operation, context, state, size).and_then(|output| {
@@ -209,8 +210,8 @@ fn check_limits(operation: &Operation, rules: &RuleSet) -> Result<(), Failure> {
         | Operation::Get { key }
         | Operation::Cas { key, .. }
         | Operation::PutIfAbsent { key, .. } => key.len() <= rules.max_key_bytes,
-        // `expire_ms` excludes zero. With a zero duration, the expiry entry could sort before the
-        // cursor of [`remove_expired`]. The key would then never be removed.
+        // The range `expire_ms` excludes zero. If zero were allowed, the expiry entry could sort
+        // before the cursor of [`remove_expired`]. The key would then never be removed.
         Operation::Expire { key, lasts_ms } => {
             key.len() <= rules.max_key_bytes && rules.expire_ms.contains(lasts_ms)
         }
@@ -282,8 +283,9 @@ fn expire(
 
 /// Processes the earliest expiry entry if it is due. Removes the expired key, unless a client has
 /// set that key again. A cursor under the one-byte key [`KV_EXPIRY`] records the last entry
-/// processed. The next search starts after the cursor, which avoids scanning the entries that this
-/// block has removed. New entries always sort after the cursor.
+/// processed. The next search starts after the cursor, so it does not have to step over the entries
+/// that this block has removed. The search misses nothing, because new entries always sort after
+/// the cursor.
 fn remove_expired(context: &TransactionContext, state: &mut Namespace<'_>) {
     const LAST: [u8; 1] = [KV_EXPIRY];
     // Return early if the ledger has no expiries.
@@ -302,8 +304,8 @@ fn remove_expired(context: &TransactionContext, state: &mut Namespace<'_>) {
 
 /// Checks the next few leases in name order, and removes the expired ones. A cursor under
 /// [`KV_LEASE_REVIEW`] records the last name checked. The next write resumes after that name. An
-/// index by expiry time would not work, because it would miss the leases granted under rules
-/// version 1.
+/// index by expiry time cannot replace this scan: leases granted under rules version 1 would have
+/// no entries in it.
 fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) {
     const POSITION: [u8; 1] = [KV_LEASE_REVIEW];
     let reviews = state.ledger_rules().lease_reviews_per_write;

@@ -346,8 +346,8 @@ impl Machine {
     }
 
     /// Returns the latest available state at or below height `upto`, and discards earlier ones. The
-    /// candidates are the current state and any checkpoint states not yet taken. Always returns
-    /// `None` if the machine keeps its state only in memory.
+    /// available states are the current state and the checkpoint states that no earlier call has
+    /// returned or discarded. Always returns `None` if the machine keeps its state only in memory.
     ///
     /// # Errors
     /// Returns the same errors as [`Machine::try_execute`].

@@ -28,9 +28,9 @@ pub(crate) struct BlockState<'a> {
     failure: OnceCell<io::Error>,
     /// Recent results of [`BlockState::first_stored`].
     searches: RefCell<BTreeMap<Vec<u8>, Option<Vec<u8>>>>,
-    /// Caches the first key that a lookup did not find in `tree`. Each write of the built-in
-    /// application first reads the cursor of the lease scan. On a ledger without leases, that key
-    /// is always absent.
+    /// Caches the first key that a lookup did not find in `tree`. This helps on a ledger without
+    /// leases: each write of the built-in application begins by looking up the cursor of the lease
+    /// scan, and never finds it.
     absent: OnceCell<Vec<u8>>,
     /// The cached result of [`BlockState::persons`], computed on first use.
     persons: OnceCell<BTreeMap<PublicKey, i64>>,
@@ -74,8 +74,8 @@ impl<'a> BlockState<'a> {
         }
     }
 
-    /// Reads a key on behalf of the ledger itself. Unlike an application's read, this one must not
-    /// unwind, because nothing would catch the panic. A failed read returns `None`, and
+    /// Reads a key on behalf of the ledger itself. A failed read in an application unwinds, but
+    /// here nothing would catch the panic. So on failure this method returns `None`, and
     /// [`BlockState::into_changes`] then discards the block.
     pub(crate) fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
         self.try_get(key).unwrap_or_else(|error| {
@@ -138,7 +138,8 @@ impl<'a> BlockState<'a> {
             if !proposals.iter().any(|kind| key.starts_with(kind)) {
                 self.refused.get_mut().clear();
             }
-            // Operators can also remove a lease (A8), which is not in `leaves`.
+            // Always record the removal of a lease (A8). A lease is an application's leaf, so
+            // `leaves` cannot tell whether it existed before the block.
             if value.is_some() || !StateKey::is_own(&key) || self.leaves.contains_key(&key) {
                 self.changes.insert(key, value);
             } else {
@@ -287,8 +288,8 @@ impl<'a> Namespace<'a> {
 }
 
 fn first_from<'a, T>(map: &'a BTreeMap<Vec<u8>, T>, from: &[u8]) -> Option<&'a [u8]> {
-    // Most maps of changes are small, and all their keys are less than `from`. This check avoids a
-    // search in such maps.
+    // Skip the search if all keys in the map are less than `from`. That is the usual case, since
+    // most maps of changes are small.
     map.last_key_value().filter(|(last, _)| last.as_slice() >= from)?;
     let range = (Bound::Included(from), Bound::Unbounded);
     map.range::<[u8], _>(range).next().map(|(key, _)| key.as_slice())

@@ -13,9 +13,9 @@ impl GovernanceCall<'_> {
     /// Executes the raise `asked`. Returns the state changes that activate the new rules from the
     /// next block, or `None` if a precondition fails.
     ///
-    /// The preconditions are the same in every version of the rules. Replicas with older programs
-    /// cannot verify the signatures in a raise. So no replica verifies those signatures before
-    /// ordering. Instead, newer programs verify them during execution. This function checks the
+    /// The preconditions are the same in every version of the rules. All replicas must accept the
+    /// same batches, and older programs cannot verify the signatures in a raise. So these
+    /// signatures are verified during execution, not before ordering. This function checks the
     /// signatures last, so that an impossible raise costs little time.
     pub(crate) fn raise(&self, asked: &Raise, state: &BlockState<'_>) -> Option<Changes> {
         let target = &asked.target;

@@ -2,10 +2,10 @@
 //! number, at most one takes effect (C1).
 //!
 //! Each session has a leaf that tracks a window of transaction numbers. A second leaf, the
-//! *review*, schedules an idle check. The review's key begins with its due time, and the first
-//! block to reach that time runs the check. If the session has been idle for `evict-after`, the
-//! block evicts it. If not, the block reschedules the review for `last_activity + evict-after`.
-//! Transactions therefore never have to update the review.
+//! *review*, schedules an idle check. The review's key begins with the time at which the check is
+//! due. The first block at or after that time runs the check. If the session has been idle for
+//! `evict-after`, the block evicts it. If not, the block reschedules the review for
+//! `last_activity + evict-after`. Transactions therefore never have to update the review.
 
 use crate::leaves::{Leaves, Lookup, prefixed};
 use crate::namespace::BlockState;
@@ -86,7 +86,7 @@ pub(crate) fn check_number(
     }
 }
 
-/// The ledger time at which `sender` regains its full burst allowance of extra sessions. Extra
+/// The ledger time from which `sender` may again open a full burst of extra sessions. Extra
 /// sessions are those beyond `sessions-per-client`. Returns zero if `sender` has opened none.
 fn burst_again_at(leaves: &impl Lookup, sender: PublicKey) -> LedgerTime {
     let leaf = leaves.leaf(&StateKey::ExtraSessions(sender));
@@ -147,8 +147,8 @@ impl Sessions {
     }
 
     /// Evicts the sessions that have been idle for `evict-after` at the block's time. Each block
-    /// examines a limited number of sessions. This limit is greater than the number of sessions
-    /// that one block can open. Any remaining idle checks wait for the next block.
+    /// examines a limited number of sessions. Eviction still keeps up, because a block can examine
+    /// more sessions than it can open. Any remaining idle checks wait for the next block.
     pub(crate) fn evict_idle(&mut self, leaves: &Leaves, time: LedgerTime, parameters: &Parameters) {
         for (due, sender, id) in due_reviews(leaves, time).take(self.active.max_session_reviews) {
             self.reviews.push((StateKey::Review(due, sender, id).to_bytes(), false));

@@ -196,8 +196,8 @@ impl Assembly {
     /// # Errors
     /// If `leaves` does not match part `index`.
     pub fn accept(&mut self, index: usize, leaves: &PartLeaves) -> Result<(), TransferError> {
-        // Compare hashes, not variants: a peer may have listed a single-leaf part as
-        // [`StatePart::Many`], with the same hash.
+        // Compare only the hashes. A peer may have described a part with a single leaf as
+        // [`StatePart::Many`]. The variant then differs, although the hash is right.
         self.compare(index, part_with(self.depth(), index, borrowed(leaves)).as_ref().map(hash_of))?;
         self.complete(index);
         Ok(())

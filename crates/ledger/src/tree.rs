@@ -5,13 +5,14 @@
 //! ones.
 //!
 //! Both are copy-on-write, so a clone of a tree is a cheap snapshot. At each checkpoint, the tree
-//! encodes the changed nodes as pages and appends them to a [`PageLog`]. It does so earlier if the
-//! changed nodes take too much memory. A parent stores the checksum of each child page, so a read
-//! detects a damaged, missing or outdated page.
+//! encodes the changed nodes as pages and appends them to a [`PageLog`]. If the changed nodes take
+//! too much memory, the tree writes them before the checkpoint. A parent stores the checksum of
+//! each child page, so a read detects a damaged, missing or outdated page.
 //!
 //! Pages that the tree still uses are *live*; replaced pages are garbage. Compaction begins once
-//! the log is two to three times the size of the live pages. Each change then also moves some of
-//! the oldest live pages to the end of the log, so that the store can remove the start.
+//! the log is two to three times the size of the live pages. During compaction, each change to the
+//! tree also moves some of the oldest live pages to the end of the log. The store can then delete
+//! the oldest part of the log.
 
 mod builder;
 mod cache;
@@ -212,7 +213,8 @@ impl Tree {
     /// [`Tree::apply`].
     pub fn save(&mut self) -> io::Result<()> {
         let TreeSizes { min_garbage_bytes, row_bytes, .. } = self.pages.sizes;
-        // Compaction must also advance on a ledger that changes few keys.
+        // Move some rows at every save. Otherwise compaction would barely advance on a ledger that
+        // changes few keys.
         let rows = (min_garbage_bytes / 64).div_ceil(row_bytes);
         self.compact(rows).and_then(|()| self.write()).inspect_err(|_| self.spoil())?;
         let Range { start, end } = self.addresses();

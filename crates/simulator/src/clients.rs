@@ -112,8 +112,8 @@ impl Clients {
         self.waiting.iter().filter(move |(_, waiting)| may_send(waiting)).map(|(key, _)| key)
     }
 
-    /// Counts the older transactions that still need an outcome. `marks` comes from
-    /// [`Self::marks`]; transactions started after that call are ignored.
+    /// Counts the transactions that still need an outcome and began before `marks` was taken with
+    /// [`Self::marks`].
     pub(crate) fn waiting_since(&self, cluster: &Cluster, marks: &[u64]) -> usize {
         self.entitled(cluster).filter(|(client, number, _)| *number < marks[*client]).count()
     }

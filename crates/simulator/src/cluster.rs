@@ -47,8 +47,9 @@ impl InFlight {
     }
 }
 
-/// A sent message, shared by all its receivers. Whether the message is valid depends only on the
-/// member set. So receivers in the same epoch can reuse the result of the first check.
+/// A sent message, shared by all its receivers. The result of verifying the message depends on the
+/// receiver's member set, but not on the receiver itself. So receivers in the same epoch can reuse
+/// the result of the first check.
 #[derive(Debug)]
 struct Sent {
     message: Message,

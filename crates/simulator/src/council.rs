@@ -147,7 +147,7 @@ impl Council {
                 api: random.permille(500).then(|| "https://api".to_owned()),
             },
             _ => {
-                // Leave the genesis's `view_timeout_max_ms` unchanged, because the run uses it to
+                // Keep `view_timeout_max_ms` at its genesis value. The run uses that value to
                 // compute how long clients may wait for answers.
                 let longest_ms = self.longest_timeout_ms;
                 AccessChange::SetViewTimeouts { first_ms: longest_ms / random.pick(&[2, 4, 8]), longest_ms }

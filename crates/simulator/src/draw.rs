@@ -1,7 +1,7 @@
 //! Generates a random run configuration from a seed. Each seed switches whole classes of faults on
 //! or off, so that some runs have only one class (swarm testing: Groce et al., ISSTA 2012). Every
-//! function with a `seed` parameter creates its own random stream. Its draws therefore do not
-//! affect other random choices.
+//! function with a `seed` parameter draws from its own random stream, and so does not affect other
+//! random choices.
 
 use crate::adversary::numbers;
 use crate::clients::Workload;
@@ -129,8 +129,8 @@ fn changes(seed: u64) -> u64 {
     on(&mut Random::new(seed ^ 0x0C4A_96E5), 200, 40)
 }
 
-/// Draws the rate of access changes. Fault-free runs get such changes more often, because these
-/// runs check that an access change causes no view change.
+/// Draws the rate of access changes. Fault-free runs get such changes more often, because only
+/// these runs can show that an access change causes no view change.
 fn access_changes(seed: u64, calm: bool) -> u64 {
     let mut random = Random::new(seed ^ 0x4D24_6B84);
     if random.permille(if calm { 400 } else { 100 }) { random.between(100, 600) } else { 0 }
@@ -261,7 +261,8 @@ impl Draw {
             access_changes: if too_many_liars { 0 } else { access_changes(seed, false) },
             membership_attacks,
             workload: Workload { leases: leases(seed), ..workload(random) },
-            // Long enough for more than half of the seeds to reach the target in `blocks`.
+            // Enough steps for more than half of the seeds to produce the number of blocks that
+            // `blocks` asks for.
             steps: random.between(280, 900) * 3 / 2 / (1 + u64::from(n > 7)),
             blocks: random.between(101, 112),
             liars,
@@ -283,9 +284,9 @@ impl Draw {
     /// Picks a message delay that may be too long for the initial view timeout, but never for the
     /// maximum timeout (V6).
     ///
-    /// A view change and a commit together take five message delays, and each delay may be 50 %
-    /// longer than the returned value. The result is at most an eighth of the maximum timeout, so
-    /// all five delays fit, even on the fastest clock.
+    /// A view change and a commit together take five message delays, and each may be 1.5 times the
+    /// returned value: 7.5 times in total. The returned value is at most an eighth of the maximum
+    /// timeout, as measured on the fastest clock. So all five delays fit into that timeout.
     ///
     /// In some runs the maximum timeout is 32 times the initial timeout. Delays are then so long
     /// that a replica cannot make progress unless it doubles its timeout.

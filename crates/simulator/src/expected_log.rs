@@ -25,9 +25,9 @@ pub(crate) struct ExpectedLog {
     /// that the record was synced. The log must not mistake damage to confirmed records for a torn
     /// tail (D4).
     claimed: usize,
-    /// The number of damaged bytes. If one byte is damaged, the log may refuse to open or drop
-    /// unconfirmed records (see `claimed`). If more bytes are damaged, the write that confirms a
-    /// record may be destroyed too. The log may then mistake confirmed records for a torn tail.
+    /// The number of damaged bytes. With one damaged byte, the log may refuse to open, and it may
+    /// drop unconfirmed records (see `claimed`). With more damage, the log may drop confirmed
+    /// records too: if the confirming write is also destroyed, they look like a torn tail.
     spoilt: usize,
     /// The output of an unfinished compaction. If a crash interrupts the compaction, the disk holds
     /// either the old log or the compacted one.

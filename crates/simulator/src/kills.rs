@@ -1,6 +1,6 @@
-//! Kills and restarts processes. Often the power fails soon after the restart. The new process may
-//! have read unsynced data from the page cache. The power cut can destroy that data unless the new
-//! process has synced it.
+//! Kills and restarts processes. Often a power cut follows soon after the restart. This tests that
+//! the new process syncs what it reads at startup. Otherwise it could rely on data that exists only
+//! in the page cache, and the power cut would destroy that data.
 
 use crate::cluster::CrashPoint;
 use crate::random::Random;
@@ -75,8 +75,8 @@ impl Kills {
                 0 => None,
                 1 => Some(CrashPoint::AfterEffects(random.index(12))),
                 2 => {
-                    // The next sync of the block store, at a checkpoint, fails and ends the
-                    // process. No restart is planned here, because the run restarts every stopped
+                    // The block store syncs at the next checkpoint. That sync will fail and end the
+                    // process. There is no need to plan a restart: the run restarts every stopped
                     // process at a random step.
                     faults.push((member, ProcessFault::FailBlocks));
                     self.planned.push((step + random.between(30, 100), member, ProcessFault::CutPower));

@@ -219,9 +219,9 @@ impl<'d> Run<'d> {
         }
     }
 
-    /// Sometimes picks a random member as a source of handovers. Every member that is in an earlier
-    /// epoch than the source then fetches its missing handovers from the source, as nodes do over
-    /// the client API. A handover proves who the members of an epoch are.
+    /// Sometimes picks a random member as a source of handovers. Members in earlier epochs then
+    /// fetch their missing handovers from that source, as real nodes do over the client API. A
+    /// handover proves who the members of an epoch are.
     fn follow(&mut self) {
         if !self.draw.has_epochs() || !self.cluster.random.permille(20) {
             return;
@@ -393,9 +393,9 @@ impl<'d> Run<'d> {
         self.hardware_fault(member) == Some(HardwareFault::Memory)
     }
 
-    /// Checks that no member with faulty memory contradicts a statement in its log (K4). ATTESTs do
-    /// not count, because logs do not keep them. After a power cut, the member may therefore
-    /// re-execute a lost block and attest a different result.
+    /// Checks that no member with faulty memory contradicts a statement in its log (K4). ATTESTs
+    /// are exempt, because logs do not keep them. If a power cut erases a block, the member may
+    /// execute that block again and attest a different result.
     fn contradiction(&self) -> Option<Violation> {
         let mut offenders = self.cluster.checkers.against_log().into_iter();
         let offender = offenders.find(|offender| self.has_faulty_memory(*offender))?;
@@ -446,8 +446,8 @@ impl<'d> Run<'d> {
         }
     }
 
-    /// The healing phase: only Byzantine members and members that stay down are still faulty. Every
-    /// waiting transaction must get its outcome within V6's time limit.
+    /// The healing phase: faults stop, except that Byzantine members keep lying and some members
+    /// stay down. Every waiting transaction must get its outcome within V6's time limit.
     fn liveness(&mut self, watch: Watcher<'_>) -> Result<(), Box<Failure>> {
         self.cluster.network = Network::Automatic(LinkFaults {
             no_new_views_of: self.draw.no_new_views_of.iter().copied().collect(),
@@ -526,8 +526,8 @@ impl<'d> Run<'d> {
 
     /// Clause V13: every eligible replica eventually votes. A view change can bring one replica
     /// back and leave another behind. So the time limit applies to each replica separately, from
-    /// the moment it stops voting. In addition, all replicas must be voting at the same time within
-    /// `ROUNDS` times that limit.
+    /// the moment it stops voting. There is also an overall deadline of `ROUNDS` times that limit.
+    /// Before the deadline, there must be a moment at which all replicas are voting.
     fn all_vote(&mut self, watch: Watcher<'_>, slowest_clock: u64) -> Result<(), Box<Failure>> {
         let bound = progress::bound_of_votes(&self.draw.parameters, slowest_clock);
         const ROUNDS: u128 = 4;

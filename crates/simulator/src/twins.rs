@@ -40,8 +40,8 @@ pub struct Scenario {
     pub twinned: Twinned,
     pub variant: Variant,
     /// Three partitions for each view. The first applies to proposals, NEW-VIEWs and messages that
-    /// have no view. The second applies to PREPAREs, and the third to COMMITs. Within a partition,
-    /// the members have the lowest process numbers. The twins follow, one for each entry of
+    /// have no view. The second applies to PREPAREs, and the third to COMMITs. A partition
+    /// identifies processes by number: first come the members, then one twin for each entry of
     /// `twinned`.
     pub views: Vec<Vec<Partition>>,
 }

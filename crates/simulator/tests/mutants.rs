@@ -42,7 +42,8 @@ fn scenario_holds(name: &str) -> bool {
     let path =
         PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/scenarios").join(format!("{name}.txt"));
     let recorded = std::fs::read_to_string(path).unwrap();
-    // A replica panics rather than equivocate. So a panic counts as detecting the mutant.
+    // A replica panics if it is about to equivocate. So a panic also counts as detecting the
+    // mutant.
     catch_unwind(|| scenario::run(&recorded).is_ok_and(|now| now == recorded)).unwrap_or(false)
 }
 
@@ -145,8 +146,9 @@ fn a_quorum_answers_before_a_replica_signs() -> bool {
 }
 
 /// Table D: a COMMIT is sent only after its prepared certificate is durable. A replica that does
-/// not wait for the disk violates table D twice: first with its COMMIT, then with its ATTEST. This
-/// test is about the COMMIT, so it checks that the COMMIT causes the first violation.
+/// not wait for the disk violates table D twice: first with its COMMIT, then with its ATTEST. The
+/// test must not be satisfied by the ATTEST alone, so it checks that the first violation concerns
+/// the COMMIT.
 fn commits_wait_for_their_certificates() -> bool {
     let Err(failure) = run_seed(0) else { return true };
     let what = failure.violation.what;
@@ -208,8 +210,9 @@ fn found_checkpoints_are_durable() -> bool {
 
 type Test = fn() -> bool;
 
-/// Pairs each mutant with the test that detects it. Mutant m26 has no effect on a cluster. Its test
-/// here is a copy of a unit test in `crypto/src/digest/tests.rs`.
+/// Pairs each mutant with the test that detects it. Mutant m26 has no effect on a cluster, so no
+/// simulation can detect it. Its test here is therefore a copy of a unit test in
+/// `crypto/src/digest/tests.rs`.
 const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::CountPrimaryPrepare, || scenario_holds("n5-primary-prepare-does-not-count")),
     (Mutant::ReproposeLowestView, || scenario_holds("v7-highest-view-wins")),

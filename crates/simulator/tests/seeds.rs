@@ -13,13 +13,14 @@ fn must_pass(seed: u64) -> quorate_simulator::Report {
     }
 }
 
-/// The comment beside a seed describes the bug that the seed found. After a change to the
-/// simulator, the seed may inject different faults and miss that bug.
+/// The comment beside a seed describes, in the present tense, a bug that the seed once found and
+/// that is now fixed. After a change to the simulator, the seed may inject different faults and
+/// miss that bug.
 #[test]
 fn seeds_with_past_defects_pass() {
     let seeds = [
         9,  // If one event compacts the log and then appends records, those records are lost.
-        15, // A new primary keeps asking for a batch that it is unable to keep.
+        15, // A new primary asks again and again for a batch that it cannot store.
         52,
         60, // A primary panics on blocks of a later view.
         156,
@@ -41,7 +42,7 @@ fn seeds_with_past_defects_pass() {
         5_726,             // The declared bound on slots is too low after a restart.
         7_353,             // A fetched state brings a certificate that no current key can verify.
         10_266,            // The request timer pauses while a skipped slot blocks execution.
-        10_291,            // The checker demands a COMMIT's record for a slot prepared again.
+        10_291,            // The checker demands a COMMIT's record after its slot is re-prepared.
         11_890,            // The checker demands votes at or below a certified checkpoint.
         14_829,            // The checker mistakes a bit flip after a torn compaction for a loss.
         23_613,            // A halted replica goes on to fetch and execute blocks.
@@ -51,7 +52,7 @@ fn seeds_with_past_defects_pass() {
         74_640,            // Clients wait for ever for a block whose ATTESTs were lost.
         88_912,            // A replica that waits for a state keeps all its votes.
         90_312,            // No replica stores the state with which an epoch begins.
-        91_250,            // The checker demands a NEW-VIEW record that a higher view replaces.
+        91_250,            // The checker demands a NEW-VIEW's record after a higher view is logged.
         98_324,            // A replica that lacks one certificate keeps too many older ones.
         100_359,           // A replica that waits for a state keeps all ATTESTs from its peers.
         115_222,           // Frames of an undone compaction are mistaken for log records.
@@ -59,7 +60,7 @@ fn seeds_with_past_defects_pass() {
         156_855,           // After a restart, a replica counts CHECKPOINTs of certified slots.
         1_010_541,         // A restart mistakes an interrupted state transfer for lost blocks.
         2_000_011,         // Committed slots pile up in a replica with a slow disk.
-        2_000_185,         // The checker demands a record of a PREPARE that a higher view replaces.
+        2_000_185,         // The checker demands a PREPARE's record after a higher view is logged.
         2_000_349,         // The checker demands batches at or below a certified checkpoint.
         3_000_213,         // The healed network is slower than the longest timeout allows.
         7_000_211,         // A restarted replica cannot verify the checkpoint that opens its epoch.
@@ -68,7 +69,7 @@ fn seeds_with_past_defects_pass() {
         9_000_161,         // The checker forbids a new ATTEST after a power cut erased the block.
         9_000_363,         // One missing certificate makes a replica keep all later ones.
         50_002_499,        // Headers that travel with a block are left out of the repair budget.
-        50_002_629,        // The checker expects a log that is damaged in two places not to open.
+        50_002_629,        // The checker objects when a log opens despite damage in two places.
         70_000_418,        // A replica that has lost votes still sends an old VIEW-CHANGE.
         72_000_511,        // After a power loss, no timer runs for a prepared request.
         1_795_730_757_147, // Small batches skip the oldest request in one view after another.

@@ -273,8 +273,8 @@ impl<'s, 'b> Draft<'s, 'b> {
             if record.ends.is_some_and(|ends| ends <= self.call.time) {
                 break;
             }
-            // With an open registry, a request can treat any key as a client key, even an
-            // operator's key.
+            // An open registry treats every key as a client key, so the request may name an
+            // operator's key. Refuse such a request.
             if self.get(&StateKey::Operator(key)).is_some() {
                 return Err(Refusal::StillOperator);
             }
@@ -336,9 +336,9 @@ impl<'s, 'b> Draft<'s, 'b> {
 }
 
 /// Whether a name or address has control characters, which could hide other text on a terminal.
-/// Every release must refuse the same characters during execution. This check does, because
-/// Unicode's set of control characters is fixed. The program that signs a request is stricter, and
-/// refuses some other characters too.
+/// Execution must refuse the same characters in every release. Control characters are a safe
+/// choice, because Unicode never changes that set. The program that signs a request is stricter,
+/// and refuses some other characters too.
 fn has_controls(text: &str) -> bool {
     text.chars().any(char::is_control)
 }

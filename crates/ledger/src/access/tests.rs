@@ -452,8 +452,8 @@ fn a_replaced_key_of_a_client_without_name_never_returns() {
     assert!(!council.writes(1) && council.writes(21));
 }
 
-/// If the ledger accepted a malformed key for an operator, the only remaining operator might be
-/// unable to sign anything.
+/// If the ledger accepted a malformed key for an operator, it could end up with a single operator
+/// who cannot sign anything.
 #[test]
 fn the_ledger_refuses_keys_whose_signatures_prove_nothing() {
     let mut council = Council::new(1);

@@ -45,9 +45,9 @@ fn c1_admission_reads_the_later_of_ledger_time_and_wall_clock() {
     assert_eq!(of(time + VALIDITY + 1, time + 1), Admission::Ok);
 }
 
-/// An idle ledger makes no blocks, and only blocks evict sessions. So when an eviction is due, the
-/// gateway must admit even a sender that has reached the session limit. Otherwise no block would
-/// follow, and the sender could never open a session again.
+/// An idle ledger makes no blocks, and only blocks evict sessions. Suppose that a sender has
+/// reached the session limit, and an eviction is due. The gateway must admit the sender's
+/// transaction. Otherwise no block would follow, and the sender could never open a session again.
 #[test]
 fn c1_a_full_sender_is_admitted_when_the_next_block_evicts() {
     let mut ledger = Ledger::new();

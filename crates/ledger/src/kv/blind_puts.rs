@@ -9,13 +9,15 @@ use quorate_types::operation::StoredValue;
 use quorate_types::{LedgerTime, TransactionResult};
 use std::collections::BTreeMap;
 
-/// The full key of a blind put, and the offset of the flag `existed` in the transaction's output.
+/// The full key of a blind put, and the offset of the put's `existed` flag within the transaction's
+/// output.
 pub(crate) type BlindPut = (Vec<u8>, usize);
 
 /// The blind puts of a block. Only the first change of a key in a block can be blind.
 #[derive(Debug, Default)]
 pub(crate) struct BlindPuts {
-    /// Maps each key to the index of its transaction and the offset of the flag `existed`.
+    /// For each key: the index of the transaction that wrote it, and the offset of the put's
+    /// `existed` flag.
     flags: BTreeMap<Vec<u8>, (usize, usize)>,
 }
 

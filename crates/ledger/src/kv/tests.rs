@@ -373,8 +373,8 @@ fn ended_leases_leave_the_state_from_version_2_on() {
             leased(&later(&mut ledger, 200, (sender, session, number), acquire(&name, 1, 1)));
         }
         let left = leases(&ledger);
-        // Five leases are valid at the same time. Each transaction adds one lease and checks two
-        // leases for expiry.
+        // Five leases are valid at any time. A few expired leases may remain too, because each
+        // transaction adds one lease and checks only two for expiry.
         assert!((expected - 7..=expected).contains(&left), "{left} leases are left");
     }
 }

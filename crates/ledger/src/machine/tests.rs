@@ -21,8 +21,8 @@ fn history(ledger: &Ledger, blocks: u64) -> Vec<Option<Arc<HashedBatch>>> {
     let mut all = Vec::new();
     for block in 0..blocks {
         let time = CREATED + block * 7;
-        // In each group of five blocks, one has the null batch. In another block, sender 3 reuses a
-        // transaction number.
+        // In each group of five blocks, one block has the null batch, and in another block sender 3
+        // reuses a transaction number.
         let number = block - block / 5;
         let transactions: Vec<SignedTransaction> = (1..5)
             .map(|sender: u8| {

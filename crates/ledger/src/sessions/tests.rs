@@ -110,8 +110,8 @@ fn c1_a_void_inclusion_is_no_activity() {
     assert_eq!(leaf(&ledger, 1, 7).unwrap().last_activity, LedgerTime(used_at));
 }
 
-/// A session is evicted only after all its transactions have expired, so they cannot execute again
-/// (F5).
+/// A session is evicted only after all its transactions have expired. Eviction therefore never lets
+/// a transaction execute twice (F5).
 #[test]
 fn f5_an_evicted_session_admits_no_replay() {
     let mut ledger = Ledger::new();

@@ -1,7 +1,7 @@
 //! A cache of decoded pages, with a limit on its memory use.
 //!
 //! The cache is set-associative: the address of a page selects one small set of slots. A lookup
-//! therefore reads one place in memory, and no choice of addresses makes it slower.
+//! therefore reads one place in memory, and takes the same time whichever addresses are cached.
 //!
 //! Eviction follows the clock algorithm. A hand moves over all slots, and evicts each page that
 //! no tree has read since the hand's last round.
@@ -86,8 +86,8 @@ impl Cache {
         }
         self.pages += 1;
         self.bytes += bytes as usize;
-        // An inner page serves many more keys than a row does. So mark an inner page as read, which
-        // lets it survive at least one round of the clock hand.
+        // An inner page serves many more keys than a row does. So mark a new inner page as already
+        // read. It then survives at least one round of the clock hand.
         self.place(Entry { address, was_read: !matches!(node, Node::Row(_)), node, bytes });
     }
 

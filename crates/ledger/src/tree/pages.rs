@@ -8,7 +8,8 @@ use quorate_types::mutants::{Mutant, mutant};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// A write prefetches subtrees of up to this size, which fit into the processor's cache.
+/// A subtree of up to this size fits into the processor's cache, and is prefetched before it is
+/// written.
 const PREFETCH_BYTES: usize = 128 << 10;
 
 /// An append-only sequence of bytes, to which trees write their pages.
@@ -170,8 +171,9 @@ impl Pages {
         if tier.is_none() || tier != above { backing.append(link, true) } else { Ok(()) }
     }
 
-    /// Appends a changed row at once if changes are spread over many keys. The row is then unlikely
-    /// to change again before the checkpoint, and the processor still has it in its cache.
+    /// Appends a changed row to the log at once, if changes are spread over many keys. Waiting
+    /// would gain little, because the row is unlikely to change again before the checkpoint.
+    /// Writing now is cheaper, because the row is still in the processor's cache.
     pub(super) fn write_early(&self, link: &mut Link) -> io::Result<()> {
         match (&self.backing, &link.target) {
             (Some(backing), Target::Memory { node: Node::Row(_), .. }) if self.writes_early => {
@@ -241,8 +243,8 @@ impl Pages {
     }
 
     /// Moves the pages whose address is less than `below`. Rows go to the end of the log, and inner
-    /// nodes go into memory. `rows` is the budget: each moved row reduces it, and the method stops
-    /// at zero.
+    /// nodes go into memory. `rows` limits how many rows may move. The method counts `rows` down,
+    /// and stops at zero.
     pub(super) fn lift(&self, link: &mut Link, below: u64, rows: &mut usize) -> io::Result<()> {
         if link.oldest >= below || *rows == 0 {
             return Ok(());

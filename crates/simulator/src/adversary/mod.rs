@@ -136,9 +136,9 @@ pub fn numbers() -> impl Iterator<Item = u16> {
     BEHAVIOURS.iter().map(|(number, _)| *number)
 }
 
-/// A table for behaviour 48. A primary with that behaviour makes two proposals per slot. The table
-/// maps the first proposal's digest to the second one's. Colluding replicas share the table. A
-/// replica that does not share its table acts alone.
+/// A table for behaviour 48. A primary with that behaviour makes an honest and an altered proposal
+/// for each slot. The table maps the honest digest to the altered digest. Colluding replicas share
+/// the table. A replica that does not share its table acts alone.
 #[derive(Clone, Debug, Default)]
 pub struct Agreed(Arc<Mutex<BTreeMap<Digest, Digest>>>);
 

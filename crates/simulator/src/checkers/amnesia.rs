@@ -1,8 +1,9 @@
 //! Property S16: a replica stops signing once it learns that its log has lost votes (D6).
 //!
 //! Peers answer a replica's HELLO with statements that the replica signed earlier. If such a
-//! statement has a higher view than anything in the replica's log, the log has lost votes. S16 also
-//! requires a replica to sign nothing after a start until q − 1 peers have answered its HELLO.
+//! statement has a higher view than anything in the replica's log, the log has lost votes. S16 has
+//! a second rule: after each start, a replica must not sign until q − 1 peers have answered its
+//! HELLO.
 
 use super::{Violation, own_statement};
 use quorate_pbft::{Phase, ReplicaStatus};
@@ -12,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What members have learned from the answers to their HELLOs.
 #[derive(Debug, Default)]
 pub(crate) struct Amnesia {
-    /// The members that have learned of lost votes. Each entry holds how many times the member had
-    /// started by then, and the epoch and view of its highest lost vote.
+    /// The members that have learned of lost votes. Each entry holds the member's start count when
+    /// it learned of the loss, and the epoch and view of its highest lost vote.
     shown: BTreeMap<ReplicaId, (u64, (Epoch, View))>,
     /// For each member: how many times it has started, and the members that have answered its HELLO
     /// since the latest start.
@@ -44,9 +45,8 @@ impl Amnesia {
         }
     }
 
-    /// Checks that `from` was allowed to sign `message`. A quorum must have answered the HELLO of
-    /// `from`, and `from` itself counts towards that quorum. Fewer answers might not reveal lost
-    /// votes.
+    /// Checks that `from` was allowed to sign `message`. The sender's HELLO must have been answered
+    /// by a quorum, counting the sender itself. Fewer answers might not reveal lost votes.
     pub(crate) fn sent(
         &self,
         (from, start): (ReplicaId, u64),

@@ -37,8 +37,8 @@ pub(crate) fn holds(from: ReplicaId, message: &Message, records: &[Record]) -> R
     Err(Violation { property: PROPERTY, what })
 }
 
-/// Besides the vote itself, a COMMIT needs two records: its prepared certificate and its batch
-/// (table D). Returns the name of the missing record, if any.
+/// Returns the name of a record that a COMMIT needs and the log lacks, if any. Besides the vote
+/// itself, a COMMIT needs two records: its prepared certificate and its batch (table D).
 ///
 /// A replica logs the certificate and the batch only once, so both records may be older than the
 /// COMMIT. For example, a replica may log them before it is allowed to vote, and send its COMMIT
@@ -46,9 +46,9 @@ pub(crate) fn holds(from: ReplicaId, message: &Message, records: &[Record]) -> R
 /// own. The null batch needs no record.
 ///
 /// If the slot was prepared again in a higher view, a compacted log holds only the certificate of
-/// the higher view. The replica's VIEW-CHANGEs then name that certificate (V2). The log still holds
-/// the batches of both views. At or below the stable checkpoint a COMMIT needs no record, so
-/// [`holds`] does not call this function.
+/// the higher view. That certificate is enough, because the replica's VIEW-CHANGEs then name it
+/// (V2). The log still holds the batches of both views. At or below the stable checkpoint a COMMIT
+/// needs no record, so [`holds`] does not call this function.
 fn lacking_for_commit(signed: &SignedStatement, records: &[Record]) -> Option<&'static str> {
     let Statement::Commit { view, seq, digest } = signed.statement else { return None };
     let certifies = |record: &Record| match record {
@@ -60,9 +60,9 @@ fn lacking_for_commit(signed: &SignedStatement, records: &[Record]) -> Option<&'
     if !records.iter().rev().any(certifies) {
         return Some("prepared certificate");
     }
-    // This check runs for every COMMIT and must be cheap. So it hashes batches only if no record
-    // names the digest. For a sample of messages, `holds_batches` hashes the batches of proposals
-    // too.
+    // This check runs for every COMMIT and must be cheap. So it trusts the digests stated in
+    // proposals and blocks, and hashes batch records only if none of those digests matches.
+    // `holds_batches` also hashes the batches in proposals, but runs only for a sample of messages.
     let names = |record: &Record| match record {
         Record::Proposal(proposal) => match proposal.pre_prepare.statement {
             Statement::PrePrepare { seq: of, digest: named, .. } => (of, named) == (seq, digest),
@@ -215,8 +215,9 @@ fn allows(record: &Record, signed: &SignedStatement) -> bool {
     | Statement::NewView { view, .. } = signed.statement
         && view_of(record) > Some(view)
     {
-        // After a crash, the replica would restart in a higher view. It would send no more
-        // PRE-PREPAREs, PREPAREs or NEW-VIEWs for the statement's view (N10, V7).
+        // The statement needs no record of its own. After a crash, the replica would restart in a
+        // higher view, and would send no more PRE-PREPAREs, PREPAREs or NEW-VIEWs for the old view
+        // (N10, V7).
         return true;
     }
     match (&signed.statement, record) {
@@ -238,8 +239,8 @@ fn allows(record: &Record, signed: &SignedStatement) -> bool {
         }
         (Statement::Attest { seq, .. }, record) => covers(record, *seq),
         (Statement::ViewChange { .. }, Record::ViewChange(view_change)) => view_change.statement == *signed,
-        // Once a replica has entered a view, it sends no more VIEW-CHANGEs for that view or a lower
-        // one (V2).
+        // A VIEW-CHANGE needs no record once the replica has entered that view or a higher one. The
+        // replica will never sign another VIEW-CHANGE for that view (V2).
         (Statement::ViewChange { view, .. }, Record::NewView(new_view)) => new_view.view() >= *view,
         (Statement::ViewChange { view, .. }, Record::Anchor { view: at, active, .. }) => {
             at > view || (at == view && *active)

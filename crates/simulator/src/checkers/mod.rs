@@ -351,8 +351,8 @@ impl Checkers {
 
     /// Records that a receiver rejects a message. This is a violation if the sender is correct.
     pub(crate) fn refused(&mut self, from: ReplicaId, why: &Malformed) {
-        // A receiver in another epoch does not know the sender's keys, so it rejects even correct
-        // messages.
+        // There is one exception. A receiver in another epoch does not know the sender's keys, so
+        // it rejects even correct messages.
         let elsewhere = self.sets.len() > 1 && *why == Malformed::OtherEpoch;
         if !self.faulty.contains(&from) && !elsewhere {
             let what = format!("a message from {from} is rejected: {why}");

@@ -48,7 +48,7 @@ impl Outcomes {
         let id = transaction_id(&asked.transaction);
         if (outcome.id == id) == of_another {
             return violation(format!(
-                "the answer for {id} is about {} (superseded: {of_another})",
+                "the answer for {id} wrongly names transaction {} (marked as superseded: {of_another})",
                 outcome.id
             ));
         }

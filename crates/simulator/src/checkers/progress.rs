@@ -7,8 +7,8 @@ use quorate_types::{Parameters, Quorums};
 use std::time::Duration;
 
 /// V6: the time within which every waiting transaction must have an outcome. Up to `n − q`
-/// consecutive primaries may be faulty. Each can delay progress by the maximum view timeout, as
-/// measured by the slowest clock. Clients also need time to find a running gateway.
+/// consecutive primaries may be faulty. Each of them can delay progress by the maximum view
+/// timeout, as measured by the slowest clock. Clients also need time to find a running gateway.
 pub(crate) fn bound(quorums: Quorums, parameters: &Parameters, slowest_clock: u64) -> Duration {
     let rounds = u64::from(quorums.members()) - quorums.strong() as u64 + 2;
     let timeouts = rounds * parameters.view_timeout_max_ms * 1_000 / slowest_clock.max(1);
@@ -49,9 +49,9 @@ pub(crate) fn kept_waiting(bound: Duration, position: &str) -> Violation {
     Violation { property: "L4 changes take effect", what }
 }
 
-/// V13: how soon a replica must vote again after leaving its view too early. The replica may wait
-/// for one maximum view timeout on the slowest clock. The view change may take another such
-/// timeout. The bound doubles this sum, to four timeouts.
+/// V13: how soon a replica must vote again after leaving its view too early. The replica may first
+/// wait for one timeout, and the view change may take a second one. To leave a margin, the bound is
+/// four timeouts. Each is the maximum view timeout, measured on the slowest clock.
 pub(crate) fn bound_of_votes(parameters: &Parameters, slowest_clock: u64) -> Duration {
     Duration::from_millis(4 * parameters.view_timeout_max_ms * 1_000 / slowest_clock.max(1))
 }

@@ -151,8 +151,9 @@ impl Reference {
     }
 
     /// The expected result of a governance transaction. The model does not check whether a
-    /// membership change or a rules upgrade is legal. It does check at which block the epoch ends.
-    /// Until that block, the ledger must refuse further membership changes (G1).
+    /// membership change or a rules upgrade is legal. The model does check that a membership change
+    /// ends the epoch at the right block, and that the ledger refuses further changes until then
+    /// (G1).
     fn govern(
         &mut self,
         call: Call,

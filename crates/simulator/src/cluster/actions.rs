@@ -257,8 +257,8 @@ impl Cluster {
         let Some(process) = &self.nodes[member.index()].process else { return StoredOutcome::Pending };
         let asked = &asked.transaction;
         let links = self.genesis.parameters.most_links();
-        // Replicas do not read sealed block files at startup, so damage in these files can go
-        // unnoticed until now.
+        // A read can fail here on a faulty member. Replicas do not read sealed block files at
+        // startup, so damage in these files may not have been noticed yet.
         let unreadable = || {
             assert!(self.checkers.faulty.contains(&member), "{member} cannot read its blocks");
             StoredOutcome::Pending
@@ -272,9 +272,9 @@ impl Cluster {
                 (other.sender, other.session, other.number) == (asked.sender, asked.session, asked.number)
             });
             if took {
-                // The transaction may be void in this block and get its outcome in a later one.
-                // Either way an outcome exists, because callers ask only about transaction numbers
-                // that are already used.
+                // There is no need to check whether the transaction is void in this block. Callers
+                // ask only about numbers that are already used, so the outcome is in this block or
+                // a later one.
                 let Ok(proof) = process.blocks.proof(height, links) else { return unreadable() };
                 return if proof.is_some() { StoredOutcome::Proven } else { StoredOutcome::Pending };
             }

@@ -108,15 +108,15 @@ impl Cluster {
         Governance::Propose { change, ready: Some(ready) }
     }
 
-    /// Behaviour 36: proposes a member with an illegal vote key. The key already belongs to another
-    /// member or to the operator, or it is also the new member's transport key (G5).
+    /// Behaviour 36: proposes a member with an illegal vote key. The key is one of these: another
+    /// member's key, the operator's key, or the new member's own transport key (G5).
     ///
     /// # Panics
     /// If `member` is not running.
     pub fn bad_replacement(&mut self, member: ReplicaId) -> Governance {
         let other = ReplicaId::new((member.get() + 1) % self.members.count());
-        // Use the other member's genesis key. That member's later keys might never have been
-        // registered, because the ledger can refuse a key change.
+        // Use the other member's genesis key, which the ledger is sure to know. A later key may be
+        // unknown, because the ledger can refuse a key change.
         let theirs = self.nodes[other.index()].keys[0].clone();
         let fresh = TestSigner::named(&format!("mallory {}", self.now));
         let vote = match self.random.below(3) {

@@ -27,8 +27,8 @@ const MAX_PARTS: u8 = 3;
 /// the `i`-th twinned member.
 type Swaps = BTreeSet<u8>;
 
-/// One representative partition per equivalence class. The representatives are grouped by the set
-/// of swaps that leave them unchanged.
+/// One representative partition per equivalence class. Each representative is stored under the set
+/// of swaps that leave it unchanged.
 type Distinct = BTreeMap<Swaps, Vec<Partition>>;
 
 /// All scenarios for one cluster size, with `f` members twinned.

@@ -27,7 +27,7 @@ pub(crate) struct Script {
     over: bool,
     /// For each vote of a twinned member, the first statement that a correct member received.
     heard: BTreeMap<(ReplicaId, StatementKind, View, Seq), Statement>,
-    /// The keys of `heard` for which correct members received two different statements.
+    /// The votes in `heard` that reached correct members in two different versions.
     conflicts: BTreeSet<(ReplicaId, StatementKind, View, Seq)>,
 }
 
@@ -71,11 +71,11 @@ impl Script {
         self.views.get(usize::try_from(view.get()).ok()?)?.get(phase)
     }
 
-    /// Whether the network delivers `message` if it is sent at `now`. For a VIEW-CHANGE, the
-    /// proposal partition of its target view applies. For a message without a view, the proposal
-    /// partition of the current view applies. Once the current view has lasted for `view_limit`,
-    /// these two kinds of message are always delivered. Without this exception, most scripts would
-    /// never leave their first view.
+    /// Whether the network delivers `message` if it is sent at `now`. Two kinds of message belong
+    /// to no phase, and use the partition of the proposal phase. A VIEW-CHANGE uses that partition
+    /// of its target view, and a message without a view uses that of the current view. Once the
+    /// current view has lasted for `view_limit`, these two kinds of message are always delivered.
+    /// Without this exception, most scripts would never leave their first view.
     pub(crate) fn delivers(&self, now: u64, (from, to): (ReplicaId, ReplicaId), message: &Message) -> bool {
         if self.is_over() {
             return true;

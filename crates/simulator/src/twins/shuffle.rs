@@ -31,8 +31,7 @@ fn network(number: u128, half: u32) -> u128 {
     (left << half) | right
 }
 
-/// Returns the low 64 bits of `half`. `half` has no higher bits if the permutation's size is below
-/// 2^126.
+/// Returns the low 64 bits of `half`. No bits are lost if the permutation's size is below 2^126.
 fn low(half: u128) -> u64 {
     u64::try_from(half & u128::from(u64::MAX)).unwrap_or(0)
 }

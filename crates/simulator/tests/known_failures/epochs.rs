@@ -271,8 +271,8 @@ fn l2_a_member_that_lost_its_disks_votes_again_in_the_next_epoch() {
     world.until("all clients are answered", TIME_LIMIT, |world| world.unanswered() == 0 && world.agreed());
 }
 
-/// A peer must send the proof of a state's checkpoint together with the state, because it may be
-/// the only peer that has the proof.
+/// When a peer sends a state, it must also send the proof of that state's checkpoint. The other
+/// peers might not have the proof.
 #[test]
 fn t1_a_state_brings_the_proof_of_its_checkpoint() {
     let mut world = loaded(5);

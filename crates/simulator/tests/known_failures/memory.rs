@@ -34,8 +34,8 @@ fn failing_memory() -> World {
 }
 
 /// K4: only the faulty replica stops, and it never contradicts its earlier statements. After a
-/// restart, the replica sets its wrong blocks aside and executes those slots again. It then votes,
-/// so that the others can form a quorum with it.
+/// restart, the replica sets its wrong blocks aside and executes those slots again. The replica
+/// then votes again, and counts towards a quorum.
 #[test]
 fn k4_a_member_whose_memory_failed_is_alone_and_comes_back() {
     let mut world = failing_memory();

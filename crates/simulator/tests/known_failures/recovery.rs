@@ -52,8 +52,8 @@ fn deliver_some(world: &mut World, count: usize) -> bool {
     true
 }
 
-/// Crashes and restarts `victims` after `count` deliveries. Even without a client retry, the
-/// cluster must then execute all prepared slots, and all requests whose gateway stayed up. After
+/// Crashes and restarts `victims` after `count` deliveries. At first, clients do not retry. The
+/// cluster must still execute every prepared slot, and every request whose gateway stayed up. After
 /// that, clients retry, and all remaining requests must execute.
 fn restart_after(again: bool, count: usize, victims: &[ReplicaId], end: End) -> bool {
     let mut world = two_under_way(again);

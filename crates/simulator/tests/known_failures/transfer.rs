@@ -59,8 +59,8 @@ fn t1_a_replica_that_was_away_for_long_continues_from_a_fetched_state() {
     assert!(world.cluster.checkers.violations.is_empty(), "{:?}", world.cluster.checkers.violations);
 }
 
-/// A replica skips blocks while it waits for a state transfer. It must still remove those blocks'
-/// requests from its pool.
+/// While a replica waits for a state transfer, it does not execute the blocks that its peers
+/// commit. The replica must still remove the requests in those blocks from its pool.
 #[test]
 fn m1_requests_in_skipped_slots_are_dropped() {
     let mut world = gone_for_long();

@@ -193,8 +193,7 @@ fn v6_timeouts_grow_if_views_open_but_commit_nothing() {
 }
 
 /// V6: the timeout stays the same if one primary orders nothing, because that primary may simply be
-/// faulty. The timeout grows if two primaries in a row order nothing, because it may then be too
-/// short.
+/// faulty. If two primaries in a row order nothing, the timeout may be too short, so it grows.
 #[test]
 fn v6_one_faulty_primary_keeps_the_timeout() {
     let first = small().view_timeout_ms;

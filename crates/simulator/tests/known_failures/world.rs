@@ -209,9 +209,9 @@ impl World {
         self.ask(gateway, transaction)
     }
 
-    /// The number that [`Self::ask`] will give to its next call. These calls have their own
-    /// counter. If they used the clients' counter, the clients' sessions would skip transaction
-    /// numbers.
+    /// The number that [`Self::ask`] will give to its next call. Calls to `ask` are numbered
+    /// separately from the clients' transactions. With a shared counter, the clients' sessions
+    /// would skip transaction numbers.
     pub(crate) fn next_call(&self) -> u64 {
         (1 << 40) + self.governance_calls + 1
     }

@@ -151,8 +151,8 @@ fn the_log_stays_within_a_multiple_of_the_live_data() {
             tree = tree.saved().unwrap();
             longest = longest.max(log_length(&tree));
         }
-        // If only a few keys change, compaction must move all the other rows. The log keeps growing
-        // during that time, so allow a larger factor.
+        // If only a few keys change, most old rows stay live, and compaction must move them all.
+        // The log keeps growing meanwhile, so allow a longer log.
         let factor = if hot_keys <= 4 { 6 } else { 4 };
         assert!(longest < factor * fresh, "{hot_keys} hot keys: {longest} bytes for {fresh} live bytes");
         assert!(tree.addresses().end > 10 * fresh, "the test writes too little");

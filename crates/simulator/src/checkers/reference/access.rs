@@ -83,7 +83,8 @@ pub(super) struct Call {
 pub(super) enum Step {
     Refused,
     Done,
-    /// The membership changes. Holds `None` if a member only switches to a new data directory.
+    /// The call changes the membership. Holds `None` if a member only switches to a new data
+    /// directory.
     Members(Option<Change>),
 }
 
