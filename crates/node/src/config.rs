@@ -114,16 +114,16 @@ pub struct PeerSection {
     pub listen: SocketAddr,
     /// Addresses of members by name. They override the addresses in the genesis and the member set.
     pub addresses: BTreeMap<String, String>,
-    /// The client APIs of other nodes, each as `HOST:PORT`. This node asks them about membership
-    /// changes that it missed while it was stopped. The default is the client APIs listed in the
-    /// genesis and the member set.
+    /// The client APIs of other nodes, each as `HOST:PORT`. If membership changes while this node
+    /// is stopped, the node later learns of the change from these APIs. The default is the client
+    /// APIs listed in the genesis and the member set.
     pub gateways: Vec<String>,
     /// The certificates in PEM that this node trusts when it connects to `gateways` over TLS. If
     /// such a gateway asks for a certificate, this node presents `gateways-cert`.
     pub gateways_trust: Option<PathBuf>,
     /// The client certificate that this node presents to gateways, in PEM format, and the matching
-    /// key. By default, the node presents the certificate of its own client API. To serve both
-    /// purposes, that certificate must be valid for server and client authentication.
+    /// key. By default, the node presents the certificate of its own client API. In that case, the
+    /// API's certificate must be valid for both server and client authentication.
     pub gateways_cert: Option<PathBuf>,
     pub gateways_key: Option<PathBuf>,
 }

@@ -71,7 +71,8 @@ pub enum BackupError {
     /// The source or the backup has no state with a checkpoint certificate.
     #[error("there is no state with a checkpoint certificate")]
     NoCheckpoint,
-    /// The ledger has no checkpoint yet, but its first blocks are missing.
+    /// The ledger has no checkpoint yet, so the backup needs all blocks, but the first blocks are
+    /// missing.
     #[error("the blocks begin at {0}, and there is no state of an earlier block")]
     NoBeginning(Seq),
     /// Another process holds a conflicting lock. A writer excludes all other processes, and a
@@ -157,8 +158,8 @@ fn check_ledger(path: &Path, ledger: LedgerId) -> Result<(), BackupError> {
     if !blocks.exists() {
         return Ok(());
     }
-    // The checksum of each entry covers the id of the ledger, so it is enough to read the first
-    // entry.
+    // Reading the first entry is enough. Each entry's checksum covers the ledger id, so an entry
+    // from another ledger fails its checksum.
     let mut has_entry = false;
     let disk = at(&blocks, RealDisk::open(&blocks))?;
     let read = read_entries(&disk, ledger, |_, _| {
@@ -198,9 +199,10 @@ impl Backup {
         };
         let blocks = disk("blocks")?;
         // On opening, the block store treats any damage above block `durable` as an interrupted
-        // write. It discards the damaged block and all later ones. The source may have pruned those
-        // blocks already, so the backup could lose them for good. So this function reads all blocks
-        // first, and fails on any damage other than an incomplete frame at the end.
+        // write. It would discard the damaged block and all later ones. If the source has pruned
+        // those blocks already, the backup would lose them for good. To prevent that, this function
+        // reads all blocks first, and fails on any damage other than an incomplete frame at the
+        // end.
         let durable = state.position()?.unwrap_or(Seq::ZERO);
         match read_entries(&blocks, ledger, |_, _| true) {
             Ok(_) => {}

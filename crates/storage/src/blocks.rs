@@ -137,11 +137,12 @@ impl<D: Disk> BlockStore<D> {
     }
 
     /// Like [`BlockStore::open`], but begins a new file after `file_bytes` bytes. The caller
-    /// guarantees that the blocks up to `durable` were synced, so damage to them cannot come from
-    /// an interrupted write. This function rewrites all blocks above `durable`, because the
-    /// previous process may have exited before syncing them. It does not scan sealed files (old
-    /// files whose block locations are saved in a `*.places` file). Damage to a sealed block
-    /// therefore shows up only when the block is read; see [`remove_places`].
+    /// guarantees that the blocks up to `durable` were synced. So if one of these blocks is
+    /// damaged, the store reports an error instead of assuming an interrupted write. This function
+    /// rewrites all blocks above `durable`, because the previous process may have exited before
+    /// syncing them. An old block file is *sealed* once its block locations are saved in a
+    /// `*.places` file. This function does not scan sealed files, so damage to a sealed block shows
+    /// up only when the block is read; see [`remove_places`].
     ///
     /// # Errors
     /// As [`BlockStore::open`], and `InvalidData` if a block up to `durable` is damaged or missing.
@@ -304,7 +305,8 @@ impl<D: Disk> BlockStore<D> {
     }
 
     fn advance_certified(&mut self) {
-        // Removed and sealed blocks count as certified. The next blocks may have certificates too.
+        // Removed and sealed blocks count as certified. From there, advance past each following
+        // block that has its own certificate.
         self.certified = self.certified.max(self.last_sealed());
         let more =
             self.blocks.range(self.above_certified()..).take_while(|kept| kept.certificate.is_some()).count();

@@ -422,9 +422,9 @@ impl DataDirectory {
     }
 
     /// Locks the log folder to show other processes that a node is running. Dropping the returned
-    /// file releases the lock. Other processes must not probe the directory's main lock, because a
-    /// probe holds the lock briefly and could keep a node from starting. Returns `None` if the file
-    /// system cannot lock folders.
+    /// file releases the lock. The directory's main lock cannot serve this purpose: a process that
+    /// tested the main lock would hold it briefly, and could keep a node from starting. Returns
+    /// `None` if the file system cannot lock folders.
     pub fn show_running(&self) -> Option<File> {
         File::open(self.log()).ok().filter(|log| log.lock_shared().is_ok())
     }

@@ -12,7 +12,7 @@ use std::sync::{Mutex, PoisonError};
 
 pub use handles::{Access, OpenFile, SharedDisk};
 
-/// A [`RealDisk`] closes files after syncing them if it has more than this many open.
+/// While a [`RealDisk`] has more than this many files open, it closes each file that it syncs.
 const MAX_OPEN_FILES: usize = 16;
 
 /// Files in one flat directory.
@@ -100,7 +100,7 @@ pub(crate) fn replace_file<D: Disk + ?Sized>(disk: &mut D, name: &str, bytes: &[
 
 /// Makes the first `len` bytes of the file `name` durable, even if an earlier process failed to
 /// sync them. After a failed sync, the operating system treats the unwritten pages as clean, so
-/// later syncs skip them. So this function writes the bytes again before it syncs them.
+/// later syncs skip them. This function therefore writes the bytes again before syncing.
 pub(crate) fn write_again<D: Disk>(disk: &mut D, name: &str, len: u64) -> io::Result<()> {
     const CHUNK: usize = 1 << 20;
     for offset in (0..len).step_by(CHUNK) {
@@ -116,8 +116,8 @@ pub(crate) fn write_again<D: Disk>(disk: &mut D, name: &str, len: u64) -> io::Re
 pub struct RealDisk {
     directory: PathBuf,
     open: BTreeMap<String, File>,
-    /// The most recently read file that is not in `open`. Keeping it open lets a reader continue
-    /// even if another process removes the file.
+    /// The most recently read file that is not in `open`. The disk holds on to this file's handle,
+    /// so that a reader can continue even if another process removes the file.
     last_read: Mutex<Option<(String, File)>>,
 }
 

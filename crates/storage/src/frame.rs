@@ -2,9 +2,9 @@
 //!
 //! The checksum covers the ledger, the file's number and the frame's offset. So a frame is valid
 //! only in its own ledger and file, and at its own offset (D4). The mark is the position up to
-//! which the files were synced when the frame was written. If a frame is damaged and a later
-//! frame's mark points past it, the damaged frame had been synced. The file is then corrupt.
-//! Without such a mark, the damage counts as a torn tail.
+//! which the files were synced when the frame was written. Marks distinguish corruption from an
+//! interrupted write. If a later frame's mark points past a damaged frame, the damaged frame had
+//! been synced, so the file is corrupt. Without such a mark, the damage counts as a torn tail.
 
 use quorate_crypto::sha256_of;
 use quorate_types::LedgerId;

@@ -197,8 +197,8 @@ impl Index {
 }
 
 /// Returns how many of the newest `runs` to merge into the next run. `new` is the number of new
-/// records. A merge must produce at least [`FAN_IN`] times as many records as its oldest run has.
-/// So each record is rewritten only a few times.
+/// records. The merged run must be at least [`FAN_IN`] times as large as the oldest run that goes
+/// into it. Runs therefore grow quickly, and each record is rewritten only a few times.
 fn runs_to_merge(runs: &[Arc<Run>], new: usize) -> usize {
     let (mut total, mut count) = (new, 0);
     for (taken, run) in (1..).zip(runs.iter().rev()) {

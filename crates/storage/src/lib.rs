@@ -17,8 +17,8 @@
 //! - `handovers`: one file for each finished epoch. The file proves who the next epoch's members
 //!   are.
 //! - `transfer/transfer`: the parts of a state that the replica has fetched so far. Instead of
-//!   frames, this file holds messages from peers, each prefixed with its length as a `u32`. After a
-//!   restart, the replica verifies these messages again.
+//!   frames, this file holds messages from peers, each with a short header; see [`transfer`]. After
+//!   a restart, the replica verifies these messages again.
 //! - `blocks/*.places`: the block locations for each sealed block file. A node can rebuild these
 //!   files.
 //! - `state`: the state store. The `*.pages` files hold the state of a recent local checkpoint. The

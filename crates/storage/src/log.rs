@@ -2,11 +2,11 @@
 //! restart (D).
 //!
 //! The log consists of files called segments. Segments are created at their full size, since a sync
-//! is cheaper if the file does not grow. Each segment begins with a header frame. A *Continue*
-//! header means that the segment continues the log, and records where the previous segment ends. A
-//! *Begin* header means that the segment starts a compacted log, and gives the number of records in
-//! that log. The count reveals an interrupted compaction, so a restarted replica uses either the
-//! old log or the complete new one. Each frame also carries a *mark*: the position up to which the
+//! is cheaper if the file does not grow. Each segment begins with a header frame. A segment that
+//! continues the log has a *Continue* header, which records where the previous segment ends. A
+//! segment that starts a compacted log has a *Begin* header, which gives the number of records in
+//! that log. If a restarted replica finds fewer records, the compaction was interrupted, and the
+//! replica uses the old log instead. Each frame also carries a *mark*: the position up to which the
 //! log was synced when the frame was written (D4).
 
 mod segment;
@@ -62,9 +62,9 @@ pub enum LogError {
 pub struct RecoveredLog {
     /// All records, in order.
     pub records: Vec<Record>,
-    /// The size of the torn tail that was cut off. No later mark proves that these bytes were
-    /// synced. If the tail contained votes that this replica had sent, the peers send those votes
-    /// back in reply to the replica's HELLO (D6).
+    /// The size of the torn tail that was cut off. Damaged bytes count as a torn tail unless a
+    /// later mark proves that they were synced. If the tail contained votes that this replica had
+    /// sent, the peers send those votes back in reply to the replica's HELLO (D6).
     pub cut_bytes: usize,
 }
 
@@ -191,8 +191,8 @@ impl<D: Disk> SegmentedLog<D> {
     /// must call this function before it marks the frames as synced or removes obsolete files. The
     /// previous process may have been killed before it synced the frames, or its sync may have
     /// failed. After a failed sync, the operating system treats the unwritten pages as clean, so
-    /// simply syncing again would write nothing. So this function repeats the last write to each
-    /// segment. Marks prove that all earlier writes were synced.
+    /// simply syncing again would write nothing. This function therefore repeats the last write to
+    /// each segment. Earlier writes need no repeating, because marks prove that they were synced.
     fn make_durable(&mut self, segments: &[Segment]) -> Result<(), LogError> {
         for segment in segments.iter().filter(|_| !mutant(Mutant::TrustUnsyncedLog)) {
             let name = name_of(segment.number);
@@ -253,9 +253,10 @@ impl<D: Disk> SegmentedLog<D> {
     /// Reads a segment; `None` if its header was never completely written.
     ///
     /// `alone` means that no earlier segment exists. The segment then begins either a new log or a
-    /// compacted one. A new log syncs the header before it writes any other frame. A compaction
-    /// syncs the header before it removes the older log. So if the header is damaged and intact
-    /// frames follow it, the cause is corruption, not an interrupted write.
+    /// compacted one. Either way, the header was synced: a new log syncs the header before writing
+    /// any other frame, and a compaction syncs the header before removing the older log. So if the
+    /// header is damaged and intact frames follow it, the cause is corruption, not an interrupted
+    /// write.
     fn read_segment(&self, number: u64, alone: bool) -> Result<Option<Segment>, LogError> {
         let bytes = self.disk.read(&name_of(number))?;
         let binding = FrameBinding::new(self.ledger, number);

@@ -185,13 +185,15 @@ pub fn downgrade(directory: &mut DataDirectory, ledger: LedgerId) -> Result<(), 
     unless_missing(std::fs::remove_dir_all(path.join(STATE_FOLDER))).map_err(failed)
 }
 
-/// Writes the state file. Rebuilds the file's indexes from the blocks, because the store's index
-/// holds only hashed keys.
+/// Writes the state file. Rebuilds the file's indexes from the blocks, because the file needs the
+/// original keys, and the store's index holds only their hashes.
 fn export(directory: &DataDirectory, ledger: LedgerId) -> io::Result<()> {
     let mut blocks = RealDisk::open(&directory.blocks())?;
     let newest = newest_height(&blocks, ledger)?;
     if read_disputed(&blocks, ledger)?.is_some_and(|disputed| disputed.to > newest) {
-        return Err(damaged("the node has set blocks aside, and must catch up with this program first"));
+        return Err(damaged(
+            "the node has set blocks aside; before you downgrade, run it until it has caught up",
+        ));
     }
     // An older program would change the block files and leave the `*.places` files stale.
     remove_places(&mut blocks)?;

@@ -129,11 +129,12 @@ pub fn open_blocks<D: Disk>(
 
 /// Whether the state stored at height `position` was fetched from other replicas rather than
 /// computed locally. When a replica computes a state itself, it logs the local checkpoint before it
-/// stores the state (K2). So a stored state above the local checkpoint was fetched. The exception
-/// is a replica that has missed the end of an epoch. That replica's log belongs to a later epoch
-/// and has no local checkpoint. The replica has executed only blocks below `opening`, the last
-/// block before the log's epoch (G2). So in this case, the stored state was fetched if it is at or
-/// above `opening`.
+/// stores the state (K2). So a stored state above the local checkpoint was fetched.
+///
+/// That test does not work if the replica has missed the end of an epoch. Its log then belongs to a
+/// later epoch and has no local checkpoint. In this case, the function compares `position` with
+/// `opening`, the last block before the log's epoch (G2). The replica has executed only blocks
+/// below `opening`, so a state at or above `opening` was fetched.
 fn was_fetched(records: &[Record], opening: Seq, position: Seq) -> bool {
     match local_checkpoint_in(records) {
         Seq::ZERO if opening > Seq::ZERO => position >= opening,
@@ -276,13 +277,13 @@ fn stored_machine<D: Disk>(
     })
 }
 
-/// Makes the protocol core's input: the verified log and the range of the stored blocks.
+/// Builds the protocol core's input: the verified log records and a summary of the stored blocks.
 ///
 /// # Errors
 /// If a record fails verification, or the blocks end below the local checkpoint. Also fails if a
-/// stored block is more than `window` blocks above the log's stable checkpoint. The replica must
-/// have logged a later checkpoint before executing that block. Since that record is missing, the
-/// end of the log has been lost (D4).
+/// stored block is more than `window` blocks above the log's stable checkpoint. A replica executes
+/// such a block only after logging a later checkpoint. So that checkpoint's record is missing,
+/// which means that the end of the log has been lost (D4).
 pub fn recover<D: Disk>(
     members: &Members,
     window: u64,
@@ -306,8 +307,8 @@ pub fn recover<D: Disk>(
     // Blocks far below the local checkpoint count as certified even without their own certificates,
     // because the chain of headers links them to the certified checkpoint (M8).
     let far_below = local.minus(limits::RECENT_BLOCKS as u64);
-    // The members of this epoch cannot certify blocks of earlier epochs. The handovers prove these
-    // blocks.
+    // Blocks of earlier epochs also count as certified. The members of this epoch cannot certify
+    // them, but the handovers prove them.
     let certified = blocks.certified().max(far_below).max(members.after()).min(machine.height());
     let first = settled.min(certified).next();
     let (mut batches, mut headers) = (Vec::new(), Vec::new());

@@ -171,7 +171,7 @@ impl StateStore {
     /// nothing if the store has a later state.
     ///
     /// # Panics
-    /// If the tree of `state` is not saved.
+    /// If the caller has not saved the tree of `state` with `Tree::save`.
     pub fn commit(
         &self,
         state: StoredState,
@@ -221,8 +221,8 @@ pub fn mark_damaged(disk: &dyn SharedDisk, why: &str) -> io::Result<()> {
 pub(crate) fn set_aside(shared: &dyn SharedDisk) -> io::Result<()> {
     let mut disk = shared.by_name();
     let names = disk.list()?;
-    // If the manifest is missing, an interrupted call may have renamed some files already. In that
-    // case, keep the existing `*.damaged` files.
+    // If the manifest is missing, an interrupted call may have renamed some files already. The
+    // existing `*.damaged` files may then belong to the current state, so keep them.
     let manifest = names.iter().find(|name| *name == manifest::NAME);
     for name in names.iter().filter(|name| manifest.is_some() && name.ends_with(SET_ASIDE_SUFFIX)) {
         disk.remove(name)?;

@@ -63,9 +63,9 @@ pub fn state_to_store(
 
 /// Removes or seals old block files, and returns whether any were removed. A restart needs the
 /// blocks above `durable_state`, and the blocks that the replica must still certify or vote on.
-/// These blocks are neither removed nor sealed. The store also keeps a further `retain` blocks
-/// below the needed ones, and all blocks above the height `held`. If `retain` is `None`, no blocks
-/// are removed.
+/// These blocks are neither removed nor sealed. The store also keeps the last `retain` blocks
+/// before those needed blocks, and all blocks above the height `held`. If `retain` is `None`, no
+/// blocks are removed.
 ///
 /// # Errors
 /// If the disk fails; the process must then stop (D3).
@@ -112,7 +112,7 @@ pub fn blocks_for_peer<D: Disk>(
     Ok(PeerBlocks::Blocks(found.into_iter().map(Arc::new).collect()))
 }
 
-/// A pending block store change that the caller must apply. The change removes all blocks, and
+/// A change that the caller must still apply to the block store. The change removes all blocks, and
 /// makes the store resume at the first height above a fetched state.
 #[derive(Debug)]
 pub struct BlockStoreRestart {

@@ -20,7 +20,8 @@ use std::time::Duration;
 const MAX_STATES: usize = 2;
 
 /// How long a slow peer needs to fetch a state of `bytes` bytes. A replica keeps the snapshot and
-/// all later blocks for that long. Requests from peers can neither extend nor shorten the period.
+/// all later blocks for that long. The period depends only on the size, so peers cannot extend or
+/// shorten it with their requests.
 pub fn transfer_time(bytes: u64) -> Duration {
     const MIN_BYTES_PER_SECOND: u64 = 2_000_000;
     Duration::from_secs(bytes / MIN_BYTES_PER_SECOND)
@@ -122,8 +123,9 @@ impl StateSupply {
                 Ok(newest.map(ServedState::parts))
             }
             Fetch::StateLeaves { height, index } | Fetch::StateSlice { height, index, .. } => {
-                // The peer may have received the list of parts from another replica. All members
-                // store the same states, so this replica can still send the leaves.
+                // The peer may have received the list of parts from another replica, so this
+                // replica may have no snapshot yet. All members store the same states, so this
+                // replica can take a snapshot now and send the leaves.
                 if !self.heights().any(|kept| kept == *height) && store.position() == Some(*height) {
                     self.load(blocks, store)?;
                 }

@@ -1,8 +1,9 @@
 //! The transfer file, which holds the state parts that a replica has fetched so far (T2). The
 //! replica keeps no other copy of them.
 //!
-//! The file is a sequence of entries. The first entry is a list of parts. Each additional list
-//! switches the transfer to a later state. All other entries are parts and slices.
+//! The file is a sequence of entries. The first entry is a list of parts. If another such list
+//! follows, it switches the transfer to a later state. All other entries are parts, or slices of
+//! large parts.
 //!
 //! | bytes | field of an entry |
 //! |---|---|
@@ -166,7 +167,8 @@ impl<D: Disk> TransferFile<D> {
     }
 
     /// Begins a state transfer. `parts` describes the state to fetch. Discards all earlier parts
-    /// except those in `kept`. Rewrites the file unless the kept parts fill more than half of it.
+    /// except those in `kept`. If the kept parts fill at most half of the file, rewrites the file
+    /// to free the rest.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).
@@ -222,9 +224,9 @@ impl<D: Disk> TransferFile<D> {
         Ok(())
     }
 
-    /// Reads the kept parts and slices one at a time, in ascending order of key hashes. Within one
-    /// item, the leaves are in no particular order. An item may be empty. A damaged entry yields an
-    /// error.
+    /// Reads the kept parts and slices one at a time, in ascending order of key hashes. Each item
+    /// of the iterator holds the leaves of one part or slice, in no particular order. An item may
+    /// be empty. A damaged entry yields an error.
     pub fn leaves(&self) -> impl Iterator<Item = io::Result<PartLeaves>> {
         let offsets = self.chains.values().flat_map(|chain| match self.offsets(*chain) {
             Ok(offsets) => offsets.into_iter().map(Ok).collect(),

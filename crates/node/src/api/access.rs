@@ -88,7 +88,7 @@ fn access(state: &State, list: Option<&List>) -> v1::Access {
 }
 
 /// Calls `take` for each leaf in `page`. `take` returns `None` if the leaf does not belong in the
-/// list. The result is the cursor for the next page, or an empty key after the last page.
+/// list. This function returns the cursor for the next page, or an empty key after the last page.
 fn each(
     state: &State,
     kind: &'static [u8; 2],
@@ -111,8 +111,8 @@ fn each(
     Vec::new()
 }
 
-/// How many keys the operators can lose in the worst case and still approve changes. `None` if
-/// there are no operators.
+/// How many keys the operators can lose and still approve changes, no matter which keys they lose.
+/// `None` if there are no operators.
 pub(crate) fn spare_operator_keys(state: &State) -> Option<u32> {
     let mut persons: BTreeMap<PublicKey, u32> = BTreeMap::new();
     for (_, _, person) in state.operators() {
@@ -122,8 +122,8 @@ pub(crate) fn spare_operator_keys(state: &State) -> Option<u32> {
     (!persons.is_empty()).then(|| spare_keys(persons.into_values().collect(), needed))
 }
 
-/// How many keys can be lost in the worst case while at least `needed` persons still have a key.
-/// `keys` says how many keys each person has.
+/// How many keys can be lost so that at least `needed` persons still have a key, no matter which
+/// keys are lost. `keys` says how many keys each person has.
 fn spare_keys(mut keys: Vec<u32>, needed: usize) -> u32 {
     keys.sort_unstable();
     let fatal = (keys.len() + 1).saturating_sub(needed);

@@ -63,7 +63,7 @@ impl AccessLog {
         let Some(path) = &api.access_log else { return Ok(None) };
         let max_bytes = u64::from(api.access_log_mib.get()) << 20;
         let refused = |error: std::io::Error| {
-            let why = format!("this file, which api.access-log names, cannot be opened: {error}");
+            let why = format!("cannot open this file, which is set in api.access-log: {error}");
             NodeError::Read(path.clone(), std::io::Error::new(error.kind(), why))
         };
         AccessFile::open(path, max_bytes).map(|file| Some(Self(file))).map_err(refused)

@@ -53,8 +53,9 @@ pub(crate) async fn check(State(shared): State<Arc<Shared>>, request: Request, n
     let (is_endless, is_grpc) = (ENDLESS_ROUTES.contains(&path), is_grpc(request.headers()));
     if !is_private(&shared) {
         let response = next.run(request).await;
-        // The ledger may become private later, and an endless stream must then end. An error
-        // response needs no such handling, because it is short and ends by itself.
+        // The ledger may become private later, and an endless stream must then end. Only a
+        // successful response needs this check, because an error response is short and ends by
+        // itself.
         return match is_endless && response.status().is_success() {
             true => response.map(|body| end_after(body, became_private(shared), is_grpc)),
             false => response,

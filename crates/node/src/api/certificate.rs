@@ -32,7 +32,7 @@ pub(crate) struct Served {
 }
 
 /// A TLS setup that is loaded from the configured certificate, key and client CA files. If the
-/// files change and the new ones are unusable, the old ones stay in use.
+/// files change and become unusable, the node keeps the setup that it loaded earlier.
 pub(crate) struct RenewedTls {
     api: ApiSection,
     state: Mutex<State>,
@@ -98,8 +98,8 @@ impl RenewedTls {
     }
 
     /// Logs the expiry time of the certificate. Also logs a warning if clients would refuse the
-    /// certificate at the address `api`. Logs once a day if there is something to warn about, and
-    /// otherwise only once.
+    /// certificate at the address `api`. Repeats these lines once a day while there is a warning.
+    /// Without a warning, logs each certificate only once.
     fn log_state(&self, now_ms: u64, api: &str) {
         let mut state = self.state();
         let Some(expires_ms) = state.served.expires_ms else { return };
@@ -122,7 +122,7 @@ impl RenewedTls {
             tracing::warn!(
                 event = "certificate_refused",
                 why,
-                "clients refuse {file}: {why}; quorate tls new creates one that they accept"
+                "clients refuse {file}: {why}; to create a certificate that they accept, run: quorate tls new"
             );
         }
     }

@@ -19,7 +19,8 @@ use tokio::time::Sleep;
 /// The node closes a new connection if the first bytes do not arrive within this time.
 const SILENCE_LIMIT: Duration = Duration::from_secs(10);
 /// How many bytes must arrive within `SILENCE_LIMIT`. Every HTTP/2 connection begins with a preface
-/// of this length. Nearly every HTTP/1 request is longer than that preface.
+/// of this length. Nearly every HTTP/1 request is longer. So a real client sends enough bytes with
+/// either protocol.
 const FIRST_BYTES: usize = 24;
 /// The largest number of connections, even if the process may open many more file descriptors.
 const MAX_CONNECTIONS: u64 = 8_192;
@@ -34,7 +35,7 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 const KEEP_ALIVE_TRIES: u32 = 4;
 
 /// Raises the limit on open files as far as the system allows. Returns how many connections to the
-/// client API may be open: half of that limit, but at most [`MAX_CONNECTIONS`].
+/// client API may be open: half of the limit on open files, but at most [`MAX_CONNECTIONS`].
 pub(crate) fn max_connections() -> usize {
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap_or((1_024, 1_024));
     let raised = setrlimit(Resource::RLIMIT_NOFILE, hard, hard).is_ok();

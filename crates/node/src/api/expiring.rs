@@ -26,7 +26,8 @@ pub(crate) fn expiring(
 ) -> io::Result<(Vec<KvEntry>, Vec<u8>)> {
     let kind = StateKey::Of(operation::APP, &[KV_EXPIRY]).to_bytes();
     // The zero byte makes the range begin just after `asked.after`. If `asked.after` is empty, the
-    // range skips the leaf whose key equals `kind`. That leaf is not an expiry record.
+    // range begins just after the key `kind`. That is intended, because the leaf at `kind` is not
+    // an expiry record.
     let from = [&kind[..], &asked.after, &[0]].concat();
     let mut entries = Vec::new();
     for (examined, key) in (1..).zip(state.tree.keys(&kind, &from)) {
@@ -56,9 +57,10 @@ fn entry(state: &Snapshot, expiry: &[u8], prefix: &[u8]) -> io::Result<Option<Kv
     }))
 }
 
-/// Finds the expiry record that is in effect for `key`, and returns the time in that record. The
-/// ledger rounds `expires` up to a multiple of a power of two, so this function tries each power.
-/// If several records of `key` match, the earliest one is in effect.
+/// Finds the expiry record that is in effect for `key`, and returns the time in that record. That
+/// time is `expires`, rounded up to a multiple of some power of two. This function does not know
+/// which power the ledger used, so it tries each one. If several records of `key` match, the
+/// earliest one is in effect.
 fn counting_expiry(
     state: &Snapshot,
     key: &[u8],

@@ -30,8 +30,8 @@ impl Readiness {
     }
 
     /// Returns the current vote key, and the next one if there is one. An operator may create the
-    /// next key while the node runs. So each call looks for that key's file, until the key has been
-    /// loaded.
+    /// next key while the node runs. So as long as no next key is loaded, each call checks whether
+    /// its file has appeared.
     pub(crate) fn keys(&self) -> Vec<Ed25519Signer> {
         let mut keys = lock(&self.keys);
         if keys.len() < 2
@@ -73,8 +73,8 @@ impl Service {
         }
     }
 
-    /// Returns the first block on which this node may vote, if the next member set names the node's
-    /// store (its data directory, L2).
+    /// If the next epoch's member set admits this node's data directory, returns the first block on
+    /// which the node may vote (L2).
     pub(crate) fn named_from(&self) -> Option<Seq> {
         let next = self.shared.state.read().member_set(self.shared.trust.members().epoch().next())?;
         let named = next.seats.iter().any(|seat| seat.member.store == Some(self.readiness.store));

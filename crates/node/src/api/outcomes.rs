@@ -81,9 +81,9 @@ impl Service {
         let wait_ms = request.wait_ms.max(MIN_OUTCOME_WAIT_MS);
         let wait = Duration::from_millis(u64::from(wait_ms)).min(MAX_WAIT);
         let mut outcome = self.wait_for(id, wait).await;
-        // The transaction is not in the index. It may be in a pruned block, since the index does
-        // not cover those. But the transaction may also still be pending, so report the outcome as
-        // unknown instead of refused.
+        // The transaction is not in the index. Either the transaction is still pending, or it is in
+        // a pruned block, which the index does not cover. The node cannot tell which, so it reports
+        // the outcome as unknown instead of refused.
         if let Some(v1::outcome::Result::Unknown(unknown)) = &mut outcome.result
             && place.is_none()
             && self.is_pruned(Seq::new(1))

@@ -42,8 +42,8 @@ pub(crate) fn start(
 const REQUEST_OVERHEAD: usize = 64 * 1024;
 
 fn routes(service: Service, local: bool, network: Statistics) -> axum::Router {
-    // The largest requests are those that submit a transaction, so the transaction size determines
-    // the request limit.
+    // The largest requests are those that submit a transaction. So the size limit for requests is
+    // derived from the size limit for transactions.
     let largest = service.shared.trust.genesis().parameters.max_transaction_bytes as usize;
     let ledger = LedgerServer::new(service.clone())
         .max_decoding_message_size(2 * largest + REQUEST_OVERHEAD)

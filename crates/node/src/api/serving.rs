@@ -27,8 +27,8 @@ const HEADERS_LIMIT: Duration = Duration::from_secs(60);
 /// take.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_LIMIT: Duration = Duration::from_secs(20);
-/// How many concurrent calls one HTTP/2 connection may carry. A client may have 1,024 calls open
-/// that wait for outcomes, and must still be able to make other calls.
+/// How many concurrent calls one HTTP/2 connection may carry. The limit is well above 1,024, so
+/// that a client can still make other calls while 1,024 of its calls wait for outcomes.
 const CALLS_PER_CONNECTION: u32 = 4_096;
 /// How long the node keeps a spare connection open. Only health probes may use such connections.
 const PROBE_LIMIT: Duration = Duration::from_secs(5);

@@ -215,8 +215,8 @@ fn timer_name(timer: WaitTimer) -> &'static str {
 pub(crate) const QUARANTINED: &str =
     "its ledger contradicts a certificate, so it answers no reads: see its log";
 
-/// This text appears in a learner's status once the next member set names the learner's store. The
-/// text is followed by the height at which the learner starts to vote.
+/// This text appears in a learner's status once the next member set admits the learner's data
+/// directory. The text is followed by the height at which the learner starts to vote.
 pub const VOTES_FROM: &str = "votes with this store from block";
 
 /// Returns a one-word name for the node's state and, if the node is not voting, what it is waiting

@@ -20,8 +20,8 @@ use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-/// The stream id that all unary calls share. Streams take turns in the verification queue, so all
-/// unary calls together get the turns of one stream.
+/// The stream id that all unary calls share. Streams take turns in the verification queue, and all
+/// unary calls together count as a single stream there.
 const UNARY_CALLS: u64 = 0;
 /// The maximum wait time that a client may request for a call.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(300);
@@ -70,8 +70,8 @@ impl Service {
     }
 
     /// Whether a refused transaction may already have executed in a block that has since been
-    /// pruned. `code` is the core's reason for the refusal. A plain refusal would then mislead the
-    /// client, which might perform the same operation twice.
+    /// pruned. If so, a plain refusal would mislead the client, which might perform the same
+    /// operation twice. `code` is the core's reason for the refusal.
     fn may_be_pruned(&self, Submitted { nonce, valid_until, .. }: &Submitted, code: ErrorCode) -> bool {
         if !matches!(code, ErrorCode::NumberUsed | ErrorCode::Expired | ErrorCode::Unregistered) {
             return false;
@@ -83,8 +83,9 @@ impl Service {
         let session = state.session(nonce.sender, nonce.session);
         match session.map(|session| session.state_of(nonce.number, parameters.session_window)) {
             Some(number) => matches!(number, NumberState::Used | NumberState::BelowLow),
-            // The ledger may have forgotten the session, but it does so only after all the
-            // session's transactions have expired.
+            // The session is unknown, perhaps because the ledger has forgotten it. The ledger
+            // forgets a session only after all the session's transactions have expired. So only an
+            // expired transaction can have executed in a forgotten session.
             None => {
                 *valid_until < state.time() && *valid_until <= time.plus_millis(parameters.max_validity_ms)
             }
@@ -92,8 +93,8 @@ impl Service {
     }
 
     /// Turns the core's `answer` into an outcome for the client. The core knows only recent blocks.
-    /// So before passing on a refusal, this function checks whether an older block used the
-    /// transaction's number within its session.
+    /// So before passing on a refusal, this function checks whether a transaction in an older block
+    /// has already used the same session and number.
     fn settle(&self, submitted: &Submitted, answer: &Answer) -> v1::Outcome {
         let Submitted { id, nonce: TransactionNonce { sender, session, number }, .. } = *submitted;
         let Answer::Refused(refusal) = answer else { return answered(id, answer) };
@@ -123,8 +124,8 @@ impl Service {
                     };
                     v1::Outcome { txid: id.0.to_vec(), result: Some(result) }
                 }
-                // This replica accepts no transactions at present, but still serves receipts. Here
-                // it has no receipt to serve, so the client gets the refusal.
+                // A replica that is not ready still serves the receipts that it has. It has none
+                // for this transaction, so the client gets the `NotReady` refusal.
                 Ok(None) if refusal.code == ErrorCode::NotReady => answered(id, answer),
                 Ok(None) if self.is_pruned(height) => refused(id, ErrorCode::Pruned, 0),
                 // The block is committed, but this replica has no certificate for it yet, so the

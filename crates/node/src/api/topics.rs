@@ -115,9 +115,9 @@ fn lacks(from: u64, held: Option<u64>) -> String {
     )
 }
 
-/// Returns the index of the first available entry after the missing entry `from`. A replica may
-/// lack the oldest entries of a topic. It may also briefly lack the newest entries, until it has
-/// indexed their block.
+/// Returns the index of the first available entry after the missing entry `from`. Entries can be
+/// missing at both ends of a topic: the replica may lack the blocks with the oldest entries, and
+/// may not have indexed the newest entries yet.
 fn first_held<E>(
     from: u64,
     length: u64,

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Flips one bit in memory, in the value of a key.
+/// Flips one bit in the in-memory value of a key.
 pub(crate) struct Corruption(Option<String>);
 
 impl Corruption {

@@ -90,7 +90,8 @@ fn level(word: &str) -> Option<&'static str> {
 
 /// Translates `text`, the value of `log.level`, into filter directives for `tracing`. Rejects an
 /// unknown level, since `tracing` would mistake the level for a module name and log only that
-/// module. If `text` names only modules, all other modules still log their warnings.
+/// module. If `text` sets no overall level and only lists modules, the unlisted modules log at
+/// level `warn`.
 fn directives(text: &str) -> Result<String, String> {
     let unknown = |word: &str| {
         format!("{word:?} is not a log level. The levels are off, error, warn, info, debug and trace")

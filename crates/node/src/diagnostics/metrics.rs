@@ -288,7 +288,7 @@ impl Metrics {
                 "api_certificate_left_seconds",
                 "time until the certificate of the client API expires; infinite without TLS",
             ),
-            streams: gauge(r, "api_streams", "open SubmitStream calls"),
+            streams: gauge(r, "api_streams", "open SubmitStream calls and block subscriptions"),
             lost_log_lines: counter(r, "log_lost_lines", "log lines that could not be written"),
             clock_seconds: seconds(r, "clock_seconds", "time since 1970 by this machine's clock"),
             cpu_seconds: seconds(r, "process_cpu_seconds", "user and system time of the process"),

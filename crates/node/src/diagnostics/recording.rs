@@ -229,7 +229,7 @@ pub enum ReplayError {
     Read(PathBuf, io::Error),
     #[error("frame {0} is malformed: {1}")]
     Malformed(usize, String),
-    /// The core behaved differently than in the recording.
+    /// The core's behaviour in the replay differs from the recording.
     #[error("input {input} ({what}) had effects that differ from the recorded ones")]
     Differs { input: u64, what: &'static str },
 }
@@ -262,8 +262,8 @@ impl Signer for ReplaySigner {
     fn sign(&self, bytes: &[u8]) -> Signature {
         let next = self.recorded.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
         let claim = |signature| Claim::new(self.key, bytes.to_vec(), signature, Rule::Zip215);
-        // If the recorded signature is not valid, zeros take its place. The zeros change the digest
-        // of the effects, so the replay fails.
+        // If the recorded signature is missing or invalid, return zeros instead. The zeros change
+        // the digest of the effects, so the replay fails.
         next.filter(|signature| Ed25519Verifier.verify(&[claim(*signature)]) == [true])
             .unwrap_or(Signature([0; 64]))
     }

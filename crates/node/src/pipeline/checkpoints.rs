@@ -18,8 +18,8 @@ enum Work {
     SyncPages,
     /// Make the blocks up to `seq` durable, and tell the core.
     Sync { seq: Seq },
-    /// Store `state`. `certificate` proves the local checkpoint, which may be at a greater height
-    /// than `state`.
+    /// Store `state`. `certificate` belongs to the local checkpoint. That checkpoint may be above
+    /// the height of `state`, and `certificate` is then ignored.
     Store { state: StoredState, certificate: Option<BlockCertificate> },
     /// Replace the stored state with a fetched one, and answer as soon as the fetched state is
     /// durable.

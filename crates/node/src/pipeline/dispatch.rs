@@ -43,9 +43,9 @@ impl PeerLinks {
         }
     }
 
-    /// C5: slows down a peer that sent a malformed message or an invalid signature. An invalid
-    /// signature also puts the peer on probation. The node also calls this function if a peer on
-    /// probation overflows its verification queue.
+    /// C5: slows down a peer that sent a malformed message or an invalid signature. The node also
+    /// calls this function if a peer overflows its verification queue while on probation, that is,
+    /// shortly after sending an invalid signature.
     pub(crate) fn pause_reading(&self, peer: ReplicaId) {
         self.network.pause_reading(peer, INVALID_MESSAGE_PAUSE);
     }
@@ -132,8 +132,8 @@ impl Dispatcher {
                 self.shared.end_run();
             }
             Effect::SupplyHandover { to, epoch } => {
-                // If the queue is full, the request is dropped. The peer's next STATUS triggers the
-                // request again.
+                // If the queue is full, the request is dropped. The core repeats the request when
+                // the peer's next STATUS arrives.
                 let _ = self.state_server.try_send(StateInput::ReadHandover { to, epoch });
             }
             // Effects are performed in order, so all earlier slots have already been sent to the
@@ -157,7 +157,7 @@ mod tests {
             let refused = Answer::Refused(Refusal { code, retry_after_ms: 200 });
             match with_short_retry(refused, Instant::now() - Duration::from_secs(age_s)) {
                 Answer::Refused(refusal) => refusal.retry_after_ms,
-                _ => panic!("a refusal must stay one"),
+                _ => panic!("the answer must still be a refusal"),
             }
         };
         assert_eq!(retry_ms(ErrorCode::NotReady, 0), 20);

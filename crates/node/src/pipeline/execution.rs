@@ -86,9 +86,9 @@ pub(crate) fn run(
 }
 
 /// Whether the next epoch will store the state at height `seq`, so that this epoch need not. That
-/// is the case if `seq` ends this epoch, since every epoch stores its initial state in the
-/// background. Storing the state now would delay the next epoch and pause commits. Returns `false`
-/// for a removed member, which does not run the next epoch.
+/// is the case if block `seq` ends this epoch. Its state is then the next epoch's initial state,
+/// which the next epoch stores in the background. Storing the state now would delay the next epoch
+/// and pause commits. Returns `false` for a removed member, which does not run the next epoch.
 fn is_left_to_next_epoch(machine: &Machine, shared: &Shared, seq: Seq) -> bool {
     let next = machine.members(shared.trust.members().epoch().next());
     let me = shared.member_name(shared.me);

@@ -24,16 +24,16 @@ pub(crate) enum Source {
     Client(u64),
 }
 
-/// Each source's budget of signature checks per turn. An item with more signatures waits for
-/// several turns.
+/// Each source's budget of signature checks per turn. If an item needs more checks, its source
+/// saves up the budgets of several turns.
 pub(crate) const QUANTUM: usize = 64;
 /// While peers and clients both have queued items, peers get this many turns for each client turn.
 /// Peers take priority because no client gets an answer without the peers' votes.
 const PEER_TURNS_PER_CLIENT_TURN: usize = 3;
 /// The maximum number of queued items per source.
 pub(crate) const MAX_ITEMS_PER_SOURCE: usize = 1_024;
-/// The maximum number of queued bytes per source. The limit is twice the bytes that a primary may
-/// have in flight as proposals.
+/// The maximum number of queued bytes per source. This is twice the total size of the proposals
+/// that a primary may have in flight.
 pub(crate) const MAX_BYTES_PER_SOURCE: usize = 16 * 1024 * 1024;
 /// The maximum number of queued items across all clients.
 pub(crate) const MAX_CLIENT_ITEMS: usize = 4_096;
@@ -45,9 +45,9 @@ pub(crate) const MAX_ITEMS_ON_PROBATION: usize = 128;
 /// `REST_FACTOR` times as long as the batch took to verify. These sources can therefore use at most
 /// a tenth of a CPU core.
 const REST_FACTOR: u32 = 9;
-/// After any client sends an invalid signature, new streams start on probation for this long. Their
-/// probation covers only their first item. Without this rule, a client could escape probation by
-/// opening a new stream.
+/// For this long after any client sends an invalid signature, every new stream starts on probation.
+/// Such a stream is on probation only for its first item. Without this rule, a client could escape
+/// probation by opening a new stream.
 const WARY_PERIOD: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug)]

@@ -13,7 +13,8 @@ const RIVALS_LIMIT: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(crate) struct PeerFaults {
-    /// Maps each member that this node dials but cannot reach to the reason for the failure.
+    /// The members that this node dials but cannot reach. Each entry holds the reason for the
+    /// failure.
     unreachable: Mutex<BTreeMap<ReplicaId, String>>,
     /// The members whose keys are in use on two nodes. Each entry holds both nodes' addresses and
     /// the time when they last competed for the connection.

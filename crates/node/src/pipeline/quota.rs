@@ -10,7 +10,8 @@ use quorate_types::PublicKey;
 use std::cell::Cell;
 use std::num::NonZeroU32;
 
-/// The limiter removes inactive client keys only when it holds more than this many keys.
+/// The limiter does not remove inactive client keys until it holds more than this many keys in
+/// total.
 const MAX_INACTIVE: usize = 10_000;
 
 /// Counts the transactions of each key. Only transactions with valid signatures count, so no client
@@ -18,9 +19,9 @@ const MAX_INACTIVE: usize = 10_000;
 pub(crate) struct ClientQuota {
     limiter: RateLimiter<PublicKey, HashMapStateStore<PublicKey>, MonotonicClock>,
     /// Once the limiter has more keys than this, it forgets the inactive ones. That cleanup visits
-    /// every key, so it must be rare. The threshold therefore grows with the number of active
-    /// clients. If active clients alone exceeded a fixed threshold, every transaction would trigger
-    /// a cleanup.
+    /// every key, so it must be rare. With a fixed threshold, the active clients alone could exceed
+    /// it, and every transaction would then trigger a cleanup. So the threshold grows with the
+    /// number of active clients.
     most: Cell<usize>,
 }
 

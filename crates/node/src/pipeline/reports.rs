@@ -25,7 +25,7 @@ pub(crate) fn publish(shared: &Shared, report: &Report) {
             tracing::info!(
                 event = "abstains",
                 %view,
-                "view {view}: this replica restarted in this view, and sends no PREPARE that might contradict one from before the restart"
+                "view {view}: this replica restarted in this view, and sends no PREPARE that might contradict a PREPARE that it sent before the restart"
             );
         }
         Report::Suspects { view, suspicion: suspicion @ quorate_types::Suspicion::LeftBehind } => {

@@ -59,8 +59,8 @@ pub(crate) struct SharedParts {
     pub(crate) published: Published,
 }
 
-/// The data that the threads of a node share during one *run*. A run ends when the process stops.
-/// A new run begins with each epoch, and when the node repairs damaged blocks.
+/// The data that the threads of a node share during one *run*. A run lasts until the epoch ends,
+/// the node has to repair damaged blocks, or the process stops.
 pub(crate) struct Shared {
     pub(crate) trust: TrustRoot,
     pub(crate) genesis_text: Arc<str>,
@@ -70,8 +70,8 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) blocks: Closable<BlockStore<RealDisk>>,
     pub(crate) state_store: Closable<StateStore>,
-    /// The data directory. It holds the lock that protects the stores, so the node closes the
-    /// stores first.
+    /// The data directory. Closing it releases the lock that keeps other processes away from the
+    /// stores. So the node closes the stores before the directory.
     pub(crate) directory: Closable<DataDirectory>,
     /// The handovers that ended earlier epochs.
     pub(crate) handovers: Handovers<RealDisk>,
@@ -80,8 +80,8 @@ pub(crate) struct Shared {
     /// that time.
     pub(crate) transfer: Mutex<TransferFile<RealDisk>>,
     pub(super) block_holds: Mutex<BlockHolds>,
-    /// If this replica has set aside blocks that may be wrong, the height that it must reach again.
-    /// Until then, the replica refuses local reads.
+    /// The height that this replica must reach again after setting aside blocks that may be wrong.
+    /// Below this height, the replica refuses local reads.
     pub(crate) given_up: Seq,
     /// The state after the last executed block. Execution waits while a reader holds the state's
     /// lock.
@@ -97,8 +97,8 @@ pub(crate) struct Shared {
     ended: watch::Sender<bool>,
     /// Notified when a read finds a damaged block.
     pub(super) damaged_block: Notify,
-    /// Encodes the height that this member signs in a READ-MARK (X1), as that height plus one. Zero
-    /// means that the member must not sign a READ-MARK.
+    /// One more than the height that this member signs in a READ-MARK (X1). Zero means that the
+    /// member must not sign a READ-MARK.
     read_index: AtomicU64,
     /// The highest block that a stored certificate proves.
     proven: watch::Sender<Seq>,
@@ -174,9 +174,9 @@ impl Shared {
         *lock(&self.published) = published;
     }
 
-    /// How many milliseconds ago this member last heard from a quorum (X4). The result assumes that
-    /// the member has heard nothing since the status was published. So it may be too high, but
-    /// never too low.
+    /// How many milliseconds ago this member last heard from a quorum (X4). This function assumes
+    /// that the member has heard nothing since the status was published. So the result may be too
+    /// high, but never too low.
     pub(crate) fn silence_ms(&self) -> u64 {
         let published = lock(&self.published);
         let silence = published.silence.saturating_add(published.at.elapsed());

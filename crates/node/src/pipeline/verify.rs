@@ -27,8 +27,8 @@ const BYTES_PER_SIGNATURE: usize = 8 * 1024;
 const ITEMS_PER_WORKER: usize = 64;
 /// While at least this many inputs wait for the core thread, a worker holds back its results.
 const CORE_QUEUE_LIMIT: usize = 64;
-/// How many verified signatures the cache remembers in each of its generations. This is enough for
-/// the votes on several windows of slots.
+/// How many verified signatures the cache remembers in each of its generations. One generation can
+/// hold the votes for several windows of slots.
 const CACHE_SIGNATURES: usize = 65_536;
 
 impl Unverified {

@@ -1,10 +1,11 @@
 //! Learns from the client APIs of other nodes that an epoch has ended (G2, G4).
 //!
-//! Peers accept only the transport keys of their epoch's members. So a node cannot connect to them
-//! if it missed a key change, or if it lost its disk and with it the record of such a change. Nor
-//! can the node connect if all the members that it knows have left. Such a node needs the handovers
-//! of the epochs that it missed. It fetches them from a *gateway*, which is any node with a client
-//! API. The gateway need not be trusted, because every handover can be verified.
+//! Peers accept only the transport keys of their epoch's members. So a node cannot connect to its
+//! peers if it does not know of a key change. The node may have missed the change, or lost the disk
+//! that recorded the change. Nor can the node connect if all the members that it knows have left.
+//! Such a node needs the handovers of the epochs that it missed. It fetches them from a *gateway*,
+//! which is any node with a client API. The gateway need not be trusted, because every handover can
+//! be verified.
 
 use crate::config::FileConfig;
 use crate::error::NodeError;
@@ -125,8 +126,8 @@ fn other_gateways(config: &FileConfig, shared: &Shared) -> Vec<String> {
     let mut gateways = gateways_of(config, &shared.trust, &seats);
     // The node's own client API cannot tell it anything new.
     let own = seats.seats.get(shared.me.index()).map(|seat| seat.api.as_str());
-    // Keep the node's own address if there is no other. All members may share one address, for
-    // example behind a load balancer.
+    // But keep the node's own address if it is the only one. That address may still lead to other
+    // nodes, for example if all members are behind one load balancer.
     if gateways.iter().any(|gateway| Some(gateway.as_str()) != own) {
         gateways.retain(|gateway| Some(gateway.as_str()) != own);
     }
@@ -140,8 +141,8 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
         tracing::warn!(
             event = "certificate_not_for_clients",
             why,
-            "other nodes may refuse this node's certificate ({why}), and this node then cannot learn of \
-             membership changes: set peer.gateways-cert and peer.gateways-key to a certificate for clients"
+            "other nodes may refuse this node's certificate ({why}). If so, this node cannot learn of \
+             membership changes: set peer.gateways-cert and peer.gateways-key to a client certificate"
         );
     }
     let tls = tls(&config);
@@ -174,8 +175,8 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
             }
             Err(why) => {
                 failures += 1;
-                // Warn once when every gateway has failed, with no answer in between. Do not warn
-                // again until a gateway has answered.
+                // Warn once all gateways have failed in a row. Do not warn again until a gateway
+                // has answered.
                 if failures == gateways.len() {
                     warn_of_silence(gateway, &why);
                 } else {

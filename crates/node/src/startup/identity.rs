@@ -191,8 +191,8 @@ pub fn make_next_keys(config: &FileConfig) -> Result<(Ed25519Signer, Ed25519Sign
     let make = |name: &str| -> Result<Ed25519Signer, NodeError> {
         let path = config.node.keys.join(name);
         if path.exists() {
-            // The membership change that names this key has not taken effect yet. The operator
-            // might propose the change again, and then needs the same key.
+            // An earlier call created this key, and the key rotation has not taken effect yet. Keep
+            // the key, because the operator needs it to propose the same rotation again.
             return Ok(Ed25519Signer::read_file(&path, words)?);
         }
         let key = Ed25519Signer::generate();

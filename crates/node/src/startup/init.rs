@@ -20,7 +20,7 @@ pub fn init(config: &FileConfig) -> Result<StoreId, NodeError> {
 }
 
 /// Creates a data directory in place of a lost one (L2), or for a future member (G3). The node
-/// follows the ledger, and may vote as soon as the member set names the new store.
+/// follows the ledger, and may vote as soon as the member set lists the new directory's id.
 ///
 /// # Errors
 /// Fails in the same cases as [`init`].
@@ -33,10 +33,10 @@ pub fn init_recovered(config: &FileConfig) -> Result<StoreId, NodeError> {
 }
 
 /// Creates a data directory from a backup, which the caller has verified. The node then follows the
-/// ledger from the last block in the backup, and may vote as soon as the member set names the new
-/// store (L2). If an error occurs, no new directory remains.
+/// ledger from the last block in the backup, and may vote as soon as the member set lists the new
+/// directory's id (L2). If an error occurs, no new directory remains.
 ///
-/// Returns the id of the store, and the height of the last block in the new directory.
+/// Returns the new directory's id, and the height of its last block.
 ///
 /// # Errors
 /// If the directory exists already, the backup has no state with a proof, or the disk fails.

@@ -16,8 +16,8 @@ use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog, Transfer
 use quorate_types::{Members, Record};
 use std::sync::Arc;
 
-/// An open data directory, and this node's identity as a member. The identity is for the epoch that
-/// the directory's log belongs to.
+/// An open data directory, and this node's identity as a member of the epoch to which the log
+/// belongs.
 pub(crate) struct Loaded {
     pub(crate) member: LocalMember,
     pub(crate) metrics: Arc<Metrics>,
@@ -47,8 +47,9 @@ pub(crate) struct Previous {
     /// The previous epoch's stores, still open. By reusing them, the node keeps its cache and need
     /// not execute blocks again.
     pub(crate) stores: Option<Stores>,
-    /// Whether the last call of [`load`] reused `stores`. If that call reported damage, a second
-    /// call may succeed, since the second call reads everything from disk.
+    /// Whether the last call of [`load`] reused `stores`. If that call reused them and then
+    /// reported damage, the caller can try again. The second call may succeed, since it reads
+    /// everything from disk.
     pub(crate) was_taken_over: bool,
     /// A locked file that shows other processes that this node is running. See
     /// [`DataDirectory::show_running`].

@@ -127,8 +127,8 @@ pub(crate) fn start(
     Ok((threads, handles))
 }
 
-/// L2: whether this node may vote with its store. If the member set names a store for this member,
-/// only the named store may vote. A store is a data directory with its own id. If the set names no
+/// L2: whether this node may vote with its store. A store is a data directory with its own id. If
+/// the member set names a store for this member, only the named store may vote. If the set names no
 /// store, any store may vote, except one that was created to replace a lost store.
 fn may_vote(member: &LocalMember, directory: &DataDirectory) -> bool {
     let named_store = member.trust.members().get(member.me).and_then(|own| own.store);

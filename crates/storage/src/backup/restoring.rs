@@ -16,8 +16,9 @@ use std::path::Path;
 
 /// Copies a backup into a new data directory. Returns the height of the last copied block.
 ///
-/// At startup, the new node re-executes the blocks above the last checkpoint. A node with an intact
-/// log has at most `window` such blocks, so this function applies the same limit.
+/// At startup, the new node re-executes the blocks above the last checkpoint. This function copies
+/// at most `window` such blocks, because a node with more would conclude that the end of its log
+/// was lost.
 ///
 /// # Errors
 /// If the backup has no state with a proof, another process is writing to the backup, or the disk
@@ -59,9 +60,9 @@ pub fn restore(backup: &Path, data: &Path, (ledger, window): (LedgerId, u64)) ->
     Ok(upto)
 }
 
-/// Returns the initial epoch and checkpoint for a restored node's log. Normally this is the
-/// checkpoint of the stored state. If the newest block belongs to a later epoch, the log begins in
-/// that epoch. Its checkpoint is then the last block of the preceding epoch.
+/// Returns the initial epoch and checkpoint for a restored node's log. Normally the log begins at
+/// the checkpoint of the stored state. If the newest block belongs to a later epoch, the log begins
+/// in that epoch. The log's checkpoint is then the last block of the preceding epoch.
 fn log_begin(
     checkpoint: Option<BlockCertificate>,
     newest: Option<&BlockCertificate>,

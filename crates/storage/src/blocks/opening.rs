@@ -19,7 +19,8 @@ impl<D: Disk> BlockStore<D> {
         let mut torn = self.scan_unsealed(&files, durable)?;
         if self.sealed.iter().any(|head| head.reach > self.end()) {
             // A `*.places` file points to a lost certificate. New frames will reuse that position,
-            // so ignore the `*.places` files and scan all block files.
+            // and the file would then point to the wrong data. So ignore the `*.places` files and
+            // scan all block files.
             self.sealed.clear();
             torn = self.scan_unsealed(&files, durable)?;
         }

@@ -26,9 +26,9 @@ pub(super) struct Head {
     pub(super) count: usize,
     /// The height of the file's last block that has its own certificate, or zero.
     pub(super) proven: Seq,
-    /// The furthest position to which the `*.places` file refers. This is the end of the block
-    /// file, unless one of its blocks has a certificate in a later file. Then it is the end of the
-    /// last such certificate.
+    /// The furthest position to which the `*.places` file refers. Normally this is the end of the
+    /// block file. If later files hold certificates for this file's blocks, `reach` is the end of
+    /// the last such certificate.
     pub(super) reach: Position,
 }
 

@@ -10,9 +10,10 @@ use std::io;
 
 impl<D: Disk> BlockStore<D> {
     /// Seals closed files, oldest first, as long as all their blocks are below the height `below`.
-    /// A file is sealed only if the file and its blocks' certificates are synced and precede block
-    /// `below` on disk. Sealed blocks count as certified, and the store ignores further
-    /// certificates for them. The store does not touch the disk if there is nothing to seal.
+    /// Two more conditions apply to each file and to the certificates of its blocks: they must be
+    /// synced, and they must precede block `below` on disk. Sealed blocks count as certified, and
+    /// the store ignores further certificates for them. The store does not touch the disk if there
+    /// is nothing to seal.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).

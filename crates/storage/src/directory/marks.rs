@@ -56,11 +56,11 @@ impl DataDirectory {
         &self.meta.rules
     }
 
-    /// Durably marks the directory with the version that the raise `target` proposes. A raise is a
-    /// proposed upgrade of the ledger to a newer rules version. As long as the raise can take
-    /// effect, only programs that know the new version can open the directory. If an earlier raise
-    /// has already marked that version, the mark keeps the later of the two deadlines, because the
-    /// member may have declared its support for both raises.
+    /// Durably marks the directory with the rules version in `target`. `target` describes a
+    /// *raise*, which is a proposed upgrade of the ledger to a newer rules version. As long as the
+    /// raise can take effect, only programs that know the new version can open the directory. If an
+    /// earlier raise has already marked that version, the member may have declared its support for
+    /// both raises. The mark then keeps the later of the two deadlines.
     ///
     /// # Errors
     /// If the disk fails.

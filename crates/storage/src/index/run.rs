@@ -1,5 +1,6 @@
 //! A run: an immutable file of index records, sorted by key. Every frame but the last holds
-//! [`RECORDS_PER_FRAME`] records. Keys are hashes, so a lookup can use interpolation search.
+//! [`RECORDS_PER_FRAME`] records. Keys are hashes and therefore evenly distributed, so a lookup can
+//! use interpolation search.
 
 use super::{Key, Place, Record, SUFFIX};
 use crate::disk::{Access, OpenFile};
@@ -23,8 +24,9 @@ const MAX_GUESSES: usize = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct RunInfo {
     pub(super) number: u64,
-    /// The value that the frame checksums use as the file number. With this salt, frames from an
-    /// earlier file of the same name, written before a crash, fail their checksums.
+    /// The value that the frame checksums use as the file number. After a crash, a new run may
+    /// reuse the name of an earlier file. The salt makes that earlier file's frames fail their
+    /// checksums.
     salt: u64,
     pub(super) records: usize,
     /// The highest block with a record in this run.

@@ -70,8 +70,8 @@ pub(super) fn lowest_mark(segment: u64) -> Position {
 }
 
 /// The size of the incomplete frame, if any, that follows the intact frames of `segment`. Stale
-/// frames in a reused file do not count. They are recognized by their marks, which point into older
-/// segments.
+/// frames in a reused file do not count. This function recognizes a stale frame by its mark, which
+/// points into an older segment.
 pub(super) fn torn_bytes(segment: &Segment) -> usize {
     let tail = segment.bytes.get(segment.end..).unwrap_or_default();
     let Some(mark) = tail.get(4..12).and_then(|bytes| bytes.try_into().ok()).map(u64::from_be_bytes) else {

@@ -24,8 +24,8 @@ pub struct OpenedEpoch {
 /// Opens the log's epoch, or the next epoch if the log's epoch has ended for this replica (G2). An
 /// epoch has ended for a replica once two conditions hold. First, the replica can restore the
 /// epoch's final state from its disk. Second, the replica's current state lists the next epoch's
-/// members. This function then stores the handover, and replaces the log with a new one for the
-/// next epoch.
+/// members. Once both hold, this function stores the handover, and replaces the log with a new one
+/// for the next epoch.
 ///
 /// A replica can receive an epoch's handover from its peers before it has that epoch's blocks. In
 /// that case, this function replaces the log with a new one for the latest known epoch. The replica
@@ -110,8 +110,8 @@ fn handover<D: Disk>(
         let why = format!("the stored block {last} does not match the certificate that ended epoch {epoch}");
         return Err(RecoveryError::Corrupt(why));
     }
-    // Peers that are still in the old epoch accept its last block only with a certificate signed by
-    // that epoch's members.
+    // Store the certificate with the block. Peers that are still in the old epoch accept its last
+    // block only with a certificate signed by that epoch's members.
     if blocks.certificate(last)?.is_none() {
         blocks.append_certificate(certificate.clone())?;
         blocks.sync()?;
@@ -128,7 +128,7 @@ fn begin(members: &Members, machine: &Machine) -> Result<Record, RecoveryError> 
     let hash = machine.state().header_hash();
     if executed > after || (executed == after && members.after_header() != Some(hash)) {
         let why = format!(
-            "epoch {} begins after block {after}, but the stored block {executed} is higher or has another hash",
+            "epoch {} begins after block {after}, but the last stored block, {executed}, is above that block or has a different hash",
             members.epoch()
         );
         return Err(RecoveryError::Corrupt(why));

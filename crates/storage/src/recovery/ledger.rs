@@ -93,8 +93,9 @@ impl<D: Disk> LedgerSource<'_, D> {
         state::mark_damaged(&*self.state, &why)?;
         if is_pruned {
             hit("a replica fetches a state in place of a damaged one");
-            // Record the heights that this replica may already have signed. The protocol core
-            // receives them in `Recovered::disputed`.
+            // Record the heights at which this replica may already have signed headers, so that it
+            // does not sign there again. The protocol core receives the heights in
+            // `Recovered::disputed`.
             let stable = stable_checkpoint_in(records);
             blocks::abstain_up_to(&mut (self.blocks)()?, self.ledger, stable)?;
             *records =
@@ -181,8 +182,8 @@ impl<D: Disk> LedgerSource<'_, D> {
         let opening = self.handovers.opening(records)?;
         let (mut blocks, opened) =
             open_blocks(self.blocks, (self.ledger, self.block_file_bytes), &state, (records, opening))?;
-        // Read the block at height `certified` now, to detect damage early. The rest of recovery
-        // reads no other sealed block.
+        // The block at height `certified` is the only sealed block that the rest of recovery may
+        // read. Read it now, so that any damage shows up early.
         blocks.header(blocks.certified())?;
         let certificate = self.local_certificate(records)?;
         let Replayed { machine, disputed } = replay(

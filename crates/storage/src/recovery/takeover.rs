@@ -22,8 +22,9 @@ use quorate_types::Record;
 ///
 /// - Recovery re-executes blocks to find wrong headers (K4). In a takeover, the certificate proves
 ///   the last header, and thereby all earlier ones.
-/// - Recovery looks for torn or unsynced files and for partly installed states. A process leaves
-///   those behind only when it exits, and the current process is still running.
+/// - Recovery looks for torn or unsynced files and for partly installed states. Only a process that
+///   has exited can leave those behind. In a takeover, the process that wrote the files is still
+///   running.
 pub fn take_over<D: Disk>(
     blocks: &BlockStore<D>,
     store: &StateStore,

@@ -1,4 +1,5 @@
-//! The log of pages, as a sequence of files. Each file is named after its first address.
+//! The append-only log that holds the pages of the state tree, as a sequence of files. Each file is
+//! named after the address of its first page.
 
 use super::folder::{Folder, damaged};
 use crate::disk::{Access, OpenFile};

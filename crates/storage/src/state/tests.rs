@@ -55,7 +55,8 @@ pub(crate) fn files_on(disk: &SimulatedDisk) -> Vec<(String, Vec<u8>)> {
     disk.list().unwrap().iter().map(|name| (name.clone(), disk.read(name).unwrap())).collect()
 }
 
-/// Block 1 sets all keys. Half of them never change again, so only compaction frees the first file.
+/// Block 1 sets all keys. Half of them never change again, so the first page file stays in use
+/// until compaction moves these keys.
 fn changes(height: u8) -> Changes {
     let keys = (0..KEYS).filter(|key| height == 1 || (*key < KEYS / 2 && key % 3 == height % 3));
     keys.map(|key| (vec![b'k', key], (key % 5 != height % 5).then(|| vec![height; 30].into()))).collect()

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-/// Converts `metrics` from OpenMetrics to the older Prometheus format. That format has no type
-/// `info`. In that format, a counter's name also has the `_total` suffix in comment lines, not just
-/// in samples.
+/// Converts `metrics` from OpenMetrics to the older Prometheus format. The older format differs in
+/// two ways. It has no metric type `info`. And it adds the suffix `_total` to a counter's name in
+/// comment lines as well as in samples.
 pub(crate) fn in_older_format(metrics: &str) -> String {
     let typed = metrics.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
     let types: BTreeMap<&str, &str> = typed.collect();

@@ -64,7 +64,8 @@ struct Client {
     frozen: bool,
     /// The ledger time at which another key replaces this one; null if no key does.
     ends_ms: Option<u64>,
-    /// The client's first key.
+    /// The first key that the client had. This key still identifies the client after another key
+    /// has replaced it.
     first: String,
 }
 

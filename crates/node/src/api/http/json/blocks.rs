@@ -23,7 +23,7 @@ use utoipa::IntoParams;
 /// start, to learn when keys expire.
 const BLOCKS_BEFORE: u64 = 256;
 
-/// A block with its transactions and its signers. Height 0 is the newest block.
+/// A block with its transactions and its signers. Ask for height 0 to get the newest block.
 #[utoipa::path(
     get,
     path = "/v1/blocks/{height}",

@@ -96,8 +96,8 @@ pub(super) async fn kv_list(
     Ok((headers, Json(Listed { height: answer.height, entries, next })).into_response())
 }
 
-/// Reads keys with their values until the JSON answer is full. Several reads may be needed, because
-/// each read returns a gRPC answer, and gRPC answers have a lower size limit than JSON answers.
+/// Reads keys with their values until the JSON answer is full. One read may not be enough: each
+/// read is bound by the size limit of a gRPC answer, and a JSON answer may be larger.
 fn entries_of_one_answer(
     service: &Service,
     prefix: &[u8],

@@ -151,8 +151,8 @@ pub(super) struct Standing {
     certified: u64,
     /// Why this node accepts no transactions. Empty if it accepts them.
     not_ready: String,
-    /// Who may send transactions and read: closed, private or open. Reads of a private ledger need an
-    /// access token.
+    /// The registry mode, which determines who may send transactions and who may read. One of:
+    /// closed, private, open. Reads of a private ledger need an access token.
     registry: String,
 }
 
@@ -272,8 +272,8 @@ fn word(result: &TransactionResult) -> &'static str {
     }
 }
 
-/// Why a transaction failed or was void. If the application refused the transaction, the reason is
-/// the output of the transaction.
+/// Why a transaction failed or was void. If the application refused the transaction, the
+/// transaction's output holds the reason.
 fn reason(result: &TransactionResult) -> Option<(ErrorCode, String)> {
     let code = match result {
         TransactionResult::Committed { .. } => return None,
