@@ -28,8 +28,8 @@ fn main() {
     let is_x86_64 = std::env::var("CARGO_CFG_TARGET_ARCH").is_ok_and(|arch| arch == "x86_64");
     if is_x86_64 && !flags.is_empty() && !flags.contains(CURVE_BACKEND) {
         println!(
-            "cargo:warning=RUSTFLAGS replaces the flags of .cargo/config.toml, so signatures are slower on \
-             processors with AVX-512: add --cfg {CURVE_BACKEND}=\"avx512\" to it"
+            "cargo:warning=RUSTFLAGS replaces the flags of .cargo/config.toml, so verifying signatures is \
+             slower on processors with AVX-512: add --cfg {CURVE_BACKEND}=\"avx512\" to RUSTFLAGS"
         );
     }
 }

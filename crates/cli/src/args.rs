@@ -57,8 +57,8 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// The TLS files from a node's configuration. Commands that run on the node's machine also use
-/// them.
+/// The TLS files from a node's configuration. Commands that run on the node's machine use these
+/// files to connect to gateways.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeTls {
     /// The certificate of the node's client API.
@@ -125,7 +125,7 @@ pub(crate) struct Global {
 
 impl Global {
     /// Makes commands connect only to the node that `config` describes. If the node uses TLS,
-    /// commands accept its certificate even if the issuer is unknown.
+    /// commands trust the certificate that `config` names, even if its issuer is unknown.
     pub(crate) fn ask_node(&mut self, config: &FileConfig) {
         self.endpoint = vec![config.api.own_endpoint()];
         self.node_tls.certificate = config.api.tls_cert.clone();
@@ -162,7 +162,7 @@ pub(crate) enum Command {
     Topic(Topic),
     /// List the writes to a key or topic, newest first, with the author, time and kind of each
     ///
-    /// Every listed write is in a block that a quorum of members signed, and the list has no gaps.
+    /// Every listed write is in a block that a quorum of members signed. No write is skipped.
     #[command(after_help = "Examples:\n  quorate history price\n  quorate history price --before 17.3 \
                             --receipts proofs\n  quorate history --topic audit\n\nThe ledger indexes every \
                             topic entry, but only the last write of each key. To find an earlier write of \

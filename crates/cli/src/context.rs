@@ -1,7 +1,7 @@
 //! Decides which ledger a command talks to. Options and environment variables take precedence.
 //! Next, the command looks for a testnet.toml in the working directory and its ancestors. Finally,
-//! it looks for a running `quorate dev`. If it finds no ledger, the error lists all three
-//! possibilities.
+//! it looks for a running `quorate dev`. If the command finds no ledger, the error lists all three
+//! ways to choose one.
 
 use crate::args::{Global, KeyUse, NodeFile};
 use crate::commands::verify::files::LedgerFiles;
@@ -142,9 +142,9 @@ impl Context {
         let node_tls = &global.node_tls;
         let trusts_some =
             global.tls_trust.is_some() || node_tls.trust.is_some() || node_tls.certificate.is_some();
-        // Without a trusted certificate, the client rejects any endpoint list that contains an
-        // https:// URL. So if no certificate is trusted and the node itself is on the list, leave
-        // out the other gateways that use https://.
+        // If no certificate is trusted, a single https:// URL makes the client reject the whole
+        // list of gateways. In that case, leave out the https:// gateways, provided that the node
+        // itself is on the list.
         let usable = |api: &String| own.is_empty() || trusts_some || !api.starts_with("https://");
         global.endpoint.extend(others.into_iter().filter(|api| usable(api) && !own.contains(api)));
         Ok(context)
@@ -207,8 +207,9 @@ impl Context {
         } else if let Some((certificate, key)) = &node.identity
             && let (Ok(certificate), Ok(key)) = (std::fs::read(certificate), std::fs::read(key))
         {
-            // Only some gateways ask for a client certificate. So if the user may not read the
-            // node's key, connect without a certificate.
+            // If the user may not read the node's key, this branch is skipped and the client
+            // connects without a certificate. That often works, because only some gateways ask for
+            // one.
             builder = builder.tls_identity([certificate, b"\n".to_vec(), key].concat());
         }
         Ok(builder)

@@ -133,7 +133,7 @@ impl DevLedger {
             .collect::<Result<_, _>>()?;
         let (stop, stopped) = watch::channel(false);
         let (results, started) = mpsc::channel();
-        // Each replica sends one result after starting. One more result arrives when the ledger can
+        // Expect one result from each replica after it starts, and one more when the ledger can
         // commit.
         let count = configs.len() + 1;
         let files_in = directory.path().to_owned();
@@ -199,9 +199,9 @@ impl DevLedger {
     }
 }
 
-/// Runs the replicas on a dedicated runtime until `stopped` is true. The caller's runtime would not
-/// do: `drop` blocks the caller's thread while it waits for the replicas, so they could not shut
-/// down.
+/// Runs the replicas on a dedicated runtime until `stopped` is true. Using the caller's runtime
+/// could deadlock: `drop` blocks the caller's thread until the replicas stop, and they might need
+/// that thread to stop.
 fn run(
     configs: Vec<FileConfig>,
     directory: &Path,

@@ -2,9 +2,9 @@
 //! process.
 //!
 //! This process starts a second process, the guard, which starts the command. The guard adopts all
-//! orphaned descendants, so not even `setsid`, `timeout` or a daemon can escape its process tree.
-//! When this process ends, even by SIGKILL, the guard terminates the whole tree. If the guard is
-//! killed, the kernel kills the command.
+//! orphaned descendants. So a process stays in the guard's tree even if it becomes a daemon or runs
+//! under `setsid` or `timeout`. When this process ends, even by SIGKILL, the guard terminates the
+//! whole tree. If the guard is killed, the kernel kills the command.
 
 mod tree;
 
@@ -47,8 +47,8 @@ pub(crate) enum Rest {
 
 /// Prepares a guard that will run `command`. The guard exits with the command's exit code, as
 /// [`code`] computes it. The exit code is 126 if the program cannot be run, and 127 if the program
-/// does not exist. The thread that starts the guard must live as long as this process, because
-/// Linux signals the guard when that thread exits.
+/// does not exist. Start the guard from a thread that lives as long as this process, because Linux
+/// sends the guard its parent-death signal when that thread exits.
 pub(crate) fn guarded(command: &[String], rest: Rest) -> tokio::process::Command {
     let mut guard = tokio::process::Command::new(SELF);
     guard.arg("guard").arg(std::process::id().to_string());
@@ -133,12 +133,13 @@ async fn watch_over(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
     // `quorate lock` gives its guard a process group of its own, except on a terminal.
     let own_group = i32::try_from(parent).is_ok_and(|pid| getpgid(Some(Pid::from_raw(pid))) != Ok(getpgrp()));
     set_child_subreaper(true).map_err(io)?;
-    // The parent-death signal wakes the loop below when the parent ends. It need not be SIGTERM:
-    // any signal that this process catches would wake the loop.
+    // Ask the kernel for a signal when the parent ends. The signal only has to wake the loop below,
+    // so any signal that the guard catches would do.
     set_pdeathsig(Signal::SIGTERM).map_err(io)?;
     // The parent may ignore some signals, for example under `nohup`. A command in the parent's
-    // process group must ignore the same signals. The command inherits that setting only if it
-    // starts before the guard installs its signal handlers.
+    // process group must ignore the same signals, but installing handlers would keep it from
+    // inheriting that setting. So for such a command, install the handlers only after it has
+    // started.
     let caught = own_group.then(catch_signals).transpose()?;
     let mut below = std::process::Command::new(SELF);
     below.arg("below").arg(std::process::id().to_string()).arg("--").args(command);

@@ -26,8 +26,8 @@
 //! }
 //! ```
 
-// `println!` and `eprintln!` panic if the line cannot be written. The module `output` writes lines
-// without these macros.
+// `println!` and `eprintln!` panic if the line cannot be written. Use the module `output` instead
+// of these macros.
 #![deny(clippy::print_stderr, clippy::print_stdout)]
 
 mod args;
@@ -94,8 +94,8 @@ pub fn main_with(applications: Vec<Arc<dyn Application>>) -> ExitCode {
 
 fn run(context: &Context, command: Command) -> Result<u8> {
     match command {
-        // `dev` and `testnet` start replicas, so they must run on the main thread: the kernel kills
-        // a replica when the thread that started it ends.
+        // Run `dev` and `testnet` on the main thread. Both commands start replicas, and the kernel
+        // kills a replica when the thread that started it ends.
         Command::Dev(options) => commands::dev::run(context, &options),
         Command::Testnet(command) => commands::testnet::run(context, command).map(|()| 0),
         Command::Node(Node::Run { file, listen, peer_listen, with_parent }) => {

@@ -189,8 +189,8 @@ pub(crate) fn end_with(message: &clap::Error) -> ! {
     }
 }
 
-/// Writes a line to stderr, ignoring errors. Otherwise, a full disk could abort a command while it
-/// holds a lock.
+/// Writes a line to stderr, ignoring errors. If errors were fatal, a full disk could abort a
+/// command that holds a lock.
 pub(crate) fn to_stderr(text: impl std::fmt::Display) {
     let _ = std::io::stderr().write_all(format!("{text}\n").as_bytes());
 }
@@ -205,8 +205,8 @@ pub(crate) fn bytes(bytes: &[u8]) -> Value {
 }
 
 /// Formats `bytes` as one readable line. Plain text is unchanged. Invalid UTF-8 becomes hex with
-/// the prefix `0x`. Text becomes a JSON string if it contains control characters, such as newlines,
-/// or if it could be mistaken for the hex or JSON encoding.
+/// the prefix `0x`. Text with control characters, such as newlines, becomes a JSON string. So does
+/// text that could be mistaken for the hex or JSON encoding.
 pub(crate) fn shown(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if text.chars().any(is_control) || looks_encoded(text) => escaped(&json!(text).to_string()),
@@ -255,8 +255,8 @@ fn for_terminal(value: &[u8]) -> String {
     }
 }
 
-/// Escapes terminal control characters in `json`. Such characters can occur only inside JSON
-/// strings, where an escape stands for the same character. So the JSON keeps its meaning.
+/// Escapes terminal control characters in `json`. The JSON keeps its meaning: such characters can
+/// occur only inside strings, where a parser turns each escape back into the character.
 pub(crate) fn escaped(json: &str) -> String {
     text_file::escaped_json(json)
 }

@@ -104,8 +104,8 @@ const LOCAL: Fields = &[("height", "integer"), ("consistency", "string")];
 const LIST: Fields =
     &[("height", "integer"), ("consistency", "string"), ("more", "boolean"), ("next", "any")];
 
-/// The name and fields of each document. The fields are split into two lists. The first list can be
-/// shared with other documents.
+/// The name and fields of each document. The fields are split into two lists, so that several
+/// documents can share one of the lists.
 const DOCUMENTS: &[(&str, Fields, Fields)] = &[
     (
         "access.change",

@@ -128,8 +128,8 @@ async fn input_outside_of_the_limits_costs_no_transaction() {
     assert_eq!(client.session().take().unwrap().1, before.next(), "no number was used");
 }
 
-/// Operators can make a ledger private after its creation. A client then signs its requests,
-/// although the genesis does not require signed requests.
+/// Operators can make a ledger private after its creation. A client must then sign its reads, even
+/// though the genesis still says that anyone may read.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_outcome_can_be_the_first_read_of_a_ledger_that_became_private() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();

@@ -132,8 +132,8 @@ fn forge(path: &str, encoded: &[u8], _: &[u8]) -> Option<Vec<u8>> {
             }
         }),
         "GetMark" => changed(encoded, |mark: &mut v1::Mark| mark.executed = 0),
-        // A local read has no proof. The only lie that a client can detect is an answer to a
-        // different request.
+        // A local read has no proof, so a client cannot detect a forged value. It can only detect
+        // that the answer belongs to a different request.
         "ReadLocal" => changed(encoded, |read: &mut v1::ReadLocalResponse| read.asked_ms -= 1),
         "GetBlock" => changed(encoded, |block: &mut v1::Block| drop(block.txs.pop())),
         _ => None,
@@ -155,8 +155,8 @@ async fn among_others_and_alone(ledger: &DevLedger, liar: String) -> (Client, Cl
 }
 
 const KEY: [StateKey<'static>; 1] = [StateKey::Kv(b"a")];
-/// The timeout for calls that wait for a nonexistent transaction. All other calls in the test
-/// finish much sooner.
+/// The timeout for calls that wait for a nonexistent transaction. It is so long that all other
+/// calls in the test finish first.
 const LONG: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -283,13 +283,13 @@ async fn x2_a_gateway_with_a_false_clock_cannot_make_an_old_block_look_new() {
     let valid_until =
         |client: &Client| client.sign(&Operations::default()).unwrap().transaction.valid_until.0;
     assert!(valid_until(&alone) + 110_000 < valid_until(&among));
-    // The client's first transaction expires. The client learns the ledger's time from the expiry
-    // proof, so the second transaction commits.
+    // The write still commits. Its first transaction expires, but the client learns the ledger's
+    // time from the expiry proof and tries again.
     assert!(alone.kv().put("a", "2").await.unwrap().committed().is_ok());
 }
 
-/// The liar holds a member's key. The liar signs false claims to have executed blocks that do not
-/// exist yet. The other three members are a quorum, so current reads do not need the liar.
+/// The liar holds a member's key. With it, the liar signs claims that it has executed blocks that
+/// do not exist yet. The other three members are a quorum, so current reads do not need the liar.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn x1_a_member_that_claims_future_blocks_does_not_delay_current_reads_for_long() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
@@ -326,9 +326,9 @@ async fn a_silent_gateway_does_not_delay_reads() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
     let honest = ledger.client().await.unwrap();
     assert!(honest.kv().put("a", "1").await.unwrap().done().is_some());
-    // A client normally prefers the primary's gateway. On a busy machine, another gateway may
-    // answer the first request much sooner and be chosen instead. The test may therefore need
-    // several attempts.
+    // The test needs the client to try the silent gateway first. That gateway stands in for the
+    // primary, which a client normally prefers. But on a busy machine, the client may prefer a
+    // gateway that answered much sooner, so allow several attempts.
     for _ in 0..20 {
         let status = honest.status().await.into_iter().find_map(|(_, status)| status.ok()).unwrap();
         let primary = usize::try_from(status.primary).unwrap();

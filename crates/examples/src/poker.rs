@@ -1,17 +1,17 @@
 //! A hand of poker without a dealer. Each player commits to a secret and later reveals it. The
-//! combined secrets seed the shuffle. No player can predict or choose the cards if at least one
-//! secret is random. That secret must stay hidden until `deal` closes the table to new players.
+//! combined secrets seed the shuffle. No player can predict or choose the cards, provided that at
+//! least one secret is random and stays hidden until `deal` closes the table to new players.
 //!
 //! The game has two limitations. All cards become visible at the same time, so there is no betting.
 //! And the last player to reveal a secret can compute the cards before the others. That player can
-//! then stay silent, but loses the hand.
+//! then refuse to reveal the secret, but loses the hand by doing so.
 
 use quorate::{Application, Execution, Namespace, PublicKey, TransactionContext};
 use quorate_crypto::sha256;
 use serde::{Deserialize, Serialize};
 
-/// How long players have to reveal their secrets after `deal`, in milliseconds of ledger time. Only
-/// then can `settle` end the hand.
+/// How long players have to reveal their secrets after `deal`, in milliseconds of ledger time.
+/// `settle` can end the hand only after this time has passed.
 const REVEAL_LIMIT_MS: u64 = 60_000;
 const PLAYER_LIMIT: usize = 8;
 

@@ -11,7 +11,8 @@ use std::process::{Command, ExitCode, Output};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// `quorate` sets no allocator, so that each program can choose its own.
+/// Checks that a program can choose its own allocator. This would not compile if the `quorate`
+/// library set one.
 #[global_allocator]
 static ALLOCATOR: std::alloc::System = std::alloc::System;
 

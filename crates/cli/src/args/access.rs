@@ -40,16 +40,16 @@ pub(crate) enum Access {
     },
     /// Accept the transactions of a frozen client again
     ///
-    /// The ledger then also accepts transactions that the client signed while it was frozen, unless
-    /// they have expired. If a key may have been stolen, remove the client instead.
+    /// Transactions that were signed during the freeze can then take effect too, unless they have
+    /// expired. So if the client's key may have been stolen, remove the client instead.
     Unfreeze {
         /// Name or key of the client
         client: String,
     },
     /// Replace your own client key
     ///
-    /// You sign the change with the old key (--key). The old key remains valid for transactions for
-    /// one more hour. A client can replace its key once an hour.
+    /// You sign the change with the old key (--key). The old key can sign transactions for one more
+    /// hour. A client can replace its key once an hour.
     #[command(
         after_help = "Example:\n  quorate key new --out next.pem\n  quorate client rotate --to next.pem \
                             --key shop.pem"
@@ -68,8 +68,8 @@ pub(crate) enum Access {
         #[arg(long)]
         former: bool,
     },
-    /// Show the access rights of a key, or when its client was removed. The answer has a proof
-    /// signed by a quorum of members
+    /// Show the access rights of a key. For a removed client, show the block of the removal. The
+    /// answer has a proof signed by a quorum of members
     Show {
         /// Name or key of the client, or a file with the key
         client: String,

@@ -91,8 +91,8 @@ fn of_options(command: &Command, found: &mut Vec<String>) {
     }
 }
 
-/// Returns a warning for each environment variable that looks misspelt. Such a variable has no
-/// effect, but its name resembles one that this program reads.
+/// Returns a warning for each environment variable that looks misspelt. A variable looks misspelt
+/// if this program does not read it, but reads a variable with a similar name.
 pub(crate) fn misspelt_variables() -> Vec<String> {
     // Do not decode the values: another program's variable may not be valid UTF-8.
     let set = std::env::vars_os().filter(|(_, value)| !value.is_empty());

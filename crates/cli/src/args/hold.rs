@@ -12,8 +12,8 @@ pub(crate) struct Hold {
     /// stays taken until the lease expires
     #[arg(long, value_parser = duration, default_value = "15s", value_name = "TIME")]
     pub(crate) ttl: Duration,
-    /// If the lease is lost, the command gets SIGTERM, and SIGKILL after this time; by default a
-    /// quarter of --ttl
+    /// Time between SIGTERM and SIGKILL when the command must stop because the lease is lost; by
+    /// default a quarter of --ttl
     #[arg(long, value_parser = duration, value_name = "TIME")]
     pub(crate) grace: Option<Duration>,
     /// Fail at once if another process holds the lock

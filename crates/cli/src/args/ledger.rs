@@ -50,8 +50,8 @@ pub(crate) enum Tx {
     Status {
         /// Transaction id (64 hex digits)
         txid: String,
-        /// Wait up to --timeout for the outcome. Also resend the transaction if this machine signed
-        /// it and still has a copy
+        /// Wait up to --timeout for the outcome. If this machine signed the transaction and still
+        /// has a copy, also resend it
         #[arg(long)]
         wait: bool,
         /// Write the receipt to this file
@@ -69,8 +69,8 @@ pub(crate) enum Tx {
     /// The ledger executes whichever of the two it orders first. If the original wins, the command
     /// fails and reports the block that contains the original.
     Cancel {
-        /// Id of a transaction that this machine submitted, or the SESSION and NUMBER of a
-        /// transaction
+        /// The transaction to cancel: its SESSION and NUMBER, or its id if this machine submitted
+        /// it
         #[arg(required = true, num_args = 1..=2)]
         target: Vec<String>,
     },
@@ -146,8 +146,8 @@ pub(crate) enum Kv {
         /// Fail if the key is already set
         #[arg(long)]
         if_absent: bool,
-        /// Remove the key after TIME, measured by the ledger's clock. On an idle ledger, removal
-        /// can take up to 25% longer
+        /// Remove the key after TIME, measured by the ledger's clock. On an idle ledger, the key
+        /// can stay up to 25% longer than TIME
         #[arg(long, value_name = "TIME", value_parser = duration)]
         ttl: Option<Duration>,
         /// Fail unless the lock NAME is still held with this fencing token
@@ -351,8 +351,8 @@ pub(crate) enum Block {
 pub(crate) enum Lease {
     /// Revoke a lock, whichever client holds it. Requires an operator's key
     ///
-    /// The holder can keep working until it notices that it has lost the lock. To be safe from the
-    /// holder's writes during that time, a resource must check the fencing token.
+    /// The holder can keep working until it notices that it has lost the lock. To reject such late
+    /// writes, the resource that the lock protects must check the fencing token.
     End {
         /// Name of the lock
         name: String,

@@ -176,9 +176,9 @@ pub(crate) enum Member {
         #[arg(long)]
         faults: Option<u16>,
     },
-    /// Print the signed statement in which a new member confirms that it follows the ledger
+    /// Print a new member's signed confirmation that its node follows the ledger
     ///
-    /// The operator who gives the final approval passes the statement to `member approve --ready`.
+    /// Send the output to the last operator to approve, who passes it to `member approve --ready`.
     Ready {
         #[command(flatten)]
         file: NodeFile,

@@ -21,8 +21,8 @@ pub(crate) enum Rules {
         approval: Option<String>,
         #[command(flatten)]
         raising: Raising,
-        /// Sign the approval with the vote key of the node in DIR. Use this option only on a ledger
-        /// without operators, where every member must approve instead
+        /// Sign the approval with the vote key of the node in DIR. Use this option only if the
+        /// ledger has no operators. Every member must then approve
         #[arg(long, value_name = "DIR")]
         dir: Option<PathBuf>,
     },

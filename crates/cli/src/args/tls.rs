@@ -44,7 +44,7 @@ fn host(text: &str) -> Result<String, String> {
         let allowed = |character: char| character.is_ascii_alphanumeric() || "-_".contains(character);
         (1..=63).contains(&label.len()) && label.chars().all(allowed)
     };
-    // A name whose last label is a number is a mistyped IP address, so reject it.
+    // Reject a name that ends in a number, such as `10.0.0.300`: it is a mistyped IP address.
     let is_name = text.len() <= 253
         && text.split('.').all(is_label)
         && text.rsplit('.').next().is_some_and(|last| last.parse::<u64>().is_err());

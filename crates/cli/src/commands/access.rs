@@ -134,14 +134,14 @@ async fn rotate(context: &Context, to: &Path, at_once: bool) -> Result {
         "replaced": public_key_to_text(&old),
     });
     context.output.data(&document, || {
-        let old = if at_once { "the old key has ended" } else { "the old key ends in an hour" };
+        let old = if at_once { "the old key is revoked" } else { "the old key ends in an hour" };
         format!("sign with {} from now on; {old}", to.display())
     });
     Ok(())
 }
 
-/// Waits until every reachable gateway has executed the block at `height`, which contains a change.
-/// The user's next command then sees that change.
+/// Waits until every reachable gateway has executed the block at `height`. The user's next command
+/// then sees the access change made in that block.
 async fn settle(context: &Context, client: &Client, height: u64) {
     let late = client.access().settle(height).await;
     if !late.is_empty() {

@@ -22,11 +22,12 @@ use state::{ProvenState, Unproven};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How long to wait for the node to catch up. The node has caught up once it has all blocks that
-/// were certified before the command started, and their certificates.
+/// How long to wait for the node to catch up. The node must store every block that was certified
+/// before the command started, along with the certificates.
 const CONFIRMED_LIMIT: Duration = Duration::from_secs(10);
-/// How long to wait for the node to store all blocks up to the backup's checkpoint. The checkpoint
-/// state may come from another node that is further ahead.
+/// How long to wait for the node to store all blocks up to the backup's checkpoint. The node may
+/// lack some of these blocks, because the checkpoint state can come from another node that is
+/// further ahead.
 const BLOCKS_LIMIT: Duration = Duration::from_secs(30);
 /// The interval at which the command polls the node's files for new blocks.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -199,9 +200,9 @@ pub(crate) fn verify(context: &Context, backup: PathBuf, replay: bool) -> Result
     verify::run(context, &Verify { what: None, path: Some(backup), replay, jobs: None })
 }
 
-/// Checks that `backup` contains either a certified checkpoint state or the genesis state. A node
-/// cannot be restored without a state. `verify` alone is not enough, because it accepts a directory
-/// that has no state.
+/// Checks that `backup` contains either a certified checkpoint state or the genesis state.
+/// Restoring a node requires one of the two. `quorate verify` does not check this: it accepts a
+/// directory that has no state.
 fn check_state(backup: &Path, trust: TrustRoot) -> Result<(LedgerFiles, TrustRoot)> {
     let invalid = |what: &str, why: String| {
         Failure::new(ErrorCode::LedgerInvalid)

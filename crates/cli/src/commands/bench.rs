@@ -19,7 +19,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The maximum number of transactions in flight with `--rate`. Above this limit, the benchmark
+/// The maximum number of transactions in flight with `--rate`. With more in flight, the benchmark
 /// process itself would become the bottleneck.
 const OPEN_LOOP_IN_FLIGHT: usize = 1_000;
 /// How many clients share one session. A session has room for 1,024 transactions in flight.

@@ -83,8 +83,8 @@ fn new(context: &Context, options: NewGenesis) -> Result {
 /// clients.
 fn refuse_slips(genesis: &Genesis) -> Result {
     genesis.names().try_for_each(|name| check_new(name))?;
-    // If there is only one member, a bad address only causes a warning. No peer connects to that
-    // member, and clients can use `--endpoint`.
+    // If there is only one member, a bad address only causes a warning. Such a ledger can still
+    // work: the member has no peers, and clients can give the right address with `--endpoint`.
     match addresses(genesis).into_iter().next().filter(|_| genesis.members.len() > 1) {
         Some(fault) => Err(Failure::input(fault, "nodes and clients find the members by these addresses")
             .fix("correct the address after the @ of --member")),
@@ -152,7 +152,7 @@ fn read_member(text: &str, scheme: &str) -> Result<GenesisMember> {
         if !proves(key, &member, proof) {
             return Err(Failure::new(ErrorCode::BadKey)
                 .what(format!("{}: the owner of the {which} key did not sign this file", path.display()))
-                .why("its proof of possession does not verify")
+                .why("the key's signature in the file (its proof of possession) does not verify")
                 .fix(
                     "create the keys and this file again on the member's machine: quorate key new --role \
                      replica",

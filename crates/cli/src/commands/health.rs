@@ -1,5 +1,5 @@
 //! `quorate health`: tells scripts and orchestrators whether replicas accept transactions. With
-//! `--deep`, it also commits a transaction as proof.
+//! `--deep`, the command also commits a transaction to prove that the ledger works.
 
 use crate::commands::outcome::committed;
 use crate::commands::quorum::{NO_QUORUM_EXIT, TwoResults, Voters, local_replicas};
@@ -36,8 +36,8 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     if deep {
         let statuses = || answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
         // Send no transaction while replicas disagree on a result. The transaction would get no
-        // outcome and would waste a block. Replicas can execute only a limited number of blocks
-        // beyond the stable checkpoint, and resolving the disagreement takes one more block.
+        // outcome, but its block would use up a slot of the window. The window cannot advance
+        // during the disagreement, and resolving the disagreement needs a free slot.
         if let Some(results) = TwoResults::found(client.trust().members(), statuses()) {
             return Err(Failure::new(ErrorCode::NoQuorum)
                 .what(format!("not healthy: {}", results.text()))
@@ -89,9 +89,9 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     Ok(if healthy { 0 } else { NO_QUORUM_EXIT })
 }
 
-/// Returns an explanation if too few replicas are voting to form a quorum. This check is needed
-/// because a replica cannot tell whether its connected peers are voting. The replica may therefore
-/// accept transactions even without a quorum.
+/// Returns an explanation if too few replicas are voting to form a quorum. A replica's own
+/// readiness does not show this: the replica cannot tell whether its connected peers are voting, so
+/// it may accept transactions even without a quorum.
 fn no_quorum(
     answers: &[(String, Result<v1::Status, String>)],
     local: &BTreeSet<String>,
@@ -138,8 +138,8 @@ fn lines(answers: &[(String, Result<v1::Status, String>)], no_quorum: Option<&st
 }
 
 /// Commits an empty transaction. It changes nothing, but is ordered, executed and signed like any
-/// other. `no_quorum` is set if the replicas' statuses show that there is no quorum. If the commit
-/// fails, the error gives that text as the reason.
+/// other. If the replicas' statuses show that there is no quorum, `no_quorum` holds the
+/// explanation. If the commit fails, the error gives that explanation as the reason.
 async fn commit_empty(client: &Client, no_quorum: Option<&str>) -> Result<Commit> {
     let begin = Instant::now();
     let outcome = client.execute(&Operations::default()).await?;
@@ -155,7 +155,7 @@ async fn commit_empty(client: &Client, no_quorum: Option<&str>) -> Result<Commit
 
 fn not_committed(outcome: Outcome, no_quorum: Option<&str>) -> Failure {
     let code = outcome.code().unwrap_or(ErrorCode::Unknown);
-    // The error from `committed` explains why there is no receipt.
+    // Call `committed` only for its error, which explains why there is no receipt.
     let Err(failure) = committed(outcome) else { return Failure::new(code) };
     match (code, no_quorum) {
         (ErrorCode::Unregistered, _) => {

@@ -34,8 +34,8 @@ const NOT_STARTED_EXIT: u8 = 125;
 const GIVE_BACK_LIMIT: Duration = Duration::from_secs(1);
 /// The delay before retrying a lock request that failed or got no outcome.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// A lease may have almost expired by the time its grant arrives, leaving no time to start the
-/// command. This process then renews the lease after this delay.
+/// The delay before renewing a lease that was granted too late. Such a lease has almost expired
+/// when the answer arrives, which leaves no time to start the command.
 const LATE_GRANT_PAUSE: Duration = Duration::from_millis(100);
 /// The interval at which SIGKILL is resent while the command keeps running.
 const KILL_INTERVAL: Duration = Duration::from_secs(1);
@@ -79,7 +79,8 @@ async fn terms(context: &Context, hold: &Hold, restart: bool) -> Result<u8> {
     let mut signals = catch_signals()?;
     let mut restarts = Restarts::default();
     loop {
-        // The ledger treats each candidate as a new holder, which gets a new fencing token.
+        // Create a new candidate for each run of the command. The ledger treats it as a new holder,
+        // so each run gets a new fencing token.
         let candidate = client.candidate(hold.name.as_str(), hold.ttl, &about).map_err(failure)?;
         let grace = grace(hold, &candidate)?;
         let held = tokio::select! {
@@ -155,8 +156,8 @@ fn note(context: &Context, text: String) {
     let _ = written.recv_timeout(NOTE_LIMIT);
 }
 
-/// How long the command has between SIGTERM and SIGKILL. Fails if this grace period leaves too
-/// little time to renew the lease twice before SIGTERM.
+/// How long the command has between SIGTERM and SIGKILL. A longer grace period means an earlier
+/// SIGTERM. Fails if SIGTERM would come before two attempts to renew the lease.
 fn grace(hold: &Hold, candidate: &Candidate) -> Result<Duration> {
     let grace = hold.grace.unwrap_or(hold.ttl / 4);
     let most = candidate.holds_for().saturating_sub(hold.ttl / RENEWALS * 2);
@@ -214,7 +215,7 @@ async fn acquire(
             Ok(Taken::By { lease, .. }) if process::runs_under(&lease) => {
                 return Err(Failure::input(
                     format!("this process already runs under the lock {:?}", hold.name),
-                    "the lock stays taken until this process ends, so this command would wait for itself",
+                    "the lock stays taken until this process ends, so this command would wait for ever",
                 )
                 .fix("leave out the inner quorate lock, or choose another name for it"));
             }
@@ -230,8 +231,8 @@ async fn acquire(
                 if hold.no_wait || !is_temporary(failure.code) {
                     return Err(failure);
                 }
-                // Wait and retry. If the request failed because there is no quorum, no other
-                // process can take the lock meanwhile.
+                // Wait and retry. If the ledger has no quorum, waiting costs nothing: no other
+                // process can take the lock either.
                 note(context, format!("waiting  {}", failure.sentence()));
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
@@ -317,8 +318,8 @@ async fn run_command(
                     signal => signalled |= ends(signal),
                 }
             }
-            // The lease's deadline has changed: a renewal extended it, or a suspend of this machine
-            // shortened it.
+            // The lease's deadline has changed: a renewal extended it, or this machine was
+            // suspended and less time is left.
             () = lease.changed() => {}
         }
     };
@@ -341,7 +342,7 @@ pub(crate) async fn show(context: &Context, name: &str, receipt: Option<&Path>) 
     let Some(lease) = read.lease(0).filter(|lease| lease.expires.0 > wall_ms()) else {
         return Err(Failure::new(ErrorCode::NotFound)
             .what(format!("no process holds the lock {name:?}"))
-            .why("it was never taken, it was given back, or its lease has ended")
+            .why("it was never taken, it was released, or its lease has expired")
             .fix("check the name"));
     };
     let names = KeyNames::of(&client, [lease.sender]).await;

@@ -36,8 +36,8 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
                 .await
         }
         Kv::Delete { name, write: how } => {
-            // `kv delete` accepts an empty key. No command creates such a key, but an old ledger
-            // may contain one.
+            // Unlike the other writes, `kv delete` accepts an empty key, because an old ledger may
+            // contain one.
             let delete = Operation::Delete { key: name.into_vec() };
             change(context, &how, "quorate.kv.delete.v1", vec![delete]).await
         }

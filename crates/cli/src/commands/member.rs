@@ -161,7 +161,7 @@ async fn rotate(context: &Context, config: &FileConfig) -> Result {
 }
 
 /// Returns the peer address and the client API address of `seat`. If the ledger's state lacks an
-/// address, uses the one in the genesis.
+/// address, takes that address from the genesis.
 fn addresses(client: &Client, seat: &Seat) -> (String, String) {
     let trust = client.trust();
     let in_genesis = trust.genesis().members.iter().find(|member| member.name == seat.member.name);

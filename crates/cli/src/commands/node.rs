@@ -36,8 +36,8 @@ pub(crate) fn downgrade(context: &Context, file: &NodeFile) -> Result {
     let dir = config.node.dir.display().to_string();
     if let Downgrade::NewerRules(mark) = quorate_node::downgrade(&config)? {
         let why = format!(
-            "this member has declared version {} of the rules, but no release that uses store format 1 \
-             supports that version",
+            "this member has declared itself ready for version {} of the rules, but no release that uses \
+             store format 1 supports that version",
             mark.version
         );
         return Err(Failure::input(format!("{dir} cannot go back to store format 1"), why)

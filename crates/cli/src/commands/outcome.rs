@@ -46,8 +46,8 @@ pub(crate) async fn write(context: &Context, write: &Write, operations: Operatio
     }
 }
 
-/// Adds the sender's key and name to a failure about an unregistered sender. The key can have a
-/// name if it was registered in the past. Returns other failures unchanged.
+/// Adds the sender's key and name to a failure about an unregistered sender. Even an unregistered
+/// key has a name if the key was registered in the past. Returns other failures unchanged.
 pub(crate) async fn with_sender(client: &Client, failure: Failure) -> Failure {
     let Some(sender) = client.public_key().filter(|_| failure.code == ErrorCode::Unregistered) else {
         return failure;
@@ -123,7 +123,7 @@ pub(crate) fn committed(outcome: Outcome) -> Result<ProvenOutcome> {
         Outcome::Superseded(done) => Err(Failure::new(ErrorCode::Superseded)
             .txid(done.verified.id)
             .why(format!(
-                "transaction {} in block {} has used the same session number",
+                "transaction {} in block {} has already used the same number in this session",
                 done.verified.id, done.verified.height
             ))
             .fix(format!("quorate tx show {}", done.verified.id))),

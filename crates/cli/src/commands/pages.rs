@@ -81,10 +81,10 @@ where
             }
         };
         let mut page = std::mem::take((self.entries)(&mut answer));
-        // Older node versions do not report whether more entries exist. With such a node, stop at
-        // the first response that has no new entry. That response is usually empty. But if the
-        // list's only entry has an empty key, the next request has an empty `after`. The node then
-        // starts from the beginning and repeats the entry.
+        // Older node versions do not report whether more entries exist, so an empty page marks the
+        // end of the list. Treat a repeated page as empty too. A page repeats if the list's only
+        // entry has an empty key: the next request then has an empty `after`, which the node takes
+        // to mean "start from the beginning".
         if page.last() == self.last.as_ref() {
             page.clear();
         }

@@ -38,9 +38,10 @@ pub(crate) struct Voters<'s> {
 
 impl<'s> Voters<'s> {
     /// Finds the largest group of replicas that vote in the same view. At least one replica in the
-    /// group must be connected to the rest of the group. These conditions apply because replicas
-    /// cannot form a quorum across views or across a network partition. For a member that did not
-    /// answer, `runs` returns whether the member might still be running.
+    /// group must be connected to the rest of the group. Replicas in different views, or on
+    /// different sides of a network partition, cannot form a quorum together. The callback `runs`
+    /// takes the name of a member that did not answer, and returns whether that member might still
+    /// be running.
     pub(crate) fn count(answered: &[Answered<'s>], runs: impl Fn(&str) -> bool) -> Self {
         let mut views: BTreeMap<(u64, u64), BTreeSet<&str>> = BTreeMap::new();
         for one in answered.iter().filter(|one| one.status.state == "normal") {
@@ -48,8 +49,8 @@ impl<'s> Voters<'s> {
         }
         let fullest = views.into_iter().max_by_key(|(_, replicas)| replicas.len());
         let (view, voting) = fullest.map_or((None, BTreeSet::new()), |(view, names)| (Some(view), names));
-        // A replica that missed an epoch change still reports the old members. Therefore, count a
-        // connection only if a replica in the newest epoch reports it.
+        // Count a connection only if a replica in the newest epoch reports it. A replica that
+        // missed an epoch change still reports connections to former members.
         let epoch = answered.iter().map(|one| one.status.epoch).max();
         let newest = || answered.iter().filter(|one| Some(one.status.epoch) == epoch);
         let silent = |name: &&str| runs(name) && answered.iter().all(|one| one.name != *name);
@@ -133,8 +134,9 @@ impl<'n> TwoResults<'n> {
         if reports.len() < members.quorums().weak().min(statuses.len()) {
             return None;
         }
-        // Later blocks inherit a disagreement, so look at the lowest reported block. Among the
-        // reports for that block, pick the one that lists the most members.
+        // Once results differ for one block, they differ for all later blocks. So the lowest
+        // reported block is closest to the cause. Among the reports for that block, pick the one
+        // that lists the most members.
         let named =
             |results: &v1::TwoResults| results.sides.iter().map(|side| side.members.len()).sum::<usize>();
         let first = reports.into_iter().min_by_key(|results| (results.height, Reverse(named(results))))?;

@@ -51,8 +51,8 @@ const MAX_PROOF_BYTES: u64 = 128 * 1024 * 1024;
 struct Kind {
     #[serde(default)]
     schema: String,
-    /// Present if the file is a transaction document from the HTTP API. The field holds the receipt
-    /// as text.
+    /// Present if the user saved a whole response of the HTTP API. Such a response holds the
+    /// receipt as text in this field.
     receipt: Option<IgnoredAny>,
 }
 

@@ -29,8 +29,7 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
     }
 }
 
-/// The versions that the gateways report for one set of rules. Each application has a set of rules,
-/// and so does the ledger itself.
+/// The rules versions that the gateways report for one application, or for the ledger itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct RulesReport {
     /// The version that the ledger follows.
@@ -135,12 +134,13 @@ async fn target(client: &Client, raising: &Raising) -> Result<RaiseTarget> {
                 .fix("name this application, or leave --application out to raise the ledger's own rules")
         }
     })?;
-    // Ledger time stands still while the ledger is idle, so use the replicas' clocks as well.
-    // Ignore the clock of this machine, since it may be wrong.
+    // Ledger time stands still while the ledger is idle, so it may be far in the past. For each
+    // replica, take the later of ledger time and the replica's clock. Ignore the clock of this
+    // machine, since it may be wrong.
     let now = statuses.iter().map(|status| status.ledger_time_ms.max(status.wall_ms)).min().unwrap_or(0);
     let lasts = millis(raising.valid_for);
     if lasts > raise::LONGEST_MS {
-        return Err(Failure::input("--valid-for is too long", "a raise may take a day at most")
+        return Err(Failure::input("--valid-for is too long", "an approval is valid for a day at most")
             .fix("choose a shorter time"));
     }
     let until = LedgerTime(now).plus_millis(lasts);
@@ -315,8 +315,8 @@ pub(crate) async fn raise_with(client: &Client, target: &RaiseTarget, approvals:
     }
 }
 
-/// Selects the required number of `approvals`, each from a different operator. The ledger raises
-/// the rules only if the number of approvals is exactly right.
+/// Selects the required number of `approvals`, each from a different operator. Surplus approvals
+/// must be dropped, because the ledger accepts only the exact number.
 async fn needed(client: &Client, approvals: &[Approval]) -> Result<Vec<Approval>> {
     let access = client.access();
     let (settings, operators) = (access.settings().await?, access.operators().await?);

@@ -67,8 +67,8 @@ pub(crate) async fn run(context: &Context) -> Result<u8> {
     if !voters.heard.is_empty() {
         let names = voters.heard.iter().copied().collect::<Vec<_>>().join(", ");
         context.output.note(format!(
-            "no answer from {names}, still counted as voting because other replicas are connected to \
-             {names}. To ask all replicas, list them with --endpoint, and make their client APIs reachable \
+            "no answer from {names}; a silent replica still counts as voting if others are connected \
+             to it. To ask all replicas, list them with --endpoint, and make their client APIs reachable \
              from this machine"
         ));
     }
@@ -164,7 +164,8 @@ fn rules(status: &v1::Status) -> String {
 }
 
 /// Builds the table row for one replica. `view` is the epoch and view in which most replicas vote.
-/// A replica that claims to be the primary of another view is shown as a backup.
+/// Only the primary of that view is shown as primary. A primary of any other view is shown as a
+/// backup.
 #[expect(deprecated, reason = "older nodes send only the old fields")]
 fn row(endpoint: &str, answer: &Result<v1::Status, String>, view: Option<(u64, u64)>) -> Vec<String> {
     let dash = || "-".to_owned();

@@ -39,8 +39,8 @@ pub(crate) fn run(context: &Context, command: &Tls) -> Result {
     let now_ms = wall_ms() / 1_000 * 1_000;
     let mut files = Vec::new();
     let authority = if name == "new" {
-        // Check for existing files first, so that a conflict does not leave the set of files
-        // incomplete.
+        // Check all paths before writing any file. Otherwise an existing file could stop the
+        // command halfway.
         if let Some(taken) = [&ca_key, &ca, &key, &certificate].into_iter().find(|path| path.exists()) {
             return Err(Failure::from(KeyError::Exists(taken.display().to_string())).fix(
                 "to renew a certificate, or to create one with an existing authority, run: quorate tls \

@@ -25,8 +25,8 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(800);
 /// code, since the ledger works.
 const APPLICATION: &str = "application";
 
-/// The name of the step in which a replica waits for a slot's batch. Findings use the same name for
-/// their `phase`. The JSON output says "body", whereas the text output says "batch".
+/// The step that a replica reports while it waits for a slot's batch. It is also the `phase` of the
+/// matching finding. The JSON output shows this name unchanged, but the text output says "batch".
 const BATCH: &str = "body";
 
 /// A diagnosed problem, with its cause and a suggested fix.
@@ -143,9 +143,9 @@ fn unexplained() -> Finding {
     Finding {
         replica: None,
         phase: "unknown".to_owned(),
-        cause: "transactions wait, but every replica votes, is connected, and reports nothing that it waits \
-                for"
-        .to_owned(),
+        cause: "transactions wait, but every replica votes, is connected, and reports no reason \
+                for the delay"
+            .to_owned(),
         action: "run quorate why again; if the result stays the same, send the developers the output of \
                  quorate -o json why and the logs of all nodes"
             .to_owned(),

@@ -75,7 +75,8 @@ pub(super) fn has_children(spared: &[Pid]) -> bool {
     loop {
         match waitpid(ANY_CHILD, Some(WaitPidFlag::WNOHANG)) {
             Err(Errno::ECHILD) => return false,
-            // /proc may hide the processes of other users, but `waitpid` still sees such children.
+            // At least one child is alive. Consult /proc only if some children are spared, because
+            // /proc may hide children that belong to other users.
             Ok(WaitStatus::StillAlive) => {
                 return spared.is_empty() || children().iter().any(|child| !spared.contains(child));
             }

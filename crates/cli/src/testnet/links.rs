@@ -3,7 +3,8 @@
 //! packets in each direction.
 //!
 //! The supervisor never changes the content of a packet, since QUIC encrypts packets. One socket
-//! per pair is enough, because only the replica with the lower index opens a connection.
+//! per pair is enough, because a pair has only one connection, which the replica with the lower
+//! index opens.
 
 use crate::testnet::layout::Testnet;
 use serde::{Deserialize, Serialize};
@@ -16,8 +17,8 @@ use tokio::net::UdpSocket;
 
 /// Size of the largest UDP packet.
 const PACKET_BYTES: usize = 65_536;
-/// How many source addresses a link remembers. The connecting replica uses a new source address
-/// each time it starts.
+/// How many source addresses a link remembers. A link sees more than one address, because the
+/// connecting replica uses a new one each time it starts.
 const DIALLER_LIMIT: usize = 8;
 /// How long a packet may queue behind earlier packets on a slow link. The link drops a packet that
 /// would wait longer, like a router whose buffer is full.

@@ -1,10 +1,10 @@
 //! The supervisor of a testnet runs the replicas as child processes. The replicas stop when the
-//! supervisor ends, even if the supervisor is killed.
+//! supervisor ends. This holds even if the supervisor is killed, because the kernel kills a child
+//! when the child's parent thread exits.
 //!
-//! Each child has its own process group, so Ctrl-C reaches only the supervisor. The kernel kills a
-//! child when the child's parent thread exits. The supervisor restarts a replica only when a
-//! command asks for a restart. The supervisor never signals a child after reaping it, because
-//! another process may have reused the pid.
+//! Each child has its own process group, so Ctrl-C reaches only the supervisor. The supervisor
+//! restarts a replica only when a command asks for a restart. The supervisor never signals a child
+//! after reaping it, because another process may have reused the pid.
 
 use crate::clock::millis;
 use crate::failure::{Failure, Result};

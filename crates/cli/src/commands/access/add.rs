@@ -78,8 +78,9 @@ fn unfinished(failure: Failure, done: usize, total: usize) -> Failure {
     }
 }
 
-/// Returns the `clients` that are neither registered nor part of a pending proposal. If some
-/// clients are already proposed, also returns the id of one such proposal.
+/// Returns those `clients` that still need adding: they are not registered, and not part of a
+/// pending proposal. If some clients are already proposed, also returns the id of one such
+/// proposal.
 fn sort(
     clients: Vec<NamedKey>,
     known: &BTreeMap<PublicKey, Known>,

@@ -107,9 +107,9 @@ impl Council {
         Ok(pending.map(|pending| (persons_of(&self.operators, &pending.approvals), pending.until.0)))
     }
 
-    /// Prints whether a change has taken effect, or what the other operators must do. A long list
-    /// of changes needs several `proposals`; `done` is the outcome of the last proposal. `more`
-    /// holds extra fields for the JSON output.
+    /// Prints whether a change has taken effect, or what the other operators must do. `proposals`
+    /// has several entries if the changes did not fit into one proposal. `done` is the outcome of
+    /// the last proposal. `more` holds extra fields for the JSON output.
     pub(super) async fn report(
         &self,
         proposals: &[TransactionId],

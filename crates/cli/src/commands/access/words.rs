@@ -7,12 +7,11 @@ use quorate_client::{ClientKey, KeyRights};
 use quorate_crypto::public_key_to_text;
 use quorate_types::{AccessChange, KeyRecord, LedgerTime, NamedKey, PublicKey, RegistryMode};
 
-/// How many of a proposal's changes the text output shows at most. The JSON document lists all
+/// The text output shows at most this many changes of a proposal. The JSON document lists all
 /// changes.
 const MAX_TOLD: usize = 3;
 
-/// Returns the keys whose owners' names must be looked up, because `changes` does not include those
-/// names.
+/// Returns the keys that appear in `changes` without a name. The caller must look up their names.
 pub(super) fn keys_in(changes: &[AccessChange]) -> impl Iterator<Item = PublicKey> {
     changes.iter().filter_map(|change| match change {
         AccessChange::RemoveClient(key)

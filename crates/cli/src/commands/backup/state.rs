@@ -60,7 +60,7 @@ pub(super) enum ProvenState {
 }
 
 /// Returns the highest certified height that any member reports, or zero if no member answers. The
-/// local node may be lagging or stopped, so its files may end at a lower height.
+/// local node's files cannot supply this height, because the node may be lagging or stopped.
 pub(super) async fn confirmed(context: &Context, config: &FileConfig, ledger: LedgerId) -> Seq {
     let Ok(near) = context.near(config, true) else { return Seq::ZERO };
     let Ok(client) = near.client(None).await else { return Seq::ZERO };
@@ -72,8 +72,9 @@ pub(super) async fn confirmed(context: &Context, config: &FileConfig, ledger: Le
 }
 
 impl ProvenState {
-    /// Finds the state of the last checkpoint. With store format 1 or 2, a running node locks its
-    /// state file. In that case, the state comes from gateways. `folder` is for temporary files.
+    /// Finds the state of the last checkpoint. The state comes from gateways if the node has locked
+    /// its state file, as a running node does with store format 1 or 2. `folder` is for temporary
+    /// files.
     pub(super) async fn find(
         context: &Context,
         config: &FileConfig,
@@ -154,8 +155,8 @@ impl ProvenState {
     }
 
     /// Checks the state and stores it in `backup`, unless `backup` already has the same state or a
-    /// later one. Returns `false` if the gateways have meanwhile replaced this state with a newer
-    /// one.
+    /// later one. Returns `false` if the download failed because the gateways have moved on to a
+    /// newer checkpoint.
     pub(super) async fn store(
         self,
         backup: &mut Backup,

@@ -65,7 +65,7 @@ pub(super) fn report(
             Some(code) => Failure::new(code)
                 .what(format!("no transaction committed while measuring: {}", code.text().what)),
             None => Failure::new(ErrorCode::NoQuorum)
-                .what("no transaction ended while measuring")
+                .what("no transaction finished while measuring")
                 .why("too few replicas answer, or the time was too short")
                 .fix("find missing replicas: quorate status")
                 .fix("measure longer: --duration 10s"),

@@ -25,8 +25,9 @@ pub(super) struct Process {
     /// Whether the command has a process group of its own. On a terminal, the command must share
     /// this process's group so that job control works.
     own_group: bool,
-    /// The children that this process had before it started the guard. For example, if a shell
-    /// starts this program with `exec`, the shell's children become children of this process.
+    /// The children that this process had before it started the guard. They do not belong to the
+    /// command and must not be killed. For example, if a shell starts this program with `exec`, the
+    /// shell's children become children of this process.
     others: Vec<Pid>,
 }
 

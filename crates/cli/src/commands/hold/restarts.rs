@@ -16,8 +16,8 @@ pub(super) struct Restarts(Duration);
 
 impl Restarts {
     /// Returns how long to pause before restarting the command. `ran` is the duration of the last
-    /// run. Short runs can be normal for a successful command, so success causes no backoff. After
-    /// a success, the pause only ensures that the two runs start at least [`FIRST_PAUSE`] apart.
+    /// run. A successful run causes no backoff, however short it was. After a success, the pause
+    /// only ensures that consecutive runs start at least [`FIRST_PAUSE`] apart.
     pub(super) fn pause_after(&mut self, ran: Duration, succeeded: bool) -> Duration {
         self.0 = match succeeded || ran >= LONG_RUN {
             true => Duration::ZERO,

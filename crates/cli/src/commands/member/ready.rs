@@ -1,5 +1,5 @@
 //! A READY is a node's signed statement that it is following the ledger. The ledger requires a
-//! READY before it admits a new member, or a member's new keys or data directory (G3).
+//! READY before it admits a new member, new keys for a member, or a new data directory (G3).
 
 use super::list::KnownMembers;
 use crate::failure::{Failure, Result};
@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
 
 /// Signs a READY for a node that is not a member yet. Such a node fetches the state only after
-/// joining, so it cannot report how far it has caught up. Instead, the READY contains the height of
-/// the newest certified block that this command has verified.
+/// joining, so it has no height of its own to report. Instead, the READY contains the height of the
+/// newest certified block that this command has verified.
 pub(super) async fn at_newest_block(client: &Client, vote: &Ed25519Signer, store: StoreId) -> Result<Ready> {
     let block = client.block(0).await?;
     let height = match &block.certificate {

@@ -82,7 +82,7 @@ impl LedgerFiles {
             return Failure::new(ErrorCode::Io)
                 .what(format!("the state in {} cannot be checked", self.data.display()))
                 .why(error.to_string())
-                .fix("check the permissions and the disk; TMPDIR names the folder for temporary files");
+                .fix("check the permissions and the disk; to put temporary files elsewhere, set TMPDIR");
         }
         Failure::new(ErrorCode::LedgerInvalid)
             .what(format!("the state in {} cannot be read", self.data.display()))

@@ -1,5 +1,6 @@
 //! Keeps old header hashes in a temporary file, so that memory use does not grow with the ledger.
-//! All hashes must be kept, because a certificate can appear arbitrarily far after its block.
+//! No hash can be discarded: a certificate is checked against its block's hash, and can appear
+//! arbitrarily far after that block.
 
 use quorate_proof::chain::Chain;
 use quorate_types::{Digest, Seq};

@@ -25,8 +25,8 @@ pub(super) struct Summary {
 }
 
 impl FoundState {
-    /// Reads the state file and closes it immediately. The node can then start while this command
-    /// is still verifying blocks.
+    /// Reads the state file and closes it immediately. Closing the file lets the node start while
+    /// this command is still verifying blocks.
     pub(super) fn read(files: &LedgerFiles, trust: &TrustRoot) -> Result<Self> {
         let opened = files.open_state(trust)?;
         let summary = match &opened {

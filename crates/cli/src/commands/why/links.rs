@@ -43,7 +43,7 @@ impl Snapshot<'_> {
     /// isolated member or a single broken link.
     pub(super) fn of_links(&self) -> Vec<Finding> {
         let running: Vec<usize> = self.answered().map(|(member, _)| member).collect();
-        // If two nodes use the same member's keys, both nodes lose their connections even on a
+        // If two nodes use the same member's keys, they keep losing their connections even on a
         // healthy network. Do not blame a link for that member's silence.
         let has_rivals = |a: usize| self.rivals().any(|(_, peer)| index(peer.member) == a);
         let contested: Vec<usize> = running.iter().copied().filter(|a| has_rivals(*a)).collect();

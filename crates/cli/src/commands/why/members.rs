@@ -22,8 +22,8 @@ impl Snapshot<'_> {
             "learner" => (format!("{name} does not vote: {why}"), self.learner_fix(&why)),
             "view-change" if self.voting() >= self.quorum => {
                 let cause = format!(
-                    "{name} {why}, while the others vote in an earlier view; after the longest timeout, \
-                     the others will follow {name} into its view"
+                    "{name} {why}, while the others vote in an earlier view; once the maximum view \
+                     timeout has passed, the others will follow {name} into its view"
                 );
                 let action = "wait: the ledger works without this replica, unless another replica fails";
                 return Some(finding(member, "left-behind", cause, action.to_owned()));
@@ -51,8 +51,8 @@ impl Snapshot<'_> {
     }
 
     /// Reports that too many members have lost their stored votes. Returns `None` if the remaining
-    /// members form a quorum. That quorum can restore the affected members by admitting their new
-    /// data directories (L2).
+    /// members form a quorum, because a quorum can restore the affected members by admitting their
+    /// new data directories (L2).
     pub(super) fn of_lost_votes(&self) -> Option<Finding> {
         let has_lost = |status: &&v1::Status| {
             status.state == "learner" && !status.why.starts_with(quorate_node::VOTES_FROM)
@@ -70,7 +70,7 @@ impl Snapshot<'_> {
                 others.len()
             ),
             action: "put the latest data directories back, never older copies; if too many are lost, the \
-                     ledger has stopped for good: see Back up in docs/backup.md"
+                     ledger has stopped for good: see docs/backup.md"
                 .to_owned(),
         })
     }
@@ -124,7 +124,7 @@ impl Snapshot<'_> {
             let action = if alarm.starts_with(quorate_node::SLOW_DISK) {
                 "move the data directory to a faster disk, or stop other programs that write to this disk"
             } else {
-                "free space, or keep fewer blocks: see How much is kept in docs/operating.md"
+                "free space, or keep fewer blocks: see 'How much is kept' in docs/operating.md"
             };
             finding(member, "disk", format!("{}: {alarm}", self.names[member]), action.to_owned())
         };

@@ -33,8 +33,8 @@ pub(super) struct Snapshot<'n> {
     pub(super) answers: Vec<Option<Result<v1::Waits, String>>>,
     /// The block for which replicas computed different results.
     pub(super) two_results: Option<TwoResults<'n>>,
-    /// The lowest executed block that had no certificate in the previous snapshot and still has
-    /// none.
+    /// The lowest block that was executed but uncertified in both this snapshot and the previous
+    /// one.
     pub(super) uncertified: Option<u64>,
     /// Why each stopped replica of a local testnet is down, and how to fix it. Keyed by replica
     /// name.
@@ -115,7 +115,7 @@ impl<'n> Snapshot<'n> {
     }
 
     pub(super) fn commits_since(&self, before: &Self) -> Commits {
-        // Ignore non-voting replicas. They keep waiting even while the other replicas commit.
+        // Ignore non-voting replicas. They report pending work even when the ledger is not blocked.
         let takes_part = |snapshot: &Self, member| !["halted", "learner"].contains(&snapshot.state(member));
         let something_waits = |snapshot: &Self| {
             let mut waiting = snapshot.answered().filter(|(member, _)| takes_part(snapshot, *member));
@@ -132,8 +132,9 @@ impl<'n> Snapshot<'n> {
         }
     }
 
-    /// The lowest block without a certificate. Returns `None` if that block was not yet executed in
-    /// the earlier snapshot `before`, or if any block was certified between the snapshots.
+    /// Returns the lowest uncertified block if certification is stuck. It is stuck if that block
+    /// was already executed in the earlier snapshot `before`, and no block has been certified
+    /// since.
     pub(super) fn uncertified_since(&self, before: &Self) -> Option<u64> {
         let certified = |snapshot: &Self| snapshot.statuses().map(|status| status.certified).max();
         let last = certified(self).filter(|last| Some(*last) == certified(before))?;

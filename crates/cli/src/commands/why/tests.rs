@@ -158,8 +158,8 @@ fn a_silent_primary_is_named_with_the_replicas_that_suspect_it() {
     assert!(finding.action.contains("in 300 ms"), "{}", finding.action);
 }
 
-/// A replica can suspect a view even though the primary is correct. The replica may be barred from
-/// voting in the view after a restart, or another member may have left the view.
+/// A replica can ask for a view change even though the primary is correct. For example, the replica
+/// has restarted and may not vote in this view, or another member has left the view.
 #[test]
 fn a_suspicion_of_the_view_does_not_blame_the_primary() {
     let mut snapshot = healthy();
@@ -386,8 +386,8 @@ fn a_block_with_two_results_is_the_first_finding_and_names_the_versions() {
 }
 
 /// One of four replicas is down, and another computes different results. The remaining two agree,
-/// but are too few for a certificate. A single dissenting replica is not enough for a report of
-/// conflicting results (K5).
+/// but are too few for a certificate. No replica reports conflicting results, because a single
+/// dissenting replica is not enough for such a report (K5).
 #[test]
 fn a_block_that_stays_uncertified_is_found_though_blocks_are_executed() {
     let stands = |executed: u64, by: &[u32]| {
@@ -423,7 +423,7 @@ fn a_block_that_stays_uncertified_is_found_though_blocks_are_executed() {
 fn a_certificate_that_expires_soon_is_a_finding() {
     const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
     let mut snapshot = healthy();
-    // Every replica's clock shows a time in 1970.
+    // Every replica's clock is at zero, so the expiry time equals the time that is left.
     snapshot.of(2).status.as_mut().unwrap().certificate_expires_ms = Some(31 * DAY_MS);
     assert_eq!(snapshot.findings(Commits::Flow), []);
     snapshot.of(2).status.as_mut().unwrap().certificate_expires_ms = Some(30 * DAY_MS);

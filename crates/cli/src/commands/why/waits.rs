@@ -8,8 +8,8 @@ use quorate_client::v1;
 /// The steps that a slot goes through, in order. Replicas use these names in their reports.
 const STEPS: [&str; 5] = ["proposal", BATCH, "prepares", "commits", "execution"];
 
-/// If a replica suspects a view for one of these reasons, the primary is not to blame. Both reasons
-/// mean that too few members can vote in the view.
+/// If a replica asks for a view change for one of these reasons, the primary is not to blame. Both
+/// reasons mean that too few members can vote in the view.
 const VIEW_REASONS: [&str; 2] = ["abstention", "left-behind"];
 
 impl Snapshot<'_> {
@@ -64,7 +64,7 @@ impl Snapshot<'_> {
             BATCH => (
                 BATCH,
                 format!("block {seq}: {name} knows the digest of the batch, but lacks the transactions"),
-                format!("look at the links of {name}: every member that has the block can send it"),
+                format!("look at the links of {name}: any member that has the batch can send it"),
             ),
             _ => (
                 "execution",

@@ -24,7 +24,8 @@ const OUTCOME_LIMIT: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
     pub(super) acknowledged: Vec<Acknowledged>,
-    /// The reads and writes of keys that took effect, plus the writes whose outcome is unknown.
+    /// The reads and writes that took effect, plus the writes whose outcome is unknown. Appends to
+    /// topics are not included.
     pub(super) seen: Vec<Seen>,
     /// Number of transactions without an outcome within [`OUTCOME_LIMIT`].
     unknown: usize,

@@ -21,9 +21,9 @@ const READ_LIMIT: Duration = Duration::from_secs(5);
 const READ_PAUSE: Duration = Duration::from_millis(50);
 /// The maximum age of the state that a [`Promise::Fresh`] read accepts.
 const MAX_AGE: Duration = Duration::from_secs(1);
-/// The margin added to [`MAX_AGE`] when checking a [`Promise::Fresh`] read. A block's timestamp
-/// comes from the primary's clock, which may differ from the reader's. Also, a block commits some
-/// time after it gets its timestamp.
+/// The margin added to [`MAX_AGE`] when checking a [`Promise::Fresh`] read. The margin is needed
+/// because a block's timestamp comes from the primary's clock, which may differ from the reader's.
+/// Also, a block commits some time after it gets its timestamp.
 const AGE_TOLERANCE: Duration = Duration::from_secs(1);
 
 /// What the ledger promises about the answer to a read.

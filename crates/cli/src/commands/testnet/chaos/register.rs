@@ -58,8 +58,8 @@ fn key_is_linearizable<'h>(history: &[&'h Seen]) -> Result<(), &'h Seen> {
         .iter()
         .filter_map(|one| if let Access::Read(found) = &one.access { Some(found) } else { None })
         .collect();
-    // Ignore an unanswered write if no client read its value. Each value is written only once, so
-    // there is no evidence that such a write took effect.
+    // Ignore an unanswered write if no client read its value: nothing shows that the write took
+    // effect. Each value is written only once, so a read identifies the write that it saw.
     let counts = |one: &Seen| match &one.access {
         Access::Write(value) => one.answered.is_some() || read.contains(value),
         Access::Read(_) => one.answered.is_some(),
@@ -88,8 +88,8 @@ fn key_is_linearizable<'h>(history: &[&'h Seen]) -> Result<(), &'h Seen> {
     Ok(())
 }
 
-/// Returns all states that are possible once operation `index` has taken effect. Tries every order
-/// in which other pending operations can take effect first.
+/// Returns all states that are possible once operation `index` has taken effect. Other pending
+/// operations may take effect before it, so the function tries them in every order.
 fn answer(from: Vec<State>, index: usize, pending: &BTreeSet<usize>, history: &[&Seen]) -> Vec<State> {
     let (mut waiting, mut known, mut reached) = (from, HashSet::new(), HashSet::new());
     while let Some(mut state) = waiting.pop() {

@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// The time limit for the replicas to recover after a round. After the last round, they get the
-/// same time to reach a common height.
+/// The time limit for the replicas to recover after a round. The same limit applies at the end of
+/// the run, when all replicas must reach the same height.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(90);
 /// How often replicas are asked for their status while they recover.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -38,8 +38,8 @@ enum Known {
 
 /// The result of comparing the blocks of two ledgers.
 pub(super) enum Comparison {
-    /// The ledgers are equal up to the last block that both have. Holds the height of that block,
-    /// or zero if neither has a block.
+    /// The ledgers are equal up to the last block that both have. The field is the height of that
+    /// block, or zero if neither ledger has a block.
     Equal(Seq),
     /// The first block that differs.
     Different(Difference),
@@ -126,7 +126,7 @@ impl Side {
     }
 
     /// Says where this ledger begins or ends, to explain why the two ledgers have no common block.
-    /// `next` is the block that was read but not compared.
+    /// The argument `next` is this ledger's block that was read but not compared, if any.
     fn extent(&self, next: Option<&Known>) -> String {
         match next {
             Some(Known::Header(header)) => format!("begins after block {}", header.height),

@@ -21,9 +21,9 @@ pub(super) struct Difference {
 pub(super) enum Cause {
     /// The headers differ: the replicas executed different batches, or got different results.
     Headers([SignedHeader; 2]),
-    /// The headers are equal, but the transactions or results differ. So a file was damaged or
-    /// changed. Each element says how one ledger's block contradicts the header, or is `None` if
-    /// the block is intact.
+    /// The headers are equal, but the transactions or results differ. Equal headers imply equal
+    /// contents, so a file must have been damaged or changed. Each element says how one ledger's
+    /// block contradicts the header, or is `None` if the block is intact.
     Contents([Option<Fault>; 2]),
 }
 
