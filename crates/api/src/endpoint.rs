@@ -19,8 +19,8 @@ pub struct Tls {
     /// nodes that ask for one.
     pub identity: Option<Vec<u8>>,
     /// The certificate chain of a local node. The client accepts the node's certificate for every
-    /// host. The client also trusts the authorities in the chain, so it accepts certificates that
-    /// they issued to other nodes.
+    /// host. The client also accepts other nodes' certificates if an authority in this chain issued
+    /// them.
     pub known: Option<Vec<u8>>,
 }
 
@@ -53,8 +53,7 @@ pub fn endpoint(address: &str, tls: &Tls) -> Result<(String, Endpoint), Endpoint
         return Err(malformed());
     }
     let endpoint = Endpoint::from_shared(url.clone()).map_err(|_| malformed())?;
-    // tonic would treat an impossible port, such as 72380, like a missing one, and connect to port
-    // 80.
+    // Refuse an impossible port, such as 72380. tonic would ignore it and connect to port 80.
     let authority = endpoint.uri().authority().ok_or_else(malformed)?;
     if has_port(authority.as_str()) && authority.port_u16().is_none() {
         return Err(malformed());

@@ -21,7 +21,7 @@ pub use convert::{
 pub use certificates::{certificates, identity, private_key, refusal, usable};
 pub use endpoint::{EndpointError, Tls, causes, endpoint};
 
-/// The largest answer that a node sends and a client accepts. The limit leaves room for one block
-/// with all its transactions and their outputs. The outputs of a block share a budget of 8 MiB.
-/// When that budget is spent, each further transaction may still output 10 KiB.
+/// The maximum size of an answer, for both the node and the client. The limit leaves room for one
+/// block with all its transactions and their outputs. A block's outputs share an 8 MiB budget. When
+/// that budget is spent, each further transaction may still output 10 KiB.
 pub const MAX_MESSAGE_BYTES: usize = 32 * 1024 * 1024;

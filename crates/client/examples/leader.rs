@@ -1,5 +1,5 @@
-//! Elects one leader among the processes that run this program. When the leader exits, elects a new
-//! one.
+//! Elects one leader among the processes that run this program. When the leader exits, the
+//! remaining processes elect a new leader.
 //!
 //! Start a ledger as described in the example `put_and_read`, then run this program in several
 //! terminals:

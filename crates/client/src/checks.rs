@@ -8,8 +8,8 @@ use std::ops::RangeInclusive;
 /// How many keys one read may ask for.
 pub(crate) const MAX_KEYS: usize = 64;
 
-/// (prefix, unit) pairs for sizes that are not in bytes. If the `what` field of a
-/// [`ClientError::TooLarge`] starts with one of the prefixes, the message uses that prefix's unit.
+/// The units for the message of [`ClientError::TooLarge`], as (prefix, unit) pairs. If the error's
+/// `what` field starts with a prefix, the message uses that unit instead of bytes.
 const UNITS: [(&str, &str); 2] = [("the number of ", ""), ("the time ", " ms")];
 
 /// Formats the message of [`ClientError::TooLarge`].

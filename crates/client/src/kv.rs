@@ -188,7 +188,7 @@ impl Topic<'_> {
     }
 
     /// Reads all entries of the topic, in order. Returns an empty list if the topic has no entries.
-    /// The list has every entry that was acknowledged before this call, and is proven to be
+    /// The list includes every entry that was acknowledged before this call, and is proven to be
     /// complete.
     ///
     /// ```no_run

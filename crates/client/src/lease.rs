@@ -1,10 +1,9 @@
-//! Leases, which locks and leader elections build on. A lease grants a name to one holder at a
-//! time.
+//! Leases, the basis of locks and leader elections. A lease grants a name to one holder at a time.
 //!
 //! A lease ends when the ledger's time reaches its deadline, or when the holder releases it. The
 //! ledger decides who holds a lease. A holder that acts outside the ledger must watch its own
-//! clock, and stop before the ledger gives the name to another holder. Stopping by
-//! [`HeldLease::until`] is early enough, as long as clocks differ by less than the ledger's
+//! clock, and stop before the ledger gives the name to another holder. The holder is safe if it
+//! stops no later than [`HeldLease::until`], provided that clocks differ by less than the ledger's
 //! `max-clock-skew`.
 //!
 //! A lease can also end while the holder's machine is suspended. On Linux, the holder notices the
@@ -220,8 +219,8 @@ impl Drop for LeaseGuard {
 
 /// Renews a lease until it is lost, and sends each renewed lease to `latest`.
 async fn renew(candidate: Candidate, mut held: HeldLease, latest: watch::Sender<Option<HeldLease>>) {
-    // The interval starts when the lease was requested, so that a slow answer does not delay the
-    // next renewal.
+    // Schedule renewals from the time of the request, not of the answer. A slow answer then does
+    // not delay the next renewal.
     let every = candidate.lasts / RENEWALS;
     let until = held.until();
     let asked = until.checked_sub(candidate.holds_for()).unwrap_or(until);

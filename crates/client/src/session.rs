@@ -157,8 +157,8 @@ impl Session {
     }
 
     /// Replaces the session whose id is `full` with a new session. Call this method when the ledger
-    /// accepts no more numbers in the old session. Only the first call with a given id has an
-    /// effect, because several transactions in flight may each try to replace the same session.
+    /// accepts no more numbers in the old session. Several transactions in flight may each try to
+    /// replace the same session, so only the first call with a given id has an effect.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -213,8 +213,8 @@ impl Session {
             let read = read.map_err(|error| SessionError::Malformed(path.clone(), error.to_string()));
             match (read, otherwise) {
                 (Err(error), Some(otherwise)) => {
-                    // Starting a new session is safe. Its id is random, so none of its numbers has
-                    // been used.
+                    // The file is damaged, so start a new session. That is safe: the new id is
+                    // random, so no number has been used under it.
                     (otherwise.warn)(&error);
                     new()
                 }

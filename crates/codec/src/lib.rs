@@ -58,8 +58,8 @@ pub fn encode_record(record: &Record) -> Vec<u8> {
     bincode::encode_to_vec(record, WRITING).expect("encoding into memory must succeed")
 }
 
-/// Decodes a log record. Caps are not needed: this replica wrote the record, and the log's
-/// checksums show that it is undamaged. So no list in the record is too long.
+/// Decodes a log record. There is no need to check list lengths against the caps: this replica
+/// wrote the record itself, and the log's checksums show that the record is undamaged.
 ///
 /// # Errors
 /// If the bytes are not exactly one record.
@@ -82,11 +82,12 @@ pub fn decode<T: bincode::Decode<()>>(bytes: &[u8]) -> Result<T, DecodeError> {
     if read == bytes.len() { Ok(value) } else { Err(DecodeError::Trailing(bytes.len() - read)) }
 }
 
-/// Decodes a value under a memory limit. The limit is at most about 256 bytes per encoded byte, or
-/// 64 KiB for a short input. A valid value needs about four bytes of memory for each encoded byte.
-/// `bincode` checks the claimed length of a list against the limit before it allocates the list. So
-/// a short message that claims a long list is refused at once. This function picks one of a few
-/// fixed limits, because `bincode` needs the limit as a compile-time constant.
+/// Decodes a value under a memory limit. `bincode` checks a list's claimed length against the limit
+/// before it allocates the list. So a short message that claims a long list is refused at once.
+///
+/// `bincode` needs the limit as a compile-time constant, so this function picks one of a few fixed
+/// limits. A short input gets 64 KiB. A longer input gets up to about 256 bytes of memory per
+/// encoded byte. That is ample, since a valid value needs only about four.
 fn read_within_memory<T: bincode::Decode<()>>(
     bytes: &[u8],
 ) -> Result<(T, usize), bincode::error::DecodeError> {

@@ -37,8 +37,8 @@ pub fn add_claims_of(
     if transaction.app == governance::APP {
         let asked = Governance::from_payload(&transaction.payload);
         let proofs = asked.iter().flat_map(|asked| asked.proofs(&transaction.ledger));
-        // The strict rule refuses keys of small order, because a signature under such a key proves
-        // nothing.
+        // Use the strict rule, which refuses keys of small order. A signature under such a key
+        // proves nothing.
         let strict = |(key, message, signature)| Claim::new(key, message, signature, Rule::Strict);
         claims.extend(proofs.map(strict));
     }
@@ -260,8 +260,8 @@ impl Claims<'_> {
         if certificate.header != header_hash(header) || certificate.height != header.height {
             return Err(Malformed::DigestMismatch);
         }
-        // This check can compute thousands of hashes, even for a message with a forged certificate.
-        // Signatures are verified only later, in one batch for many items.
+        // This check can cost thousands of hashes. Even a message with a forged certificate incurs
+        // that cost, because signatures are verified only later, in one batch for many items.
         if root_of(parts) != Some(header.state_root) {
             return Err(Malformed::DigestMismatch);
         }
@@ -371,8 +371,9 @@ impl Attested for Record {
             Record::Anchor { epoch, view, active, stable_checkpoint, local_checkpoint } => {
                 claims.checkpoint_proof(&stable_checkpoint)?;
                 if let CheckpointProof::Checkpoint(certificate) = &local_checkpoint {
-                    // While a replica catches up, its local checkpoint can be any certified block.
-                    // The height need not be a multiple of `checkpoint-every` (K2).
+                    // Check this as an ordinary block certificate. While a replica catches up, its
+                    // local checkpoint can be any certified block, even at a height that is not a
+                    // multiple of `checkpoint-every` (K2).
                     claims.block_certificate(certificate)?;
                 }
                 CheckedRecord::Anchor { epoch, view, active, stable_checkpoint, local_checkpoint }

@@ -33,7 +33,7 @@ pub enum CheckedMessage {
     Batch(Arc<HashedBatch>),
     /// A block with its certificate.
     Block(Arc<CheckedBlock>),
-    /// Transactions that a peer's clients have submitted.
+    /// Transactions that a peer forwards on behalf of its clients.
     Forward(Vec<HashedTransaction>),
     /// Two statements by the same signer. The protocol core decides whether they contradict each
     /// other.

@@ -267,8 +267,9 @@ pub fn public_key_from_text(text: &str) -> Result<PublicKey, KeyError> {
 /// If the key is malformed, not canonical, or of small order.
 pub fn check_public_key(key: &PublicKey) -> Result<(), KeyError> {
     let parsed = VerifyingKey::from_bytes(&key.0).map_err(|_| KeyError::WeakPublicKey)?;
-    // A canonical key has a y-coordinate below 2^255 - 19. The two points with x = 0 have a second
-    // encoding too, with the other sign bit. But these points are weak, so they are refused anyway.
+    // A canonical key has a y-coordinate below 2^255 - 19. There is no need to check the sign bit.
+    // It gives a second encoding only to the two points with x = 0, and those points are refused
+    // anyway because they are weak.
     let [first, middle @ .., last] = &key.0;
     let canonical = *first < 0xed || last & 0x7f != 0x7f || middle.iter().any(|byte| *byte != 0xff);
     if parsed.is_weak() || !canonical { Err(KeyError::WeakPublicKey) } else { Ok(()) }

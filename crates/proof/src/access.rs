@@ -32,7 +32,7 @@ pub enum AccessError {
     #[error("the access token is valid for longer than {} hours", AccessToken::LONGEST_MS / 3_600_000)]
     TooLong,
     /// The token was signed with another key or for another ledger.
-    #[error("the access token was not signed by its key for this ledger")]
+    #[error("the access token's signature is not valid for this ledger")]
     BadSignature,
 }
 

@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The first invalid block, and what is wrong with it. Earlier blocks remain proven, up to the last
-/// one that has a certificate.
+/// The first invalid block, and what is wrong with it. The ledger is still proven up to the last
+/// certified block before the invalid one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("block {height}: {fault}")]
 pub struct ChainError {
@@ -37,7 +37,7 @@ pub enum Fault {
     #[error("its header does not name the members of the next block")]
     OtherMembers,
     /// The block is not at the next height. The field holds the height of the chain's last block.
-    #[error("it comes after block {0}, but does not have the next height")]
+    #[error("it comes after block {0}, but its height is not {0} + 1")]
     OutOfOrder(Seq),
     /// The header has the wrong parent.
     #[error("its header does not name the previous block as its parent")]
@@ -66,11 +66,11 @@ pub enum Fault {
     /// The results do not match the header's result root.
     #[error("the root of its results does not match its header")]
     ResultsRoot,
-    /// The transaction at this position is for another ledger.
+    /// A transaction is for another ledger. The field is its position in the block.
     #[error("transaction {0} is for another ledger")]
     TransactionOfAnotherLedger(usize),
-    /// The transaction at this position lacks a valid signature. The sender must sign every
-    /// transaction. If the transaction adds a member, that member must sign too.
+    /// A transaction lacks a valid signature. The field is its position in the block. The sender
+    /// must sign every transaction. If the transaction adds a member, that member must sign too.
     #[error("transaction {0} has no valid signature by its sender, or by the member that it adds")]
     Signature(usize),
     /// The transaction was executed in an earlier block.

@@ -1,5 +1,5 @@
-//! Code shared by all proof files. It defines the fields that end every such file, and ensures that
-//! each proof has exactly one valid representation.
+//! Code shared by all proof files. It defines the fields at the end of every such file, and ensures
+//! that each proof has exactly one valid representation.
 //!
 //! After reading a file, [`from_text`] serializes the proof again, and refuses the file if the two
 //! texts differ. Only white space and the order of fields may differ, since editors and JSON tools
@@ -25,8 +25,8 @@ const MAX_STATE_PATH: usize = 256;
 /// quorum.
 ///
 /// The files embed this struct with `serde(flatten)`, which serde cannot combine with
-/// `deny_unknown_fields`. [`from_text`] still rejects unknown fields: it serializes the proof
-/// again, and notices that those fields are missing.
+/// `deny_unknown_fields`. [`from_text`] still rejects unknown fields: it serializes the proof again
+/// and compares the two texts, and only the input has those fields.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct BlockProofFile {
     header: HeaderFile,

@@ -10,8 +10,9 @@ use std::collections::BTreeMap;
 /// nonce, so the member must have signed after the read began.
 pub type Nonce = [u8; 32];
 
-/// A member's signed statement that it has executed every block up to a height. A correct member
-/// that makes this statement has not yet signed an ATTEST for a higher block.
+/// A member's signed statement that it has executed every block up to a height. If the member is
+/// correct, the mark also implies that the member has not yet signed an ATTEST for any higher
+/// block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadMark {
     /// The member's epoch.
@@ -84,9 +85,9 @@ impl ReadIndex {
     /// The read index; `None` until a quorum has answered. The state at this height, or at a later
     /// one, contains every write that was acknowledged before the nonce was generated.
     ///
-    /// Any quorum is enough, so this function picks the quorum of members with the lowest marks.
-    /// The index is the highest of their marks. A lying member can inflate the index, but only
-    /// until a quorum of other members has answered.
+    /// The highest mark of any quorum is a safe index, so this function picks the quorum with the
+    /// lowest marks. Once a quorum of correct members has answered, a liar can no longer inflate
+    /// the index.
     pub fn height(&self, trust: &TrustRoot) -> Option<Seq> {
         let members = trust.members();
         let mut marks: Vec<Seq> = self.marks.values().copied().collect();

@@ -256,10 +256,10 @@ impl TrustRoot {
         self.members_of(epoch).is_some_and(begun) && !ended
     }
 
-    /// Whether `header` names the members that decide the next block, as M7 requires. The last
-    /// header of an epoch names the members of the next epoch. In the last known epoch, any
-    /// checkpoint could be that last header, and the next members are not known yet. So a
-    /// checkpoint header of that epoch may name any members.
+    /// Whether `header` names the members that decide the next block, as M7 requires. An epoch's
+    /// final header names the members of the next epoch, and an epoch can end at any checkpoint. So
+    /// until the next epoch's members are known, this method accepts any members in a checkpoint's
+    /// header.
     pub fn names_members(&self, header: &Header) -> bool {
         let Some(own) = self.known(header.epoch).filter(|_| self.belongs(header.height, header.epoch)) else {
             return false;

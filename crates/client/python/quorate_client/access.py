@@ -9,7 +9,7 @@ from .layout import tag, u64
 
 # How long a token is valid. The client signs a new token halfway through this lifetime. The
 # lifetime is short because every gateway sees the token, and could use it to read from other
-# gateways. A gateway keeps this ability even if its node is removed from the membership.
+# gateways. The token would keep working even if that gateway were removed from the membership.
 _TOKEN_LIFETIME_S = 180.0
 # Methods that a private ledger answers without a token.
 PUBLIC_METHODS = ("GetStatus", "GetHandovers", "GetMark", "SubmitAndWait")
@@ -33,8 +33,9 @@ class Access:
         Anyone who sees this value can read the ledger until the token expires.
         """
         now = time.time() + self.clock_ahead
-        # Also sign a new token if the local clock was set back. The old token then expires too far
-        # in the future, so gateways may refuse it.
+        # Sign a new token when half of the lifetime has passed, or when the local clock was set
+        # back. In the second case, gateways might refuse the old token for expiring too far in the
+        # future.
         if not now + _TOKEN_LIFETIME_S / 2 <= self._until <= now + _TOKEN_LIFETIME_S:
             self._until = now + _TOKEN_LIFETIME_S
             until = int(self._until * 1_000)

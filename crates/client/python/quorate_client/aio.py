@@ -232,9 +232,9 @@ class AsyncClient(Registry):
     async def _number(self) -> tuple[int, int]:
         """Takes a number that the ledger accepts.
 
-        If the session is blocked, starts a new session. The check must come before signing. Once a
-        transaction has been sent, it could still be executed even if gateways refuse it, so signing
-        it again would be unsafe.
+        If the session is blocked, starts a new session. The client must detect a blocked session
+        before it signs. A transaction that has been sent may be executed even if gateways refuse
+        it. Signing its operations again in a new session could therefore execute them twice.
         """
         session, number = self._take()
         if number >= self._trust.genesis.session_window and await self._is_blocked(session, number):
@@ -243,12 +243,13 @@ class AsyncClient(Registry):
         return session, number
 
     async def _is_blocked(self, session: int, number: int) -> bool:
-        # The ledger forgets an idle session. It then treats the session as new, and accepts only
-        # low numbers.
+        # The ledger forgets an idle session. It would then expect the numbers to start at 0 again,
+        # and refuse this high number.
         if time.monotonic() > self._last_used + self._trust.genesis.evict_after_ms / 2_000:
             return True
         # Other processes may share a stored session. They may have left a number unused, or the
-        # session may have been idle since long before this process started. So ask the ledger.
+        # ledger may have forgotten the session before this process started. Only the ledger can
+        # tell, so ask it.
         return isinstance(self.session, StoredSession) and await self._window.is_blocked(
             self._own_key().public, session, number, lambda: self._lowest_unused(self._own_key().public, session, number)
         )
@@ -270,7 +271,8 @@ class AsyncClient(Registry):
                 low = await self._first_valid(ask)
                 if number < low + self._trust.genesis.session_window:
                     return low
-                # This gateway may be behind, so ask all gateways and take the highest answer.
+                # The session looks blocked, but the gateway that answered may just be behind. So
+                # ask all gateways, and take the highest answer.
                 return max(await asyncio.gather(*map(ask_patiently, self.gateways)))
         except (ClientError, ProofError, TimeoutError):
             return None
@@ -452,8 +454,8 @@ class AsyncClient(Registry):
             return None
         submission.refused[gateway.address] = refused.code
         agreeing = tuple(address for address, code in submission.refused.items() if code == refused.code)
-        # One gateway may have removed a block that another one still has. So a `_PRUNED` refusal
-        # counts only if all gateways send it.
+        # `_PRUNED` means that this gateway has removed the transaction's block. Another gateway may
+        # still have the block, so f + 1 such refusals are not enough.
         enough = len(self.gateways) if refused.code == _PRUNED else self._trust.members.faults + 1
         if len(agreeing) >= enough or len(submission.refused) == len(self.gateways):
             return Refused(submission.txid, refused.code, agreeing)

@@ -43,8 +43,7 @@ if TYPE_CHECKING:
 _SILENCE_LIMIT_S = 2.0
 # The pause before all gateways are asked again.
 _RETRY_DELAY_S = 0.2
-# If a stream ends sooner than this after it opened, the client counts that as a failure of the
-# gateway.
+# A stream that lasts less than this time counts as a failure of the gateway.
 _SHORT_STREAM_S = 10.0
 # Errors for which retrying the same gateway is useless. For example, the block was removed, or the
 # key has no right to read.
@@ -92,8 +91,8 @@ class Entry:
 class Block:
     """A block whose transactions and results match its header.
 
-    If `signers` is empty, the block came without a certificate. Such a block is unproven if
-    `Client.block` returned it. `Client.blocks` returns such a block only after a later block's
+    If `signers` is empty, the block came without a certificate. The single read `Client.block`
+    returns such a block unproven. The stream `Client.blocks` holds it back until a later block's
     certificate has proven it.
     """
 
@@ -113,7 +112,7 @@ class Block:
 
     @cached_property
     def _committed(self) -> list[tuple[int, bytes, Operation, Output]]:
-        """The committed operations of the application `kv`, in order, with transaction and output."""
+        """The cached result of `committed`."""
         return list(self._decode())
 
     def _decode(self) -> Iterator[tuple[int, bytes, Operation, Output]]:
@@ -248,15 +247,15 @@ class Blocks:
         return replace(block, expired=expired) if expired else block
 
     async def begin(self) -> None:
-        """Finds out which keys will expire. The wait is short, so that no gateway can hold up the stream."""
+        """Finds out which keys will expire. Gives up quickly, so that no gateway can hold up the stream."""
         if self._knows_expiries:
             return
         if self._asking is None:
             self._asking = asyncio.ensure_future(self._client.expiring(self._next))
             self._asking_until = time.monotonic() + _SILENCE_LIMIT_S
         asking = self._asking
-        # If the caller is cancelled here, the request continues, and the next call takes the
-        # answer.
+        # If the caller is cancelled here, the request continues in the background. The next call of
+        # `begin` picks up the answer.
         await asyncio.wait([asking], timeout=max(self._asking_until - time.monotonic(), 0))
         self._asking = None
         if not asking.done():
@@ -294,7 +293,8 @@ class Blocks:
             self._had_token = gateway.access is not None and gateway.access.is_needed
         if self._reading is None:
             self._reading = asyncio.ensure_future(self._stream.read())
-        # If the caller stops waiting, the read continues, and the next call finds the block.
+        # If the caller stops waiting, the read continues in the background. The next call of
+        # `_receive` picks up the block.
         await asyncio.wait([self._reading], timeout=_SILENCE_LIMIT_S)
         if not self._reading.done():
             if await self._client.others_have(gateway, height):

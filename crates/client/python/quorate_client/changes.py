@@ -1,4 +1,4 @@
-"""Changes of clients, operators and settings, and what the state says about keys."""
+"""Changes to clients, operators and settings, and the rights that the state records for each key."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ class FreezeClient:
 
 @dataclass(frozen=True)
 class UnfreezeClient:
-    """Lets a frozen client send transactions again, including those that it signed while frozen."""
+    """Lets a frozen client send transactions again, even transactions that it signed while frozen."""
 
     key: bytes
 

@@ -96,8 +96,8 @@ class _Loop:
                 ended.wait(_CANCEL_TIMEOUT_S)
             raise
         finally:
-            # The future's callback also removes the future from `_running`. But the caller might
-            # fork before the callback runs, and the finished call would then still count as
+            # Remove the future from `_running` now, without waiting for its callback to do so.
+            # Otherwise, if the caller forked right away, this finished call could still count as
             # running.
             self._running.discard(future)
         return found.pop()
@@ -173,8 +173,8 @@ class StreamIterator(Iterator[_Found]):
 class Client:
     """A client that talks to several gateways and trusts none of them.
 
-    Threads may share a client. A client also works in a child process that was forked while no call
-    was running.
+    Threads may share a client. A client also works in a forked child process, provided that no call
+    was running during the fork.
     """
 
     def __init__(

@@ -1,4 +1,4 @@
-"""What a client concludes from the clocks of the gateways, and how long it waits for slow gateways."""
+"""How a client uses the gateways' clocks, and how long it waits for slow gateways."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ CLOCK_TOLERANCE_S, CLOCK_LIMIT_S = 60.0, 600.0
 def reported_ledger_time(times_ms: Iterable[int], faults: int) -> int:
     """Estimates the ledger's time from the times that gateways report.
 
-    Returns the highest time that at least `faults + 1` gateways have reached, so that `faults`
-    lying gateways cannot invent the result. If fewer gateways answered, returns the lowest reported
-    time.
+    Returns the highest time that at least `faults + 1` gateways have reached. At least one of those
+    gateways is honest, so liars cannot inflate the result. If fewer gateways answered, returns the
+    lowest reported time.
     """
     times = sorted(times_ms, reverse=True)
     return times[min(faults, len(times) - 1)]

@@ -23,7 +23,7 @@ _OPTIONS = [
     # Connect without a proxy: a company's proxy might be unable to reach the gateways, and should
     # not read the requests.
     ("grpc.enable_http_proxy", 0),
-    # Otherwise all channels to a gateway would share one connection.
+    # Give each channel its own connection. By default, all channels to a gateway share one.
     ("grpc.use_local_subchannel_pool", 1),
 ]
 
@@ -110,8 +110,9 @@ def connect(address: str, tls: Tls) -> tuple[str, Callable[[], grpc.aio.Channel]
         )
 
     def secure() -> grpc.aio.Channel:
-        # Create the credentials here, so that they do not outlive the connection. gRPC keeps
-        # running while they exist, which would break a fork: see forks.py.
+        # Create the credentials here, so that they are freed with the connection. Leftover
+        # credentials would keep gRPC running, and gRPC would then not work in a forked child: see
+        # forks.py.
         credentials = grpc.ssl_channel_credentials(tls.trusted, tls.identity, tls.identity)
         return grpc.aio.secure_channel(host, credentials, options=_OPTIONS)
 

@@ -1,4 +1,4 @@
-"""Lets programs fork while they have clients, as gunicorn and multiprocessing do.
+"""Lets a program fork after it has created clients. gunicorn and multiprocessing fork in this way.
 
 gRPC does not work in a child that was forked while gRPC was running: calls would wait for ever. So
 before a fork, each `Client` without a running call closes its connections. Parent and child each
@@ -60,8 +60,8 @@ def _before() -> None:
     LOCK.acquire()
     suspended = [client.suspend() for client in list(_clients)]
     if suspended and all(suspended) and _is_running():
-        # The traceback of an exception can refer to a closed connection and to the exception itself.
-        # Only the garbage collector frees such a cycle.
+        # An exception and its traceback can form a reference cycle that holds a closed connection.
+        # That connection keeps gRPC running until the garbage collector frees the cycle.
         gc.collect()
     _runs = not all(suspended) or _is_running()
 

@@ -99,9 +99,10 @@ class Genesis:
     app: str = "kv"
 
     def remembers(self, valid_until_ms: int, time_ms: int) -> bool:
-        """Whether the state at `time_ms` still shows whether a transaction was executed.
+        """Whether the ledger is sure to remember at `time_ms` that it executed a transaction.
 
-        The transaction expires at `valid_until_ms`. The ledger eventually forgets idle sessions.
+        `valid_until_ms` is the transaction's expiry time. The ledger records an execution in the
+        sender's session, and loses that record when it removes the session for being idle.
         """
         return time_ms < max(valid_until_ms - self.max_validity_ms, 0) + self.evict_after_ms
 
@@ -138,8 +139,8 @@ def _tables(text: str) -> dict[str, Any]:
     clients = [] if '"""' in text or "'''" in text else _CLIENT.findall(text)
     if clients:
         tables = tomllib.loads(_CLIENT.sub("", text))
-        # If `_CLIENT` matched only some of the clients, fall back to `tomllib` for the whole file.
-        # That keeps the clients in order.
+        # If `_CLIENT` missed some clients, merging the two lists could change their order. In that
+        # case, let `tomllib` parse the whole file.
         if "client" not in tables:
             return tables | {"client": [{"name": name, "key": key} for name, key in clients]}
     return tomllib.loads(text)
@@ -163,7 +164,7 @@ def _size(text: str) -> int:
 
 
 def _created(text: str) -> int:
-    """Milliseconds since 1970. A float would not be exact."""
+    """Parses a time into milliseconds since 1970. Avoids floats, which would not be exact."""
     try:
         return (datetime.fromisoformat(text.upper()) - _EPOCH) // timedelta(milliseconds=1)
     except (AttributeError, TypeError, ValueError) as error:
@@ -171,7 +172,7 @@ def _created(text: str) -> int:
 
 
 def _only(section: Mapping[str, Any], known: Collection[str], where: str) -> None:
-    """Refuses unknown keys: they could be rules that the members rely on."""
+    """Refuses unknown TOML keys. Ignoring one could mean ignoring a rule that the members follow."""
     if unknown := section.keys() - set(known):
         raise GenesisError(f"{where}.{min(unknown)} is unknown")
 

@@ -128,7 +128,8 @@ class History:
     def __init__(self, client: AsyncClient) -> None:
         self._client = client
         self._found: deque[PastWrite] = deque()
-        # The highest block, or entry, that is not read yet; `None` before the first call.
+        # The highest block height or entry index that has not been read yet; `None` before the
+        # first call.
         self._top: int | None = None
         self._is_over = False
 
@@ -170,7 +171,8 @@ class KeyHistory(History):
 
     async def _begin(self) -> int:
         newest, leaf = await self._client.newest(kv_key(self._key))
-        # If the key cannot expire, no block after its last write has changed it.
+        # Start the scan at the key's last write. If the key is absent or can expire, start at the
+        # newest block instead.
         written = None if leaf is None else last_write(leaf)
         top = newest if written is None else written
         if self._before is None:

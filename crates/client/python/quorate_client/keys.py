@@ -83,8 +83,8 @@ def public_key_from_text(text: str) -> bytes:
 def public_keys_from_texts(texts: Sequence[str]) -> list[bytes]:
     """Does the same as `public_key_from_text` for many keys, and is much faster.
 
-    The checksum is linear, so this function checks only the XOR of all texts. If every text has a
-    valid checksum, the checksum of their XOR is known in advance.
+    Instead of verifying each checksum, this function XORs all texts together and verifies once.
+    That works because the checksum is linear: the XOR of valid texts has a predictable checksum.
     """
     if all(map(_KEY_TEXT.fullmatch, texts)):
         numbers = [int(text[_PREFIX_LETTERS:].translate(_TO_BASE_32), 32) for text in texts]

@@ -2,8 +2,8 @@
 
 A lease ends when the ledger's time reaches its deadline, or when the holder releases it. The ledger
 decides who holds a lease. A holder that acts outside the ledger must watch its own clock, and stop
-before the ledger gives the name to another holder. Stopping by `Held.until` is early enough, as
-long as clocks differ by less than the ledger's `max-clock-skew`.
+before the ledger gives the name to another holder. The holder is safe if it stops no later than
+`Held.until`, provided that clocks differ by less than the ledger's `max-clock-skew`.
 
 A lease can also end while the holder's machine is suspended. On Linux, the holder notices the
 suspension. But a process that was stopped, or whose virtual machine was paused, may keep working
@@ -28,8 +28,8 @@ from .outcome import Committed, Failed, Outcome, Refused, Rejected
 from .transaction import Acquire, Guard, Lease, Operation, Release
 from .trust import Trust
 
-# Ledger time may run ahead of real time by this many times `max-clock-skew`. A holder stops early
-# by that much.
+# Ledger time may run ahead of real time by up to `_SKEW_FACTOR` * `max-clock-skew`. A holder
+# therefore stops at least that long before its lease would end.
 _SKEW_FACTOR = 4
 # A waiting candidate asks every `_POLL_INTERVAL_S` whether the name is free. After an attempt
 # without a final outcome, the candidate pauses for `_RETRY_DELAY_S`. It gives up after
@@ -38,7 +38,8 @@ _POLL_INTERVAL_S, _RETRY_DELAY_S, _MAX_REFUSALS = 1.0, 0.2, 3
 _MAX_ABOUT_BYTES = 255
 # How often a holder checks whether the machine was suspended, and the shortest suspension that it
 # notices. The holder detects a suspension by comparing two clocks. It cannot read both at the same
-# instant, so the threshold must filter out the delay between the readings.
+# instant, and the delay between the readings looks like a short suspension.
+# `_SHORTEST_SUSPENSION_S` filters out this noise.
 _CLOCK_INTERVAL_S, _SHORTEST_SUSPENSION_S = 0.2, 0.05
 
 
@@ -148,7 +149,7 @@ class Held:
         try:
             await self._take(wait)
         except BaseException:
-            # The ledger may have granted the lease although this call fails.
+            # Even after an error, the ledger may have granted the lease. So release it.
             await self.give_back()
             raise
 

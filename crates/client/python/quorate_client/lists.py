@@ -1,8 +1,9 @@
 """Whole lists of keys, and whole topics.
 
 The client reads each list page by page from a single gateway. The client first asks a quorum for
-the height of the ledger, and accepts no answer from an older state. Nothing proves that a list of
-keys is complete. The entries of a topic are proven by the topic's hash in the certified state.
+the height of the ledger, and then refuses answers from any state below that height. Nothing proves
+that a list of keys is complete. The entries of a topic are proven by the topic's hash in the
+certified state.
 """
 
 from __future__ import annotations
@@ -106,8 +107,9 @@ async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> 
             if not all(one.startswith(prefix) for one in names):
                 raise ProofError("it sends other names than requested")
             found += page
-            # The empty name sorts first, so a page that ends with it contains nothing else. One
-            # name never fills a page, so the gateway would have sent more names if it had any.
+            # A page that ends with the empty name is also the last page. The empty name sorts
+            # first, so it is alone on that page, and the gateway had room to send more names if it
+            # had any.
             if not names or not names[-1] or (answer.HasField("more") and not answer.more):
                 return found
             last = names[-1]
@@ -120,7 +122,7 @@ async def read_expiring(reading: Reading, height: int) -> tuple[list[Any], int]:
 
     That state is at `height` or later.
 
-    The list can have keys that have expired and were not removed yet.
+    The list may include expired keys that the ledger has not removed yet.
     """
 
     async def ask(gateway: Gateway) -> tuple[list[Any], int]:

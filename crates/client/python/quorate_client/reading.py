@@ -232,7 +232,8 @@ class Reading:
                             why = ClientError(f"no gateway answers: {error}")
                     except (ProofError, LayoutError) as error:
                         gateway.invalid_answers += 1
-                        # Callers react to `TooOldError`, so an invalid answer must not hide it.
+                        # Callers handle `TooOldError` specially, so never replace it with an error
+                        # about an invalid answer.
                         if not isinstance(why, TooOldError):
                             why = ProofError(f"{gateway.address}: {error}")
         finally:
@@ -356,8 +357,9 @@ class Reading:
             except TooOldError:
                 if waited_for_all:
                     raise
-                # A member may have claimed a height that does not exist. From now on, wait for all
-                # members, since each further answer can lower the read index.
+                # No gateway has reached the read index, so a member may have lied about its height.
+                # From now on, wait for more than a quorum of answers. The extra answers can replace
+                # the liar's answer in the quorum.
                 self._wait_for_all = True
                 found = await self._get(key, await self._batcher.height(), 0, _BLOCK_WAIT_S)
         return replace(found, guarantee="current")
@@ -430,9 +432,9 @@ class Reading:
                         break
                     marks.update(mark for task in done if (mark := task.result()) is not None)
                 if self._trust.epoch == epoch and len(marks) >= quorum:
-                    # Any quorum gives a safe read index, so use the quorum with the lowest marks. A
-                    # lying member can inflate the result, but only until a quorum of other members
-                    # has answered.
+                    # The highest mark of any quorum is a safe read index, so use the quorum with
+                    # the lowest marks. Once a quorum of honest members has answered, a liar can no
+                    # longer inflate the index.
                     return sorted(marks.values())[quorum - 1]
             finally:
                 for task in asked:
@@ -451,8 +453,8 @@ class Reading:
         await self._learn(gateway, mark.epoch)
         if self._trust.holds_mark(mark.member, mark.epoch, nonce, mark.executed, mark.signature):
             return mark.member, mark.executed
-        # A mark of another epoch cannot be checked, and may be honest. So it does not count as an
-        # invalid answer.
+        # Count the mark as invalid only if it is from the current epoch. The client cannot check a
+        # mark from another epoch, which may well be honest.
         gateway.invalid_answers += mark.epoch == self._trust.epoch
         return None
 
@@ -512,8 +514,8 @@ class Reading:
         """Streams every block from this height on.
 
         The stream yields existing blocks immediately, and new blocks as they are committed.
-        `Block.expired` lists the keys that expired. The stream misses the expiry of a key that was
-        set before `start` and was already gone when the stream began.
+        `Block.expired` lists the keys that expired. It omits a key if the key was set before block
+        `start` and had already expired when the stream was opened.
         """
         if not isinstance(start, SupportsIndex):
             raise InputError(f"the first height must be int, not {type(start).__name__}")
@@ -530,7 +532,7 @@ class Reading:
         return Changes(self, as_bytes(prefix, "the prefix"), start)
 
     async def expiring(self, before: int) -> list[tuple[bytes, int]]:
-        """The keys that were set before block `before` and expire in that block or later, each with its expiry time."""
+        """Returns each key, with its expiry time, that was set before block `before` and had not expired by then."""
         found, time_ms = await read_expiring(self, before - 1)
         with contextlib.suppress(ClientError, ProofError):
             time_ms = (await self.block(before - 1)).header.time_ms

@@ -1,7 +1,7 @@
 """Sessions: they give each transaction a number that no other transaction uses.
 
 A session can be kept in a directory. Then it survives the process, and the `quorate` command and
-other programs can share it. Each number is durable before it is used.
+other programs can share it. The client syncs each number to disk before using it.
 """
 
 from __future__ import annotations
@@ -157,10 +157,9 @@ class SessionWindow:
     def __init__(self, window: int) -> None:
         self._window, self._moved = window, asyncio.Event()
         self._in_flight: dict[tuple[bytes, int], list[int]] = {}
-        # The numbers of this client that the ledger has not used yet, as far as the client knows.
+        # The numbers that this client has taken but has not yet seen the ledger use.
         self._taken: dict[tuple[bytes, int], list[int]] = {}
-        # `_open`: for each session, the number below which the ledger is known to accept all
-        # numbers.
+        # A limit for each session. The ledger is known to accept every number below the limit.
         self._open: dict[int, int] = {}
         self._blocked: set[int] = set()
         self._looking = asyncio.Lock()

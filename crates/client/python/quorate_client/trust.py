@@ -11,8 +11,8 @@ from .keys import verify_strict
 from .layout import Reader, digest, short, tag, u8, u16, u32, u64
 
 _MAX_MEMBERS = 100
-# A block can be proven by the certificate of a later block, if the two are at most this many
-# windows apart.
+# A later block's certificate can prove an earlier block. Their heights may differ by at most this
+# factor times the genesis parameter `window`.
 MAX_LINKED_WINDOWS = 4
 _TAGS = {"attest": tag("quorate/attest/v1"), "checkpoint": tag("quorate/checkpoint/v1")}
 

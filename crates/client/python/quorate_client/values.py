@@ -16,7 +16,7 @@ Guarantee = Literal["current", "proven", "local"]
 class LocalValue:
     """The value of a key on one node. The node may be behind, and the value is not proven.
 
-    `silent_ms` is how long the node says that it had been out of contact with a quorum.
+    `silent_ms` is how long the node had been out of contact with a quorum, by its own report.
     """
 
     node: str
@@ -34,7 +34,7 @@ class ProvenValue:
 
     `written` is the height of the block that set the key. The guarantee `proven` means that the
     value was right at that block; `current` means that the read is linearizable. `silent_ms` is how
-    long the node says that it had been out of contact with a quorum.
+    long the node had been out of contact with a quorum, by its own report.
     """
 
     height: int

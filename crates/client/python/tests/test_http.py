@@ -17,12 +17,12 @@ def test_every_response_matches_the_description(net: Net, tmp_path: Path) -> Non
     # schemathesis is installed beside this interpreter, in a directory that may not be on the PATH.
     program = which("schemathesis", path=Path(sys.executable).parent) or which("schemathesis")
     assert program, "pip install './crates/client/python[test]'"
-    # Some generated requests ask for the outcome of a transaction that does not exist. If `wait_ms`
-    # were above 0, the node would wait for this outcome.
+    # Some generated requests ask for the outcome of a transaction that does not exist. Set
+    # `wait_ms` to 0, so that the node does not wait for such an outcome.
     (tmp_path / "schemathesis.toml").write_text("[parameters]\nwait_ms = 0\n", encoding="utf-8")
-    # /v1/events is a stream without an end; tests/cluster/http.rs tests it. The schema cannot
-    # describe which bytes are a valid transaction, so nodes may refuse requests that match the
-    # schema.
+    # Skip /v1/events, because that stream never ends; tests/cluster/http.rs tests it. Also allow
+    # nodes to refuse requests that match the schema, because the schema cannot describe which bytes
+    # are a valid transaction.
     options = [
         "--exclude-path",
         "/v1/events",

@@ -33,7 +33,7 @@ def test_losing_the_lease_cancels_the_body(net: Net) -> None:
             began = asyncio.get_running_loop().time()
             with pytest.raises(LeaseLostError):
                 async with client.lock("short", lasts=4.5) as held:
-                    # After 5 s the lease must have been renewed.
+                    # The lease lasts only 4.5 s, so holding it for 5 s requires a renewal.
                     while asyncio.get_running_loop().time() < began + 5:
                         assert held.holds()
                         await asyncio.sleep(0.1)
@@ -57,7 +57,8 @@ def test_a_suspended_machine_loses_the_lease_at_once(net: Net, monkeypatch: pyte
                     suspended = quorate_client.lease._suspended
                     monkeypatch.setattr(quorate_client.lease, "_suspended", lambda: suspended() + 300)
                     assert not held.holds()
-                    # Losing the lease cancels this, long before the next renewal.
+                    # The client must notice the lost lease and cancel this sleep, long before the
+                    # next renewal is due.
                     await asyncio.sleep(60)
 
     asyncio.run(run())

@@ -94,7 +94,7 @@ def lying(honest: str, method: str, change: Change) -> Iterator[Liar]:
 
 
 def honest_answer(address: str, method: str, **question: Any) -> Any:
-    """The present answer of a node, to be replayed later."""
+    """Fetches a node's current answer, so that a test can replay it later."""
     described = SERVICE.methods_by_name[method]
     request = message(described.input_type.name)(**question).SerializeToString()
     with grpc.insecure_channel(address) as channel:
@@ -264,7 +264,7 @@ def test_lies_about_how_far_a_member_has_executed(net: Net, replayed: bool) -> N
 
 @pytest.mark.parametrize("order", list(permutations(range(3))))
 def test_a_liar_cannot_hide_that_no_block_is_new_enough(net: Net, order: tuple[int, ...]) -> None:
-    """Callers react to `TooOldError`, so no other error may hide it, whatever the order of the answers."""
+    """Callers handle `TooOldError` specially. The client must raise it whatever the order of the answers."""
     says = [TooOldError("older"), ProofError("forged"), NoAnswer("silent")]
 
     async def ask(gateway: Gateway) -> None:

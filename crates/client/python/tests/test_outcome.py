@@ -35,7 +35,7 @@ from quorate_client.transaction import payload
 
 
 def proven(kind: type[Any], result: Result, **transaction: Any) -> Any:
-    """An outcome with the receipt of a test vector, but another transaction and result."""
+    """Builds an outcome from a test vector's receipt, after replacing its transaction and result."""
     file = json.loads((ROOT / "docs/vectors/receipts.json").read_text(encoding="utf-8"))
     receipt = Receipt.from_json(next(vector["text"] for vector in file["receipts"] if vector["valid"]))
     verified = replace(receipt.verify(Trust.of(Genesis.parse(file["genesis"]))), result=result)

@@ -45,7 +45,7 @@ def test_keys_expire_unless_they_are_set_again() -> None:
 
 
 class Gateway:
-    """A gateway whose streams send what the test says; an exception ends a stream."""
+    """A gateway whose streams follow the test's script. An exception in the script ends the stream."""
 
     address, invalid_answers, access = "test", 0, None
 

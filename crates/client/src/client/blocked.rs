@@ -1,8 +1,9 @@
 //! Detects when the ledger would refuse a session's next transaction number.
 //!
-//! [`crate::submit`] tracks this client's unused numbers, but it can miss two cases. Another
-//! process that shares the session may have left a number unused. The ledger may also have removed
-//! the session after a long idle period. So the client also asks the ledger from time to time.
+//! [`crate::submit`] tracks this client's unused numbers, but cannot see two other causes of a
+//! refusal. Another process that shares the session may have left a number unused. The ledger may
+//! also have removed the session after a long idle period. So the client also asks the ledger from
+//! time to time.
 
 use super::Client;
 use crate::read::{Freshness, read_keys};
@@ -33,9 +34,9 @@ impl Client {
         let (session, number) = (transaction.session, transaction.number);
         let lowest = self.submitter.lowest_in_flight(transaction.nonce());
         // In two cases there is no need to ask the ledger. First, the ledger always accepts the
-        // first `width` numbers of a session. Second, if a transaction in flight has a much lower
-        // number, the client delays `transaction` anyway, until its number fits in the session's
-        // window.
+        // first `width` numbers of a session. Second, a transaction with a much lower number may
+        // still be in flight. The client then holds `transaction` back anyway, until the session's
+        // window has moved far enough.
         if number.get() < width || number.above(lowest) >= width {
             return false;
         }

@@ -216,7 +216,7 @@ impl Client {
         let mut last = Err(ClientError::Unreachable("no gateway".to_owned()));
         while let Some(answer) = asked.next().await {
             match answer {
-                // An earlier refusal is more informative than `Unknown`, so keep it. For example,
+                // Keep an earlier refusal, which is more informative than `Unknown`. For example,
                 // the refusal may say that a gateway has pruned the transaction's block.
                 Ok(Outcome::Unknown { .. }) if matches!(last, Ok(Outcome::Refused { .. })) => {}
                 Ok(Outcome::Unknown { .. } | Outcome::Refused { .. }) => last = answer,
@@ -249,15 +249,15 @@ impl Client {
         loop {
             let place = tokio::time::timeout_at(end + ANSWER_MARGIN, gateway.waiting_place()).await;
             let Ok(place) = place else {
-                let why = format!("{}: too many calls wait for outcomes", gateway.url);
+                let why = format!("{}: too many calls are already waiting for outcomes", gateway.url);
                 return Ok(Outcome::Unknown { id, why });
             };
             let begun = Instant::now();
             let turn = end.saturating_duration_since(begun).min(place.turn());
             let outcome = self.ask_outcome_once(gateway, id, turn).await;
             let is_known = !matches!(outcome, Ok(Outcome::Unknown { .. }) | Err(ClientError::Unreachable(_)));
-            // Also stop if the gateway answered without an outcome before `turn` had passed. Such a
-            // gateway would not wait on the next request either.
+            // Also stop if the gateway answered early, without an outcome. Such a gateway does not
+            // wait for outcomes, so asking again would only spin in this loop.
             if is_known || begun.elapsed() < turn || Instant::now() >= end {
                 return outcome;
             }

@@ -20,7 +20,7 @@ pub(crate) type Api = LedgerClient<InterceptedService<Channel, Credentials>>;
 
 /// How long a token is valid. The client signs a new token halfway through this lifetime. The
 /// lifetime is short because every gateway sees the token, and can use it to read the ledger until
-/// it expires. A gateway keeps this ability even if its node is removed from the membership.
+/// it expires. The token would keep working even if that gateway were removed from the membership.
 const TOKEN_LIFETIME_MS: u64 = 180_000;
 /// Methods that a private ledger answers without a token.
 const PUBLIC_METHODS: [&str; 5] = ["GetStatus", "GetHandovers", "GetMark", "SubmitStream", "SubmitAndWait"];
@@ -88,8 +88,9 @@ impl Issuer {
     fn header(&self) -> MetadataValue<Ascii> {
         let now = wall_ms().saturating_add_signed(self.clock_ahead_ms.load(Ordering::Relaxed));
         let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
-        // Also sign a new token if the local clock was set back. The old token then expires too far
-        // in the future, so gateways may refuse it.
+        // Sign a new token when half of the lifetime has passed, or when the local clock was set
+        // back. In the second case, gateways might refuse the old token for expiring too far in the
+        // future.
         let lasts = |token: &&mut Token| {
             (TOKEN_LIFETIME_MS / 2..=TOKEN_LIFETIME_MS).contains(&token.until_ms.saturating_sub(now))
         };

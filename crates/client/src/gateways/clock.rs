@@ -52,10 +52,11 @@ impl Clock {
     }
 
     /// Records the ledger time that gateways report, but only if `time` is ahead of the local
-    /// clock. The ledger can be ahead if, for example, the members' clocks were set back. Ignoring
-    /// any other `time` has a cost if the gateways' clocks are slow: the client follows those
-    /// clocks, and may sign a transaction that has already expired. The proof of expiry then tells
-    /// the client the ledger's time.
+    /// clock. The ledger can be ahead if, for example, the members' clocks were set back.
+    ///
+    /// Ignoring earlier times has one drawback. If the gateways' clocks are slow, the client
+    /// adjusts to them, and may sign a transaction that has already expired. The client then learns
+    /// the ledger's time from the proof of expiry.
     pub(crate) fn observe_reported(&self, time: LedgerTime) {
         if time.0 > wall_ms() {
             self.observe_ledger(time);
@@ -69,8 +70,10 @@ impl Clock {
 
     /// Returns the start of a new transaction's validity period. This is the corrected local time
     /// or the ledger's time, whichever is later. The ledger's time is later if the clocks of the
-    /// members were set back. The clock correction applies even if fewer than a quorum of gateways
-    /// reported their clocks. A wrong correction affects only the validity period.
+    /// members were set back.
+    ///
+    /// Here the client corrects its clock even if fewer than a quorum of gateways reported theirs.
+    /// That is safe, because a wrong correction affects only the validity period.
     pub(crate) fn signing_ms(&self) -> u64 {
         let ledger_ms = self.ledger_ms.load(Ordering::Relaxed);
         wall_ms().saturating_add_signed(self.ahead_ms).max(ledger_ms)
@@ -85,8 +88,8 @@ impl Clock {
 }
 
 /// Estimates the ledger's time from the times that gateways report. Returns the highest time that
-/// at least f + 1 gateways have reached, so that f lying gateways cannot invent the result. If at
-/// most f gateways answered, returns the lowest reported time.
+/// at least f + 1 gateways have reached. At least one of those gateways is honest, so liars cannot
+/// inflate the result. If at most f gateways answered, returns the lowest reported time.
 pub(crate) fn ledger_time(reported: impl Iterator<Item = u64>, faults: usize) -> LedgerTime {
     let mut times: Vec<u64> = reported.collect();
     times.sort_unstable_by(|a, b| b.cmp(a));

@@ -12,8 +12,8 @@ const INITIAL_DELAY: Duration = Duration::from_millis(200);
 const MIN_DELAY: Duration = Duration::from_millis(5);
 const MAX_DELAY: Duration = Duration::from_secs(1);
 
-/// Determines how long the client waits for stragglers once enough gateways have answered. The
-/// client multiplies the elapsed time by this factor. It clamps the result between
+/// Once enough gateways have answered, the client waits a little longer for stragglers. It
+/// multiplies the time elapsed so far by this factor, and clamps the result between
 /// `MIN_STRAGGLER_WAIT` and `MAX_STRAGGLER_WAIT`.
 const STRAGGLER_FACTOR: u32 = 4;
 const MIN_STRAGGLER_WAIT: Duration = Duration::from_millis(20);

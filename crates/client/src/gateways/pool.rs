@@ -177,7 +177,8 @@ fn is_more_useful(error: &ClientError, last: &ClientError) -> bool {
         (_, ClientError::TooOld(_)) => false,
         // Any answer is more informative than no answer.
         (ClientError::Unreachable(_), last) => matches!(last, ClientError::Unreachable(_)),
-        // The refusal of an honest gateway is more informative than an invalid answer.
+        // An invalid answer must not replace an honest gateway's refusal, which is more
+        // informative.
         (ClientError::BadAnswer { .. }, last) => {
             matches!(last, ClientError::Unreachable(_) | ClientError::BadAnswer { .. })
         }

@@ -16,8 +16,8 @@ use std::collections::VecDeque;
 /// without a write, the chunk size doubles, up to `LONGEST_RUN`.
 const FIRST_RUN: u64 = 16;
 const LONGEST_RUN: u64 = 1_024;
-/// How many blocks the client reads from each stream. The client reads several streams at the same
-/// time.
+/// The client reads a chunk through several concurrent streams. Each stream covers this many
+/// blocks.
 const BLOCKS_IN_STREAM: u64 = 256;
 
 /// The writes of one key, newest first, as [`crate::Kv::history`] returns them.
@@ -188,7 +188,7 @@ impl Steps {
 }
 
 impl Step {
-    /// Records the effect of `operation` on one key. The parameter `of` is that key.
+    /// Records how `operation` affects the key given in `of`.
     fn take(&mut self, operation: Operation, output: &OperationOutput, of: &[u8]) {
         let existed = *output == (OperationOutput::Done { existed: true });
         let (key, kind, value) = match operation {

@@ -108,10 +108,10 @@ impl TopicHistory {
             if let Some(found) = in_order(begin..end, try_join_all(outcomes).await?, &self.topic) {
                 return Ok(found);
             }
-            // From now on, the client asks this gateway only after all others.
+            // The receipts do not match this gateway's list. From now on, ask this gateway last.
             self.client.distrust(&endpoint);
         }
-        let why = format!("no gateway proves the entries {begin} to {} of the topic", end - 1);
+        let why = format!("no gateway sent proof of entries {begin} to {} of the topic", end - 1);
         Err(ClientError::Unreachable(why))
     }
 

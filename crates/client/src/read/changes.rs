@@ -15,8 +15,9 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// A watch that starts in the past also reads this many earlier blocks. They show the expiry times
-/// of keys that have expired since. The current state no longer contains those keys.
+/// A watch that starts in the past also reads this many blocks before its start. The watch must
+/// report keys that have expired in the meantime. Those keys are gone from the current state, so
+/// only the earlier blocks show their expiry times.
 const EARLIER_BLOCKS: u64 = 256;
 /// How long the client waits to learn which keys will expire. The limit keeps a gateway from
 /// holding up the watch.
@@ -58,8 +59,8 @@ impl Changes {
             let (blocks, expiries) = match &mut self.following {
                 Some(following) => following,
                 none => {
-                    // If the caller stops waiting, the task continues, and the next call takes its
-                    // result.
+                    // If the caller stops waiting, the task continues in the background. The next
+                    // call picks up the task's result.
                     let (pool, prefix, from) = (&self.pool, &self.prefix, self.from);
                     let start = || tokio::spawn(begin(pool.clone(), prefix.clone(), from));
                     let begun = self.beginning.get_or_insert_with(start).await;
@@ -102,8 +103,8 @@ impl Changes {
     }
 }
 
-/// Finds the keys that are due to expire, and chooses the first block to read. The watch may have
-/// to start before block `from` to learn about keys that expire at `from` or later.
+/// Finds the keys that are due to expire, and chooses the first block to read. That block may be
+/// below `from`, because an earlier block may have set an expiry that the watch must report.
 async fn begin(pool: Arc<Pool>, prefix: Vec<u8>, from: u64) -> (Blocks, Expiries) {
     let mut expiries = Expiries::new(prefix.clone());
     let mut first = from.saturating_sub(EARLIER_BLOCKS).max(1);

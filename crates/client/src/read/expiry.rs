@@ -26,8 +26,8 @@ pub(crate) async fn read_expiry(pool: &Pool, signed: &SignedTransaction) -> Resu
     let trust = pool.root();
     let handovers = trust.handovers_to(read.state.certificate.epoch);
     let expiry = Expiry { transaction: signed.clone(), state: read.state, handovers };
-    // The state is already verified. Even if it does not prove the expiry, the gateway answered
-    // correctly and is not penalized.
+    // `read_state` has verified the state, so the gateway answered correctly. If the next check
+    // fails, it does not count against the gateway.
     expiry.verify_without_certificate(&trust).map_err(ClientError::NotExpired)?;
     Ok(expiry)
 }

@@ -44,8 +44,8 @@ pub(crate) struct ReadBatcher {
     /// The caller that holds this lock runs the round for all waiting reads.
     round: tokio::sync::Mutex<()>,
     /// Set when no gateway has reached the read index, which suggests that a member lied about its
-    /// height. Later rounds then wait for more than a quorum of answers, because extra answers can
-    /// lower the read index.
+    /// height. Later rounds then wait for more than a quorum of answers. The extra answers can
+    /// replace the liar's answer in the quorum.
     wait_for_all: AtomicBool,
 }
 

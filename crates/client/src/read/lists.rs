@@ -1,9 +1,9 @@
 //! Whole lists of keys, and whole topics.
 //!
 //! The client reads each list page by page from a single gateway. The client first asks a quorum
-//! for the height of the ledger, and accepts no answer from an older state. Nothing proves that a
-//! list of keys is complete. The entries of a topic are proven by the topic's hash in the certified
-//! state.
+//! for the height of the ledger, and then refuses answers from any state below that height. Nothing
+//! proves that a list of keys is complete. The entries of a topic are proven by the topic's hash in
+//! the certified state.
 
 use super::proven::{Freshness, read_keys, read_local};
 use crate::checks::MAX_KEYS;
@@ -189,9 +189,9 @@ async fn read_from(gateway: &Gateway, list: &List<'_>, height: u64) -> Result<Re
         }
         let is_last = match list {
             List::Keys(_) => {
-                // The empty key sorts first, so a page that ends with the empty key contains
-                // nothing else. One key never fills a page, so the gateway would have sent more
-                // keys if it had any.
+                // A page that ends with the empty key is also the last page. The empty key sorts
+                // first, so it is alone on that page, and the gateway had room to send more keys if
+                // it had any.
                 page.more == Some(false) || page.entries.last().is_none_or(|last| last.key.is_empty())
             }
             List::Topic(_, from, leaf) => {

@@ -56,8 +56,8 @@ impl ProvenOutcome {
 /// The outcome of a transaction (C3). All variants except `Refused` and `Unknown` are final and
 /// proven.
 ///
-/// A call that returns an outcome succeeds even if the transaction did not commit.
-/// [`Outcome::committed`] turns every outcome but `Committed` into an error.
+/// A call returns `Ok(outcome)` even if the transaction did not commit. [`Outcome::committed`]
+/// turns every outcome but `Committed` into an error.
 #[must_use = "the transaction may have failed; `.committed()?` turns a failure into an error"]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
@@ -79,10 +79,12 @@ pub enum Outcome {
         code: ErrorCode,
     },
     /// Gateways refuse the transaction. Either all gateways that the client knows refuse it, or
-    /// `f + 1` gateways give the same reason. Among `f + 1` gateways, at least one is correct. If
-    /// the client knows only `f` gateways or fewer, all of them may be faulty.
-    /// [`crate::Client::outcome`] can return this variant even if only one gateway refuses. A
-    /// refusal is only a hint, not a proof: the transaction may still be executed later.
+    /// `f + 1` gateways give the same reason. ([`crate::Client::outcome`] is an exception: there,
+    /// one refusal can be enough.)
+    ///
+    /// A refusal is only a hint, not a proof: the transaction may still be executed later. If
+    /// `f + 1` gateways refuse, at least one of them is correct. If fewer refuse, they may all be
+    /// faulty.
     Refused {
         /// The transaction.
         id: TransactionId,

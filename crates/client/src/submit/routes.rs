@@ -89,8 +89,8 @@ impl Attempts {
     }
 
     /// Sends the transaction to one more gateway, chosen among those with the fewest attempts.
-    /// Skips gateways that have refused or have not answered yet. If no gateway is left, resends to
-    /// the one that has kept the client waiting longest.
+    /// Skips gateways that have refused the transaction or still owe an answer. If no gateway is
+    /// left, resends to the one that has kept the client waiting longest.
     pub(crate) fn send_to_another(&mut self, routes: &mut [Route], preferred: usize) {
         let now = Instant::now();
         let free = |index: &usize| !self.waiting.contains_key(index) && !self.refused.contains_key(index);
@@ -120,9 +120,9 @@ impl Attempts {
     }
 }
 
-/// Returns the best gateway for which `allowed` is true, namely the one with the fewest invalid
-/// answers. Ties go to a gateway that the client is not avoiding. Remaining ties are broken in list
-/// order, starting at `preferred`.
+/// Among the gateways for which `allowed` is true, returns the one with the fewest invalid answers.
+/// Ties go to a gateway that the client is not avoiding. Remaining ties are broken in list order,
+/// starting at `preferred`.
 pub(crate) fn best(routes: &[Route], preferred: usize, allowed: impl Fn(usize) -> bool) -> Option<usize> {
     let now = Instant::now();
     let order = (0..routes.len()).map(|step| (preferred + step) % routes.len());

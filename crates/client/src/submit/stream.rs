@@ -38,8 +38,8 @@ impl SubmitStream {
                 Ok(()) => return,
                 Err(status) => status.message().to_owned(),
             };
-            // The queued transactions were meant for the stream that closed. When it receives the
-            // `Closed` event, the submit task sends them to another gateway.
+            // The queued transactions were meant for the stream that closed. Discard them: the
+            // `Closed` event makes the submit task send them to another gateway.
             while transactions.try_recv().is_ok() {}
             if self.events.send((self.index, StreamEvent::Closed(why))).await.is_err() {
                 return;

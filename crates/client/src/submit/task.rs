@@ -26,8 +26,8 @@ const MIN_FIRST_DELAY: Duration = Duration::from_millis(200);
 const FIRST_DELAY_LATENCIES: u32 = 8;
 /// One in this many transactions is a sample: the client sends it to a non-preferred gateway first.
 /// Comparing latencies then shows whether the preferred gateway delays transactions. Samples also
-/// help to detect a faulty primary. If the preferred gateway is the primary, each sample reaches a
-/// backup, which suspects the primary if the sample is not ordered (V12).
+/// help to detect a faulty primary. When the preferred gateway is the primary, each sample goes to
+/// a backup. That backup notices if the primary fails to order the sample (V12).
 const SAMPLING_RATIO: u64 = 16;
 /// The shortest time between two samples. A sample is a transaction that goes first to a gateway
 /// other than the preferred one. The preferred gateway is usually the primary, so a sample has the
@@ -153,8 +153,8 @@ impl SubmitTask {
         }
     }
 
-    /// Handles the closing of the stream to gateway `index`. Any transaction that was waiting on
-    /// that gateway alone goes to another gateway immediately.
+    /// Handles the closing of the stream to gateway `index`. If a transaction was waiting only for
+    /// that gateway, sends the transaction to another gateway immediately.
     fn on_closed(&mut self, index: usize, why: &str) {
         let route = &mut self.routes[index];
         route.avoid();
@@ -272,8 +272,8 @@ impl SubmitTask {
     /// gateways refuse it. If neither condition holds, sends the transaction to another gateway.
     fn weigh_refusals(&mut self, id: TransactionId, code: ErrorCode) {
         let enough = match code {
-            // One gateway may have removed a block that another one still has. So a `Pruned`
-            // refusal counts only if all gateways send it.
+            // `Pruned` means that a gateway has removed the transaction's block. Another gateway
+            // may still have the block, so f + 1 such refusals are not enough.
             ErrorCode::Pruned => self.routes.len(),
             _ => self.trust.root().members().quorums().weak().min(self.routes.len()),
         };

@@ -15,8 +15,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
 /// How many idle numbers the client remembers. A number is idle if it is taken and its transaction
-/// is not in flight. If the limit is exceeded, the client forgets all idle numbers. From then on,
-/// only asking the ledger can reveal that one of them blocks a session.
+/// is not in flight. If the limit is exceeded, the client forgets all idle numbers. If a forgotten
+/// number blocks a session, the client finds out only by asking the ledger.
 const MAX_IDLE: usize = 4_096;
 
 /// The numbers that this client has taken but has not yet seen the ledger use.
@@ -42,8 +42,8 @@ pub(crate) struct SessionWindow {
 #[derive(Debug)]
 pub(crate) struct InFlight<'a> {
     window: &'a SessionWindow,
-    /// `None` if a transaction with the same nonce was in flight already. Then only that first
-    /// transaction counts as in flight.
+    /// `None` if a transaction with the same nonce was in flight already. In that case, only the
+    /// earlier transaction counts as in flight.
     nonce: Option<TransactionNonce>,
     /// Whether a receipt proves that the number was used.
     used: AtomicBool,

@@ -62,8 +62,8 @@ fn decrypt(
         Error::EncryptedPrivateKey(_) => KeyError::OtherEncryption(name.to_owned()),
         _ => wrong(),
     })?;
-    // About one time in 256, decryption with a wrong passphrase appears to succeed but yields
-    // random bytes.
+    // Check that the result parses as a key. About one time in 256, decryption with a wrong
+    // passphrase appears to succeed but yields random bytes.
     PrivateKeyInfoRef::try_from(plain.as_bytes()).map_err(|_| wrong())?;
     KeypairBytes::from_pkcs8_der(plain.as_bytes()).map_err(|_| KeyError::OtherAlgorithm(name.to_owned()))
 }

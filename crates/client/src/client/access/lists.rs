@@ -141,8 +141,8 @@ impl Access<'_> {
     /// follows that key.
     async fn whole(&self, list: impl Fn(Vec<u8>) -> Option<List>) -> Result<v1::Access, ClientError> {
         let client = self.client;
-        // This request finds out whether the client may read, and whether the gateways support
-        // `GetAccess`.
+        // Ask for the settings first. The answer shows whether the client may read, and whether the
+        // gateways support `GetAccess`.
         let ask = |api| ask(api, None);
         let first = client.pool.first_valid(&client.pool.local_delay, ask, |_| None, Ok);
         let (_, settings) = client.in_time(first).await?;

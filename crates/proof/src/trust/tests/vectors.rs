@@ -89,8 +89,8 @@ fn changed(line: &str) -> Option<String> {
     Some(format!("{}{other}{}", &line[..end - 1], &line[end..]))
 }
 
-/// Makes two variants of `text` for each line: one with the line changed, and one with the line
-/// removed.
+/// Makes two variants of `text` for each line that has a value: one with the line changed, and one
+/// with the line removed.
 fn changes(holds: &dyn Fn(&str) -> bool, (kind, place): (&str, usize), text: &str) -> Vec<Value> {
     let lines: Vec<&str> = text.lines().collect();
     let with = |line: usize, new: Option<&str>| {
