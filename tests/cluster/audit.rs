@@ -27,12 +27,12 @@ fn refused(net: &Net<'_>, node: &str) -> String {
 const CHECKPOINT_EVERY: u64 = 16;
 
 /// Starts a testnet, and sends it transactions for a while. Returns when all replicas have executed
-/// the same blocks and have stored the state of the last checkpoint. A replica stores that state
-/// some time after it has executed the blocks.
+/// the same blocks and have stored the state of the last checkpoint. The second condition is needed
+/// because a replica stores that state in the background, some time after executing the blocks.
 fn at_rest(place: &Place) -> Net<'_> {
     let net = place.testnet(&["--checkpoint-every", &CHECKPOINT_EVERY.to_string()]);
-    // Wait for a number of transactions rather than for a fixed time, in which a slow machine might
-    // produce too few blocks.
+    // Wait for a number of transactions rather than for a fixed time. In a fixed time, a slow
+    // machine might produce too few blocks.
     let load = Load::start(&net, 4);
     load.progress(400);
     load.stop();
@@ -70,8 +70,7 @@ fn a_stored_ledger_is_verified_with_nothing_but_the_genesis() {
     std::fs::write(&file, damaged).unwrap();
     let why = refused(&net, "node1");
     assert!(why.contains("is damaged at byte") && why.contains("blocks up to"), "{why}");
-    // Truncate most of the block file, so that the block at the height of the stored state is
-    // missing.
+    // Cut off most of the block file, so that the blocks end below the height of the stored state.
     std::fs::write(&file, &whole[..whole.len() / 8]).unwrap();
     let why = refused(&net, "node1");
     assert!(why.contains("the blocks end at"), "{why}");
@@ -95,8 +94,8 @@ fn equal_ledgers_compare_as_equal() {
     assert!(same["state"].as_str().unwrap().starts_with("equal after block "), "{same}");
 }
 
-/// A ledger has only one replica. That replica restarts from the same genesis with an empty data
-/// directory, and so signs a second, different history.
+/// The ledger in this test has only one replica. That replica restarts from the same genesis with
+/// an empty data directory, and so signs a second, different history.
 #[test]
 fn two_signed_histories_are_named() {
     let place = Place::beside_others(40);

@@ -68,7 +68,7 @@ fn a_backup_grows_under_load_and_a_replica_is_made_from_it() {
         net.run(&arguments).status.success()
     });
     until("node2 votes", || replica(2)["state"] == "normal" && replica(2)["epoch"] == 1);
-    // Without node3, a quorum needs the votes of node2.
+    // Check that node2 really votes. With node3 down, nothing commits without node2.
     net.succeed(&["testnet", "kill", "3"]);
     load.progress(100);
     net.succeed(&["testnet", "start", "3"]);
@@ -135,8 +135,8 @@ fn a_damaged_or_empty_backup_is_refused() {
     net.up();
 }
 
-/// A ledger with few transactions may have no checkpoint for weeks. A backup still contains every
-/// confirmed transaction that the source node holds, even if the node was killed.
+/// A ledger with few transactions may have no checkpoint for weeks. A backup must nevertheless
+/// contain every confirmed transaction on the node that it copies, even if that node was killed.
 #[test]
 fn a_young_ledger_is_backed_up_and_restored() {
     let place = Place::beside_others(180);

@@ -135,8 +135,8 @@ fn every_command_runs_against_a_live_testnet() {
         assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
         run.insert(command.to_owned());
     }
-    // by_hand.rs runs `node init` and `node run`. recording.rs runs `debug replay` and `debug
-    // show`.
+    // The remaining commands count as run, because other tests cover them. by_hand.rs runs `node
+    // init` and `node run`. recording.rs runs `debug replay` and `debug show`.
     run.extend(["node init", "node run", "debug replay", "debug show"].map(str::to_owned));
     // members.rs tests changes of members.
     let changes = [
@@ -226,8 +226,8 @@ fn documents_match_their_schemas() {
         vec!["explain", "list"],
         vec!["schema"],
         vec!["version"],
-        // `testnet chaos` comes last, because any command run soon afterwards would still report
-        // the injected link faults.
+        // `testnet chaos` must come last. It injects link faults, and a command that ran soon after
+        // it would still report them.
         vec!["testnet", "chaos", "--for", "1s", "--load", "20"],
     ] {
         check(&place, &net.json(&arguments));

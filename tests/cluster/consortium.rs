@@ -204,8 +204,8 @@ async fn a_leaked_key_is_replaced(net: &Net<'_>) -> (Vec<Receipt>, Arc<TrustRoot
     for program in programs {
         taken.push(program.await.unwrap());
     }
-    // The ledger holds each order exactly once, and preserves the sequence in which each program
-    // took its orders.
+    // Each program's orders must appear in the ledger exactly once, in the sequence in which the
+    // program took them.
     let entries = net.json(&["topic", "read", "orders"]);
     let entries: Vec<&str> =
         entries["entries"].as_array().unwrap().iter().map(|entry| entry["entry"].as_str().unwrap()).collect();
@@ -248,8 +248,8 @@ async fn take_orders(
     receipts
 }
 
-/// Writes with a stolen key until the ledger refuses it ten times. Returns the block height of the
-/// last successful write.
+/// Writes with a stolen key until the ledger has refused ten writes. Returns the block height of
+/// the last successful write.
 async fn steal(ledger: Client) -> u64 {
     let (mut last, mut refusals) = (0, 0);
     while refusals < 10 {

@@ -79,9 +79,9 @@ impl DiskShim {
         std::fs::remove_file(self.faults.join(fault)).unwrap();
     }
 
-    /// Applies a power cut to the files of killed processes. `keeps` decides for each unsynced
-    /// write whether the write survives. `keeps` is also called once per directory, to decide
-    /// whether the unsynced creations, renames and removals in that directory survive.
+    /// Applies a power cut to the files of killed processes. Calls `keeps` once for each unsynced
+    /// write, to decide whether the write survives. Also calls it once for each directory, to
+    /// decide whether that directory's unsynced creations, renames and removals survive.
     pub(crate) fn cut_power(&self, mut keeps: impl FnMut() -> bool) -> Lost {
         let mut lost = Lost::default();
         for entry in std::fs::read_dir(&self.journals).unwrap() {
@@ -109,9 +109,9 @@ impl DiskShim {
             std::fs::remove_file(journal).unwrap();
         }
         // The folder `names` contains one list for each simulated directory. The list records the
-        // directory's unsynced creations, renames and removals. `names` also contains links to the
-        // files that those changes removed or replaced. In sorted order, each list comes before its
-        // links.
+        // directory's unsynced creations, renames and removals. `names` also contains links that
+        // preserve the files which those changes removed or replaced. Sorting the entries puts each
+        // list before the links that belong to it.
         let mut entries: Vec<PathBuf> =
             std::fs::read_dir(&self.names).unwrap().map(|entry| entry.unwrap().path()).collect();
         entries.sort();

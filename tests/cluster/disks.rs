@@ -161,9 +161,9 @@ fn every_damaged_file_is_repaired_or_named() {
     net.succeed(&["testnet", "kill", "2"]);
     let (data, image) = (net.dir().join("node2/data"), net.place.path("image"));
     copy(&data, &image);
-    // Start with the files that the replica cannot repair. The order matters: after a successful
-    // repair, the replica casts new votes. The older image lacks those votes, so the test must not
-    // restore that image again.
+    // Damage the files that the replica cannot repair first, and the repairable files last. After a
+    // repair, the replica casts new votes that the original image lacks. From then on, the test
+    // must not restore the original image.
     let files: [(&str, &dyn Fn() -> PathBuf); 6] = [
         ("META.toml", &|| data.join("META.toml")),
         ("a handover", &|| newest(&data.join("handovers"))),
@@ -174,8 +174,8 @@ fn every_damaged_file_is_repaired_or_named() {
     ];
     let ledger = trust(&net.dir()).ledger();
     // If the kill interrupted a compaction of the log, the image still has the old log beside the
-    // new one. The old log is complete, so the replica may resume voting no matter how the new log
-    // is damaged.
+    // new one. In that case the replica can fall back on the old log, which is complete. So it may
+    // resume voting however badly the new log is damaged.
     let mut between_two_logs = numbered(&image.join("wal")).len() > 1;
     let mut results = Vec::new();
     for (name, file) in files {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 const CLIENTS: usize = 32;
 const PRIMARY_PAUSE: Duration = Duration::from_secs(5);
 
-/// Sends SIGKILL to all replicas within microseconds.
+/// Sends SIGKILL to all replicas, only microseconds apart.
 pub(crate) fn kill_all(net: &Net<'_>) {
     let status = net.json(&["testnet", "status"]);
     let pid_of = |node: &serde_json::Value| {
@@ -52,8 +52,8 @@ fn ten_killed_primaries_lose_no_acknowledged_transaction() {
     stop_and_verify(&net, load);
 }
 
-/// A killed process loses no writes, not even unsynced ones. `power.rs` tests power cuts, which
-/// undo unsynced writes.
+/// This test does not cover the loss of unsynced writes, because they survive when a process is
+/// killed. `power.rs` tests power cuts, which do lose them.
 #[test]
 fn twenty_kills_of_all_replicas_lose_no_acknowledged_transaction() {
     let place = Place::beside_others(17);

@@ -17,7 +17,8 @@ fn ordinary_environments_stop_no_command() {
         error
     };
 
-    // In Compose files, unneeded variables often have an empty value.
+    // Commands must ignore empty variables, because Docker Compose files often leave unneeded
+    // variables empty.
     let mut get = net.command(&["kv", "get", "hello"]);
     for name in ["ENDPOINTS", "GENESIS", "KEY", "PASSPHRASE_FILE", "TLS_TRUST", "TLS_IDENTITY", "CONFIG"] {
         get.env(format!("QUORATE_{name}"), "");

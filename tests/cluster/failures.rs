@@ -144,9 +144,10 @@ fn a_replica_whose_log_does_not_sync_stops_with_74() {
     until("node2 votes again", || net.run(&["-q", "status"]).status.success());
 }
 
-/// Node2 is not the primary, but every quorum needs it because node3 is down. Before each vote,
-/// node2 waits 200 ms for its log to sync, so no write can commit in less time. The test expects
-/// only one such wait per write, because one sync can cover both the PREPARE and the COMMIT.
+/// Node2 is not the primary, but every quorum needs it because node3 is down. Each sync of node2's
+/// log takes 200 ms. Node2 must sync before it votes, so no write can commit in less time. The test
+/// requires 200 ms per write and not 400 ms, because one sync can cover both the PREPARE and the
+/// COMMIT.
 #[test]
 fn commits_wait_for_log_syncs() {
     const SLOW: Duration = Duration::from_millis(200);
@@ -261,7 +262,8 @@ fn a_replica_and_a_lock_outlive_a_full_disk_of_logs() {
     assert!(replica.0[0].try_wait().unwrap().is_none(), "the replica ended");
 }
 
-/// D5: two processes sharing a log and a key would equivocate.
+/// D5: only one process may open a store, because two processes that shared a log and a key would
+/// equivocate.
 #[test]
 fn a_second_process_on_one_store_is_refused() {
     let place = Place::beside_others(65);

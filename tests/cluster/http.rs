@@ -143,11 +143,12 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
         let filled = values
             .iter()
             .fold(path.replace("{code}", "Q0506"), |path, (name, value)| path.replace(name, value))
-            // A client's key has as many digits as the id of a transaction, so `txid` can stand in
-            // for a key.
+            // This route needs a client's public key. `txid` can stand in for one, because it has
+            // the same number of digits.
             .replace("/v1/clients/page%2F1", &format!("/v1/clients/{txid}"));
         for (method, operation) in methods.as_object().unwrap() {
-            // The event stream never ends, so a separate test reads it.
+            // A valid request for the event stream would never end, so send an invalid one. A
+            // separate test reads the stream.
             let query = if path == "/v1/events" { "?from=none" } else { "" };
             let request = format!("{} {filled}{query}", method.to_uppercase());
             let answer = ask(address, &request, r#"{"hex":"00"}"#);
@@ -170,8 +171,9 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
     assert!(asked >= 15, "{asked}");
 }
 
-/// Checks the HTTP responses of the replica at `address`. The caller must have arranged that the
-/// replica lacks block 1 and the first entry of the topic `log`, but has that topic's second entry.
+/// Checks the HTTP responses of the replica at `address`. The caller must set up the replica so
+/// that it lacks block 1. Of the topic `log`, the replica must lack the first entry and have the
+/// second.
 pub(crate) fn old_blocks_are_missing(address: &str) {
     for path in ["/v1/topics/log", "/v1/blocks/1", "/v1/events?from=1"] {
         let answer = ask(address, &format!("GET {path}"), "");

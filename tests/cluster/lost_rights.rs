@@ -96,9 +96,9 @@ fn admit(net: &Net<'_>, name: &str) -> (Ed25519Signer, u64) {
 /// that changed the permissions.
 type Rights = BTreeMap<PublicKey, Vec<RangeInclusive<u64>>>;
 
-/// Checks the transactions in `blocks` whose senders are in `rights`. The ledger must have executed
-/// a transaction if and only if its sender could write at that height. Returns how many of each
-/// sender's transactions were void (included but not executed).
+/// Checks the transactions in `blocks` against `rights`. The ledger must have executed a
+/// transaction if and only if its sender was allowed to write at that height. Returns each sender's
+/// number of void transactions (included in a block but not executed).
 fn judge(blocks: &[StoredBlock], rights: &Rights) -> BTreeMap<PublicKey, usize> {
     let mut void = BTreeMap::new();
     for block in blocks {
@@ -152,8 +152,8 @@ async fn clients_lose_their_rights_while_they_use_them() {
     let blocks = read(&net.dir(), 0, &trust(&net.dir())).unwrap();
     can_read(&blocks);
     let void = judge(&blocks, &rights);
-    // Gateways refuse transactions that arrive after the change. So later blocks can contain only
-    // the transactions that were in flight at the time of the change.
+    // Gateways refuse transactions that arrive after the change. So a transaction can be void only
+    // if it was already in flight at the time of the change.
     assert!(void.values().all(|count| *count <= 4 * AT_ONCE), "{void:?}");
 }
 

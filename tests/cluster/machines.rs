@@ -18,10 +18,13 @@ read -r pid rest < /proc/self/stat
 echo \"$pid\"
 exec cat > /dev/null";
 
-/// A script that starts a machine. $1 is the machine's name, $2 is the mount point of the machine's
-/// root directory, and $3 is the machine's home directory. The machine can run the host's programs.
-/// The script also makes the program $4 available in /usr/local/bin. The script prints its process
-/// id. When the script's standard input is closed, the machine stops as in a power failure.
+/// A script that starts a machine and prints its own process id. The machine can run the host's
+/// programs. When the script's standard input is closed, the machine stops as in a power failure.
+/// The arguments are:
+/// - $1: the machine's name;
+/// - $2: the mount point of its root directory;
+/// - $3: its home directory;
+/// - $4: the program that it gets as `/usr/local/bin/quorate`.
 const MACHINE: &str = r#"
 name=$1 root=$2 home=$3 program=$4
 hostname "$name"
@@ -54,9 +57,9 @@ const SESSION: (&str, &str) = (
     "\nexport -p | grep -E 'QUORATE|CLOCK_AHEAD|LD_PRELOAD' > /session || true",
 );
 
-/// Prepares a command that runs in the user namespace of the process `pid`. `namespaces` has the
-/// `nsenter` options that select further namespaces of that process. The caller adds the program to
-/// run.
+/// Prepares a command that runs in the user namespace of the process `pid`. To enter further
+/// namespaces of that process, pass their `nsenter` options in `namespaces`. The caller adds the
+/// program to run.
 fn enter(pid: &str, namespaces: &[&str]) -> Command {
     let mut command = Command::new("nsenter");
     command.args(["--target", pid, "--preserve-credentials", "--user"]).args(namespaces);

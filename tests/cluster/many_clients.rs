@@ -5,8 +5,8 @@ use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
 use std::fmt::Write as _;
 
 const CLIENTS: u32 = 2_000;
-/// The length of a padding comment. The comment makes the genesis as large as one with 50,000
-/// clients. By default, gRPC libraries refuse messages that large.
+/// The length of a comment that pads the genesis to the size it would have with 50,000 clients.
+/// That size exceeds the default message limit of gRPC libraries.
 const COMMENT: usize = 5 << 20;
 
 #[test]

@@ -134,8 +134,8 @@ fn all_keys_rotate_under_load_and_receipts_verify_with_the_genesis() {
     net.succeed(&["kv", "get", "after"]);
 }
 
-/// The genesis is enough to verify a proof. The verifier needs neither the proven blocks nor the
-/// members that signed them.
+/// The genesis is enough to verify a proof. A proof stays valid after its block has been pruned and
+/// its signers' keys have been replaced.
 #[test]
 fn c3_proofs_outlast_pruning_a_restart_and_three_changes_of_members() {
     let place = Place::beside_others(118);
@@ -192,7 +192,7 @@ fn a_replica_whose_disk_was_lost_votes_again_with_another_store() {
     let changed = change(&net, &[&["node", "recover", "--dir", "node2"], &OPERATOR[..]].concat());
     assert_eq!(changed["step"], "named", "{changed}");
     all_in(&net, 1);
-    // Without node3, a quorum needs node2.
+    // Check that node2 really votes. With node3 down, nothing commits without node2.
     net.succeed(&["testnet", "kill", "3"]);
     load.progress(100);
     net.succeed(&["testnet", "start", "3"]);
@@ -262,8 +262,8 @@ fn a_member_leaves_once_most_operators_agree() {
     load.stop();
 }
 
-/// The restarted replica knows none of its peers' current keys. The peers form a quorum on their
-/// own, so they do not wait for the replica.
+/// While one replica is down, its three peers change their keys. They can do so because they form a
+/// quorum on their own. The replica must rejoin, although it knows none of the new keys.
 #[test]
 fn a_replica_that_was_down_while_the_others_changed_their_keys_comes_back() {
     let place = Place::beside_others(53);
@@ -292,7 +292,7 @@ fn a_replica_that_was_down_while_the_others_changed_their_keys_comes_back() {
     let changed = change(&net, &[&["node", "recover", "--dir", "node1"], &OPERATOR[..]].concat());
     assert_eq!(changed["step"], "named", "{changed}");
     all_in(&net, 4);
-    // Without node0, a quorum needs both node1 and node3.
+    // Check that node1 and node3 really vote. With node0 down, every commit needs both.
     net.succeed(&["testnet", "kill", "0"]);
     load.progress(50);
     load.stop();
@@ -454,7 +454,8 @@ fn members_join_and_take_the_place_of_others() {
     change(&net, &["member", "approve", id, "--ready", &ready_proof, "--key", "keys/operator3.pem"]);
     until("the second new epoch begins", || epoch(&net) == 2);
     until("frank votes", || votes(&net, &frank));
-    // A quorum is four of five members, so without node0 a quorum needs both new members.
+    // Check that both new members really vote. A quorum is four of the five members, so with node0
+    // down, every commit needs both.
     net.succeed(&["testnet", "kill", "0"]);
     load.progress(50);
     let receipts = load.stop();

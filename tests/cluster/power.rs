@@ -83,8 +83,8 @@ fn d4_a_power_cut_soon_after_a_restart_loses_no_acknowledged_transaction() {
     assert!(lost > 20, "only {lost} writes were lost, too few for this test");
     load.progress(CLIENTS as u64);
     stop_and_verify(&net, load);
-    // Check that no replica has set its old block files aside. Such a file would have an extension
-    // other than `.blk`.
+    // Check that no replica has given up on a block file and renamed it. A renamed file would not
+    // end in `.blk`.
     for node in 0..4 {
         let blocks = std::fs::read_dir(net.dir().join(format!("node{node}/data/blocks"))).unwrap();
         let names: Vec<String> =
@@ -133,7 +133,7 @@ fn d3_a_full_or_failing_disk_ends_a_replica_until_it_is_mended() {
         assert!(last, "{fault} {path}: {log}");
         let pause = load.progress(50);
         assert!(pause < Duration::from_secs(20), "{fault} {path}: 50 transactions took {pause:?}");
-        // Until the disk is repaired, node2 does not start, and the attempt does no harm.
+        // Starting node2 on the faulty disk must fail, and must not damage its files.
         net.run(&["testnet", "start", "2"]);
         until("node2 ends again", || net.json(&["testnet", "status"])["nodes"][2]["ended"] == "exit 74");
         disks.repair(fault);

@@ -48,14 +48,14 @@ impl Value {
     fn vector(self) -> Vector {
         match self {
             Self::Vector(vector) => vector,
-            other => panic!("{other:?} is no vector"),
+            other => panic!("{other:?} is not a vector"),
         }
     }
 
     fn scalar(self) -> f64 {
         match self {
             Self::Scalar(value) => value,
-            other => panic!("{other:?} is no number"),
+            other => panic!("{other:?} is not a number"),
         }
     }
 }
@@ -216,7 +216,7 @@ impl<'t> Parser<'t> {
                 let quantile = arguments.pop().map_or(0.0, Value::scalar);
                 grouped(function, quantile, by, last.vector())
             }
-            _ => panic!("{function} is not known here"),
+            _ => panic!("this evaluator does not support {function}"),
         }
     }
 }

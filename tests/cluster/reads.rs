@@ -25,8 +25,8 @@ fn a_proven_read_needs_no_transaction() {
     let forged = std::fs::read_to_string(net.dir().join("state.json")).unwrap();
     std::fs::write(net.dir().join("state.json"), forged.replacen("\"key\": \"", "\"key\": \"00", 1)).unwrap();
     assert_eq!(net.run(&["receipt", "verify", "state.json"]).status.code(), Some(6));
-    // The key in `posing` imitates the output for a lease. The output quotes names, so the key's
-    // proof cannot be mistaken for a lease's proof.
+    // The key in `posing` is crafted so that its proof could look like the proof of a lease.
+    // `receipt verify` prevents that confusion by quoting and escaping the key.
     let posing = r#"job" fence 99"#;
     net.succeed(&["kv", "put", posing, "x"]);
     net.succeed(&["kv", "get", posing, "--consistency", "current", "--receipt", "posing.json"]);

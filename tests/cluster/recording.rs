@@ -72,8 +72,8 @@ fn recordings_under_load_and_a_kill_replay_byte_for_byte() {
     // Replay detects a recording with a missing or changed input.
     let bytes = std::fs::read(&recorded[0]).unwrap();
     let starts = frames(&bytes);
-    // The first two frames record the protocol core's startup and the resulting outcome. Each later
-    // pair of frames records an input and its outcome. The last frame may be truncated.
+    // Frames come in pairs: an event, then its outcome. The first event is the startup of the
+    // protocol core, and each later event is an input. The last frame may be truncated.
     let refused = |name: &str, damaged: &[u8]| {
         let path = place.path(name);
         std::fs::write(&path, damaged).unwrap();

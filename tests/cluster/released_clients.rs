@@ -14,7 +14,7 @@ use std::fs::File;
 use std::process::{Child, Command, Output, Stdio};
 
 /// Checks that the released clients can read the results of all transactions. A released client
-/// would abort its block stream if a result had a kind or a reason that the client does not know.
+/// aborts its block stream when it meets an unknown kind of result or an unknown reason code.
 pub(crate) fn can_read(blocks: &[StoredBlock]) {
     for block in blocks {
         let transactions = block.block.batch.iter().flat_map(|batch| &batch.transactions);

@@ -28,8 +28,8 @@ fn a_testnet_follows_the_newest_rules_once_it_is_ready() {
 }
 
 /// Raising the rules version fails while one member is down, and succeeds once that member is up.
-/// Then one replica restarts before the next checkpoint, and one loses its disk. Both must still
-/// follow the new rules.
+/// Then one replica restarts before the next checkpoint, and another loses its disk. Both must
+/// still follow the new rules.
 #[test]
 fn a_raise_needs_every_member_and_outlives_restarts_and_lost_disks() {
     let place = Place::beside_others(81);

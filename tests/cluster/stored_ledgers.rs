@@ -37,8 +37,9 @@ fn commits_new_transactions(net: &Net<'_>) {
     net.succeed(&["kv", "put", "after", "1"]);
     net.succeed(&["rules", "raise"]);
     runs_with_rules(net, 2);
-    // A backup holds the state of the last checkpoint, so keep committing until a checkpoint is
-    // taken under the new rules. Every 8th block is a checkpoint.
+    // The next backup must hold a state from after the change of rules. A backup takes its state
+    // from the last checkpoint, so commit enough blocks to reach a new checkpoint. Every 8th block
+    // is a checkpoint.
     let raised = executed(net);
     for number in 0..9 {
         net.succeed(&["kv", "put", "later", &number.to_string()]);

@@ -1,5 +1,5 @@
-//! Tests client APIs with TLS. Clients need no TLS to verify answers, but TLS keeps others from
-//! reading the answers.
+//! Tests client APIs with TLS. TLS only serves to keep the traffic private, since clients can
+//! verify answers without it.
 
 use crate::by_hand::{SECRET, set_up};
 use crate::harness::{Place, until};

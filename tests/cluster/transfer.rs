@@ -23,8 +23,8 @@ pub(crate) fn first_file(net: &Net<'_>, node: usize) -> String {
     names.filter(|name| name.ends_with(".blk")).min().unwrap()
 }
 
-/// All replicas have removed the blocks with the early writes. For a key that was written later,
-/// `history` says that older writes are missing.
+/// Checks `history` after all replicas have pruned the blocks with the early writes. It must list
+/// the later writes, and say that the older part of the history is missing.
 fn histories_say_what_is_missing(net: &Net<'_>) {
     assert_eq!(net.json(&["history", "early"])["writes"], json!([]));
     let late = net.json(&["history", "late"]);

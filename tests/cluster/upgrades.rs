@@ -27,7 +27,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 pub(crate) fn program(variable: &str) -> PathBuf {
     match variable {
         THIS => PathBuf::from(env!("CARGO_BIN_EXE_quorate")),
-        _ => std::env::var_os(variable).unwrap_or_else(|| panic!("{variable} names no program")).into(),
+        _ => std::env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set")).into(),
     }
 }
 
@@ -189,9 +189,9 @@ async fn an_early_raise_does_not_fork_the_ledger() {
 }
 
 /// Before, during and after the upgrade, a client sends an operation and a key that only the next
-/// rules version allows. These transactions reach blocks even while some replicas do not know the
-/// operation. A Byzantine primary could cause the same situation. All versions must compute the
-/// same results for the transactions.
+/// rules version allows. These transactions get into blocks while some replicas do not yet know the
+/// operation. A Byzantine primary could also put such transactions into a block. All versions must
+/// compute the same results for the transactions.
 #[test]
 #[ignore = "needs the program of a newer version: see the top of this file"]
 fn operations_of_the_next_rules_fail_until_the_raise() {
@@ -229,9 +229,8 @@ fn operations_of_the_next_rules_fail_until_the_raise() {
     assert_eq!(mixed.net.fail(&["verify", "node0", "--replay"], 9)["code"], "Q0808");
 }
 
-/// The old program can open a member's store until the member declares itself ready to raise the
-/// rules version. If that attempt to raise the version expires, the old program can open the store
-/// again.
+/// A member can go back to the old program until it declares itself ready for the new rules. If the
+/// attempt to raise the rules version then expires, the member can go back again.
 #[test]
 #[ignore = "needs the program of an older version: see the top of this file"]
 fn a_member_can_downgrade_until_it_has_declared_itself_ready() {

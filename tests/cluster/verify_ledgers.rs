@@ -82,7 +82,7 @@ pub(crate) fn nothing_lost(trust: &TrustRoot, blocks: &[StoredBlock], receipts: 
         let height = receipt.verify(trust).map_err(|why| format!("a receipt: {why}"))?.height;
         let at = usize::try_from(height.get() - 1).unwrap();
         let block = blocks.get(at).ok_or_else(|| format!("acknowledged block {height} is lost"))?;
-        ensure(block.block.header == receipt.header, || format!("a receipt is for another block {height}"))?;
+        ensure(block.block.header == receipt.header, || format!("block {height} differs from a receipt"))?;
         let batch = block.block.batch.as_ref().ok_or_else(|| format!("block {height} is empty"))?;
         let place = batch.transactions.iter().position(|signed| *signed == receipt.transaction);
         let result = place.and_then(|place| block.results.get(place));

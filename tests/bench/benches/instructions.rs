@@ -1,7 +1,7 @@
 //! Uses valgrind to count the instructions that the hot functions execute for one block of 64
 //! transactions. Other load on the machine does not affect the counts. Valgrind does not support
-//! the SHA extensions, so hashing has a larger share of the total than it has on a processor with
-//! these extensions. Compare the counts only with each other.
+//! the processor's SHA instructions, so the counts overstate the cost of hashing. Compare the
+//! counts only with each other.
 //!
 //! Run `cargo bench -p quorate-bench --bench instructions`. It needs valgrind and `cargo install
 //! gungraun-runner --version 0.20.0`.

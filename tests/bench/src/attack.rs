@@ -176,7 +176,8 @@ fn measure(program: &Path, attack: &Attack, load: &Load, duration: Duration) -> 
         net.run(&["testnet", "up", ".", "--detach"])?;
     }
     let process = AttackerProcess::spawn(&byz, &net, attack.attacker)?;
-    // `testnet up --only` does not wait until the members vote.
+    // Retry the first write, because `testnet up --only` returns without waiting for the members to
+    // vote.
     let start = Instant::now();
     while let Err(why) = net.run(&["--timeout", "30s", "kv", "put", "first", "one"]) {
         if start.elapsed() > Duration::from_secs(30) {
@@ -192,8 +193,8 @@ fn measure(program: &Path, attack: &Attack, load: &Load, duration: Duration) -> 
     Ok(Attacked { sample, attacker: taken.unwrap_or_default() })
 }
 
-/// Formats a table with one row per attack. Throughput is shown as a percentage of the same round's
-/// attack-free run.
+/// Formats a table with one row per attack. Each round has one run without an attack, and the table
+/// shows throughput as a percentage of that run's.
 fn text(attacks: &[Attack], rounds: &[Vec<Attacked>]) -> String {
     let mut text =
         String::from("| attack | tx/s, % of the first row | worst run | p99, ms |\n|---|---|---|---|\n");

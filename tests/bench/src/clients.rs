@@ -67,7 +67,7 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
     Ok(text(plan.clients, rows))
 }
 
-/// The order in which to measure the two ledgers. The order flips with every run or turn.
+/// The order in which to measure the two ledgers. The order is reversed whenever `run` is odd.
 fn order(run: usize) -> [usize; 2] {
     if run.is_multiple_of(2) { [0, 1] } else { [1, 0] }
 }

@@ -10,8 +10,8 @@ use tokio::task::JoinSet;
 pub(crate) const PREFIX: &str = "size/";
 /// How long one transaction may take while a ledger fills.
 const COMMIT_LIMIT: Duration = Duration::from_secs(1_200);
-/// Filling a large ledger takes at least this many transactions, so that checkpoints occur during
-/// the filling.
+/// The benchmark spreads a large ledger's keys over at least this many transactions, so that
+/// checkpoints occur while the ledger fills.
 const TRANSACTIONS: u64 = 1_000;
 const IN_FLIGHT: usize = 4;
 

@@ -9,13 +9,14 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 const ELECTION_TIME_LIMIT: Duration = Duration::from_secs(120);
-/// The script that an elected candidate runs. The candidate is the script's grandparent process.
-/// The script appends the candidate's process id to the file `terms`, then sleeps.
+/// The script that an elected candidate runs. It appends the candidate's process id to the file
+/// `terms`, then sleeps. To find that id, the script looks up its own grandparent process, which is
+/// the candidate.
 const PROGRAM: &str =
     "read -r _ _ _ candidate _ < /proc/$PPID/stat; echo $candidate >> terms; exec sleep 100000";
 
-/// For each TTL, ends the elected candidate `kills` times with SIGKILL and `kills` times with
-/// SIGTERM, while two other candidates wait.
+/// Repeatedly ends the elected candidate while two other candidates wait. For each TTL, sends
+/// SIGKILL `kills` times and then SIGTERM `kills` times.
 ///
 /// # Errors
 /// If a command fails, or no candidate is elected in time.

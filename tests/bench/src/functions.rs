@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 const RUN_COUNT: u32 = 15;
 
-/// The shortest time of `RUN_COUNT` runs, in nanoseconds per transaction. Other programs on the
-/// machine can only make a run longer.
+/// The shortest time of `RUN_COUNT` runs, in nanoseconds per transaction. The shortest time is the
+/// most accurate, because other programs on the machine can only slow a run down.
 fn least<S, T>(transactions: usize, mut setup: impl FnMut() -> S, run: impl Fn(S) -> T) -> f64 {
     let shortest = (0..RUN_COUNT)
         .map(|_| {

@@ -71,7 +71,8 @@ impl Load {
     }
 }
 
-/// A ledger with many keys, and blocks that overwrite keys that are far apart.
+/// A ledger with many keys, and the blocks to execute on it. The blocks overwrite keys that are
+/// scattered across the ledger.
 pub(crate) struct Executing {
     machine: Machine,
     blocks: Vec<Arc<HashedBatch>>,
@@ -169,7 +170,7 @@ impl Encoding {
     }
 }
 
-/// An empty state store, and a block for its index.
+/// An empty state store, and a block to add to the store's index.
 pub(crate) type Indexing = (StateStore, Arc<ExecutedBlock>);
 
 pub(crate) fn indexing() -> Indexing {

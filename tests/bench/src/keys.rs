@@ -16,10 +16,10 @@ const VALUE_BYTES: usize = 100;
 
 #[derive(Debug, Args)]
 pub(crate) struct Plan {
-    /// Numbers of keys to measure, each in a testnet of its own
+    /// Ledger sizes to measure, in keys. Each size gets its own testnet
     #[arg(long, value_delimiter = ',', default_value = "1000,1000000", value_parser = value_parser!(u64).range(1..))]
     keys: Vec<u64>,
-    /// Also measure this older `quorate`, with the first number of keys
+    /// Also measure this older `quorate`, on a ledger whose size is the first value of --keys
     #[arg(long, value_name = "PROGRAM")]
     old: Option<PathBuf>,
     /// How many times to measure each testnet
@@ -98,8 +98,9 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
     Ok(text(&cases))
 }
 
-/// A table of medians, with one row for each testnet. The last column compares runs of the same
-/// round, because the speed of a shared machine drifts.
+/// A table of medians, with one row for each testnet. The last column compares each testnet with
+/// the first one. It compares only runs from the same round, because the speed of a shared machine
+/// drifts over time.
 fn text(cases: &[Case<'_>]) -> String {
     let mut text = String::from("| ledger | tx/s (least–most) | p99, ms | CPU-s per 1,000 |");
     text += " of the first row (least–most) |\n|---|---|---|---|---|\n";

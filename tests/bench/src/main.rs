@@ -46,7 +46,7 @@ struct Options {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Measure the standard set of cases: clients, value sizes, keys and members. Each run also
-    /// measures a lower bound (the floor): what the signatures and the disk alone cost
+    /// measures the cost of signatures and disk syncs alone, as a lower bound (the floor)
     Standard {
         #[command(flatten)]
         runs: Runs,
@@ -71,8 +71,8 @@ enum Command {
         #[arg(long, default_value_t = 32)]
         clients: u32,
     },
-    /// Repeatedly end the process that `quorate elect` has elected, and measure the time until a
-    /// standby runs the program
+    /// Repeatedly end the leader chosen by `quorate elect`, and measure how long a standby takes to
+    /// start its command
     Elect {
         /// How many SIGKILLs to send, and then as many SIGTERMs
         #[arg(long, default_value_t = 20)]
@@ -90,7 +90,8 @@ enum Command {
         #[arg(long, default_value_t = 5)]
         runs: usize,
     },
-    /// Predict the cost of more members in the simulator, with an estimated CPU cost for each step
+    /// Use the simulator to predict the performance of larger clusters, from an estimated CPU cost
+    /// for each step
     Scale,
     /// Compare two ledgers, one with few registered clients and one with many. Measures the
     /// admission of transactions, the throughput, and a replica's startup time and memory
@@ -205,7 +206,8 @@ fn measure(options: &Options) -> Result<(), String> {
     }
 }
 
-/// Commands run in the testnet's directory, so a program needs an absolute path.
+/// Makes the path of `program` absolute. A relative path would break, because commands run in the
+/// testnet's directory.
 fn absolute(program: &Path) -> Result<PathBuf, String> {
     program.canonicalize().map_err(|why| format!("{}: {why}", program.display()))
 }

@@ -301,7 +301,7 @@ impl Net<'_> {
         let start = Instant::now();
         while !condition(self) {
             if start.elapsed() > limit {
-                return Err(format!("waited {limit:?} in vain: {what}"));
+                return Err(format!("gave up after {limit:?} of waiting until {what}"));
             }
         }
         Ok(())
@@ -315,8 +315,9 @@ impl Net<'_> {
         heights.all(|height| height == Some(first)).then_some(first)
     }
 
-    /// Waits until `members` have executed the same blocks, and no new blocks follow. Transactions
-    /// of a flood may still commit after the flood has ended.
+    /// Waits until `members` have executed the same blocks, and no new blocks follow. The second
+    /// condition matters because an attacker's transactions may still commit after the attack has
+    /// ended.
     pub(crate) fn settle(&self, members: &[usize]) -> Result<(), String> {
         let before = Cell::new(None);
         self.wait_until("all members stay at the same block", START_TIME_LIMIT, |net| {
@@ -326,9 +327,8 @@ impl Net<'_> {
     }
 
     /// Waits until `members` have executed the same blocks, stops the testnet, and verifies their
-    /// files with `quorate verify`. `quorate verify` checks each ledger from the genesis, executes
-    /// the blocks of the first member again, and compares the other members' ledgers with the
-    /// first.
+    /// files with `quorate verify`. Checks each ledger from the genesis onwards, replays the first
+    /// member's blocks, and compares that member's ledger with each of the other ledgers.
     pub(crate) fn verify_ledgers(&self, members: &[usize]) -> Result<(), String> {
         self.settle(members)?;
         self.run(&["testnet", "down", "."])?;

@@ -23,7 +23,8 @@ const GUARANTEES: &str = "Both systems survive the crash of one node. Only Quora
 pub(crate) struct Plan {
     #[command(flatten)]
     runs: Runs,
-    /// Numbers of clients. Each client waits for the answer to one write before it sends the next
+    /// Client counts to measure. Each client waits for the answer to one write before it sends the
+    /// next
     #[arg(long, value_delimiter = ',', default_value = "1,64,256,1000", value_parser = at_least_one)]
     clients: Vec<usize>,
     /// Sizes of the values, in bytes

@@ -35,8 +35,8 @@ fn panel(svg: &mut String, top: f64, title: &str, rows: &[(String, (f64, f64, f6
     y + ROW / 2.0
 }
 
-/// Draws throughput, latency and CPU cost. Reads have their own panels, because their bars would
-/// dwarf those of writes.
+/// Draws throughput, latency and CPU cost. Reads have their own panels, because the bars for reads
+/// would dwarf the bars for writes.
 pub(crate) fn svg(cases: &[Case], samples: &[Vec<Sample>]) -> String {
     let rows = |reads: bool, of: fn(&Sample) -> f64| -> Vec<_> {
         let chosen = cases.iter().zip(samples).filter(|(case, _)| case.load.reads.is_some() == reads);

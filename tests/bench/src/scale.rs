@@ -36,9 +36,11 @@ const SITES: [Site; 2] = [
 ];
 
 /// The CPU cost of each simulated step. The values are fitted so that simulated clusters use as
-/// much CPU as real ones on the machine described in `docs/performance.md`. The fit covers four and
-/// seven replicas, and 60 to 200 transactions per block. `message_ns` includes verifying one vote:
-/// votes arrive one by one, so they are not verified in batches.
+/// much CPU as real ones on the machine described in `docs/performance.md`. The real clusters had
+/// four or seven replicas, and 60 to 200 transactions per block.
+///
+/// `message_ns` includes the cost of verifying one vote. Votes arrive one by one, so replicas do
+/// not verify them in batches.
 fn fitted(bytes_per_second: u64) -> Costs {
     Costs {
         verify_ns: 9_000,
@@ -195,7 +197,8 @@ fn predictions() -> String {
 struct Run {
     n: u16,
     cluster: Cluster,
-    /// For each request token, the waiting client and the time of its request.
+    /// The unanswered requests, by token. Each entry holds the client and the time at which it sent
+    /// the request.
     waiting: BTreeMap<u64, (u32, u64)>,
     next: Vec<u64>,
     latencies: Vec<u64>,
@@ -217,7 +220,7 @@ impl Run {
     }
 
     /// Submits the next transaction of each client. Clients of the same gateway submit together,
-    /// because a gateway takes all waiting requests at once.
+    /// because a real gateway also handles all its waiting requests at once.
     fn submit(&mut self, clients: &[u32]) {
         for member in ReplicaId::all(self.n) {
             let gateway = u32::from(member.get());
@@ -233,8 +236,8 @@ impl Run {
     fn transaction(&mut self, client: u32) -> SignedTransaction {
         let number = self.next[client as usize];
         self.next[client as usize] += 1;
-        // Use few keys, because the checkers' reference ledger copies its whole state for each
-        // block.
+        // Use few keys to keep the simulation fast. The simulator checks results against a
+        // reference ledger, which copies its whole state for each block.
         let key = format!("{}", client % 64).into_bytes();
         let put = Operations(vec![Operation::Put { key, value: vec![7; 128] }]);
         self.cluster.transaction(client as usize % 16, (u64::from(client / 16), number), 600_000, &put)

@@ -76,14 +76,14 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
     let resident = net.pids()?.into_iter().flatten().map(resident_mib).collect::<Result<Vec<_>, _>>()?;
     add("memory of a replica, MiB", spread(resident).0);
     add("start until ready, s", ledger.restart(0)?);
-    // Run this step before any membership change, because a replica fetches no blocks of earlier
-    // epochs.
+    // This step measures how fast a wiped member replays all blocks. It must come before any
+    // membership change, because a replica does not fetch blocks from earlier epochs.
     if ledger.plan.wants_slow_rows() {
         add("wiped member executes all blocks, s", ledger.refill()?);
         ledger.admit()?;
     }
-    // Run this check before the members prune their blocks. Otherwise it could not notice a member
-    // that reads all blocks at startup.
+    // Run this check before the members prune their blocks. After pruning, a member could read all
+    // its blocks at startup and still pass the check.
     checks.run(Check::Start, start::check);
     checks.run(Check::Checkpoints, checkpoints::check);
     add("pause at a change of members, s", ledger.pause(contents)?);
@@ -99,8 +99,8 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
         add("`kv list` of all keys, peak MiB", mib);
     }
 
-    // The members prune the blocks that filled the ledger, so a wiped member cannot replay them and
-    // must fetch the state.
+    // Make the members prune the blocks that filled the ledger. A wiped member then cannot replay
+    // those blocks and must fetch the state.
     net.configure("retain-blocks = 10\n")?;
     (0..MEMBERS).try_for_each(|member| ledger.restart(member).map(drop))?;
     let first_file = |member| net.path(member, &format!("data/blocks/{:016}.blk", 1));
@@ -117,8 +117,8 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
     ledger.note_peaks();
     net.run(&["testnet", "down", "."])?;
     checks.record("verify", (0..MEMBERS).try_for_each(|member| net.verify(member, &[]).map(drop)));
-    // About half of a migrated store is garbage (pages that are no longer in use), so the store is
-    // about twice as large as a freshly fetched one.
+    // Estimate that a migrated store is twice as large as a freshly fetched one, because about half
+    // of a migrated store's pages are no longer in use.
     checks.run(Check::Migration, |ledger| migration::check(ledger, 2.0 * fresh_mib));
     Ok(figures)
 }

@@ -23,7 +23,7 @@ const MAX_GROWTH_MIB: f64 = 5.0;
 pub(crate) struct Plan {
     #[arg(long, default_value_t = 600)]
     seconds: u64,
-    /// Transactions per second, in an open loop
+    /// Transactions per second, sent without waiting for answers
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..))]
     rate: u32,
     /// Keep one core busy during the load
@@ -122,8 +122,9 @@ async fn write_random_keys(net: &Net<'_>, contents: Contents, plan: &Plan) -> Re
     Ok(json!({ "committed": committed, "seconds": seconds, "throughput": committed as f64 / seconds }))
 }
 
-/// How many MiB a member's memory grew in the second half. Memory rises and falls with each
-/// checkpoint, so this function compares the means over the last sixth of each half.
+/// How many MiB a member's memory grew in the second half of the run. Memory rises and falls with
+/// each checkpoint, so single readings would mislead. This function therefore compares two means,
+/// each taken over the last sixth of one half.
 fn growth(readings: &[Reading], member: usize) -> f64 {
     let mean_at_end = |half: &[Reading]| {
         let count = half.len().div_ceil(6);
@@ -152,8 +153,8 @@ fn slope(readings: &[Reading], of: impl Fn(&Reading) -> f64) -> f64 {
     3_600.0 * covariance / variance
 }
 
-/// A table with one row. Each range covers all members. Growth is measured over the second half of
-/// the run.
+/// A table with one row. Each range goes from the lowest to the highest value among the members.
+/// Growth is measured over the second half of the run.
 fn text(report: &Value, readings: &[Reading]) -> String {
     let number = |pointer: &str| report.pointer(pointer).and_then(Value::as_f64).unwrap_or(f64::NAN);
     let mut text = String::from(

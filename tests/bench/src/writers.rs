@@ -78,7 +78,7 @@ where
     }
     let count = latencies.len() as f64;
     let used =
-        cpu_after.zip(cpu_before).map(|(after, before)| after - before).ok_or("no write ended in time")?;
+        cpu_after.zip(cpu_before).map(|(after, before)| after - before).ok_or("no write finished in time")?;
     latencies.sort_by(f64::total_cmp);
     let at = |percent: usize| latencies.get(percent * latencies.len() / 100).copied().unwrap_or(f64::NAN);
     Ok(Sample {

@@ -1,6 +1,6 @@
-//! Behaviour 36: an operator proposes members whose keys are weak, are already in use, or belong to
-//! someone else (G5). Each proposal includes the member's READY statement and needs no further
-//! approval. If the ledger accepted such a proposal, the member would join at once.
+//! Behaviour 36: an operator proposes new members with bad keys. The keys are weak, already in use,
+//! or owned by someone else (G5). Each proposal includes the member's READY statement and needs no
+//! further approval. If the ledger accepted such a proposal, the member would join at once.
 
 use crate::b40_malformed_frames::NEUTRAL;
 use crate::governance::{CallResult, GovernanceCaller};
@@ -46,8 +46,8 @@ const FLAWS: [Flaw; 7] = [
     Flaw::OtherStore,
 ];
 
-/// Proposes members in rounds, with one proposal for each flaw. A round is recorded in `report` if
-/// the ledger refused all of its proposals.
+/// Proposes members in rounds, with one proposal for each flaw. `report` counts a round only if the
+/// ledger refused every proposal in that round.
 pub(crate) async fn propose(mut caller: GovernanceCaller, report: Arc<Report>) {
     for round in 0_u64.. {
         let mut refused = 0;

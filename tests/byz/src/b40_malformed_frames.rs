@@ -1,5 +1,6 @@
-//! Behaviour 40: a member sends frames that are almost valid. They are truncated, or they have
-//! trailing bytes, invalid tags, lists out of order, or signatures altered without the private key.
+//! Behaviour 40: a member sends frames that are almost valid. Each frame has one defect, such as
+//! truncation, trailing bytes, an invalid tag, an unsorted list, or a signature that was altered
+//! without the private key.
 
 use crate::outgoing::FrameLie;
 use quorate_codec::encode_message;
@@ -17,8 +18,8 @@ const CHANCE_PERMILLE: u64 = 200;
 
 pub(crate) struct MalformedFrames;
 
-/// Adds the group order to the scalar of a signature. The result satisfies the same equation, but
-/// its encoding is not canonical, so replicas must refuse it.
+/// Adds the group order to the scalar of a signature. The result still satisfies the verification
+/// equation, but its encoding is not canonical, so replicas must refuse it.
 pub(crate) fn malleated(signature: &Signature) -> Signature {
     let mut bytes = signature.0;
     let mut carry = 0;
@@ -30,7 +31,8 @@ pub(crate) fn malleated(signature: &Signature) -> Signature {
     Signature(bytes)
 }
 
-/// A signature for a key of small order: the neutral element and a zero scalar.
+/// A signature that consists of the neutral element and a zero scalar. It satisfies the
+/// verification equation for keys of small order.
 pub(crate) const NEUTRAL: Signature = {
     let mut bytes = [0; 64];
     bytes[0] = 1;

@@ -1,7 +1,7 @@
-//! Behaviour 41: a member sends wrong lengths. Some lists declare a length that exceeds their
-//! frame, exceeds the available memory, or is negative when read as a signed integer. Some frames
-//! and connection prefaces declare a length above the limit, or above the number of bytes actually
-//! sent.
+//! Behaviour 41: a member sends wrong lengths. A list's declared length may exceed its frame,
+//! exceed the available memory, or be negative when read as a signed integer. A frame or a
+//! connection preface may declare more bytes than the limit allows, or more than the member then
+//! sends.
 
 use crate::link::Dialler;
 use crate::outgoing::FrameLie;

@@ -75,8 +75,8 @@ async fn flood(dialler: &Dialler, peer: ReplicaId, report: &Report) -> Option<()
     Some(())
 }
 
-/// Opens the three streams that an honest member would open, but never reads, so that the peer's
-/// messages pile up in the peer's buffers.
+/// Opens the three streams that an honest member would open, but never reads. The peer's outgoing
+/// messages then pile up in its send buffers.
 async fn never_read(dialler: &Dialler, peer: ReplicaId, report: &Report) -> Option<()> {
     let (connection, _send, _receive) = dialler.exchange_prefaces(peer).await?;
     let mut streams = Vec::new();

@@ -17,8 +17,8 @@ const RECEIVE_BUFFER: u32 = 4_096;
 const CALLS: u32 = 200;
 /// The time that a connection stays open after its last call.
 const OPEN_AFTER_LAST_CALL: Duration = Duration::from_secs(2);
-/// The write timeout. This client never reads its answers, so the gateway may stop reading too.
-/// Writes then block.
+/// The write timeout. A gateway may stop reading from a client that never reads its answers.
+/// Without a timeout, this client's writes would then block.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Submits transactions on successive connections until the process ends. Each connection uses its

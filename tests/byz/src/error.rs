@@ -18,7 +18,7 @@ pub(crate) enum ByzError {
     Genesis(String),
     #[error("TLS: {0}")]
     Tls(#[from] rustls::Error),
-    #[error("a {1} has no behaviour {0}")]
+    #[error("behaviour {0} is not available for a {1}")]
     UnknownBehaviour(u16, &'static str),
     #[error("log.level is invalid: {0}")]
     LogLevel(String),

@@ -14,16 +14,16 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// The number of invalid transactions that a flood signs in advance and then repeats. Signing costs
-/// as much as verifying, so a client that signed each transaction afresh would work as hard as the
-/// gateway.
+/// The number of invalid transactions that a flood signs in advance and then repeats. Repeating
+/// them keeps the attack cheap. Signing each transaction afresh would cost the client as much CPU
+/// time as verifying it costs the gateway.
 const SIGNED_IN_ADVANCE: u64 = 1_024;
-/// The number of sessions in one flood. Four floods at each of four gateways use 1,024 sessions in
-/// total. That is the limit for one client.
+/// The number of sessions in one flood. An attack runs four floods at each of four gateways, so it
+/// uses 1,024 sessions in total. One client may not have more.
 const SESSIONS: u64 = 64;
 /// The size of a huge value, in bytes. The ledger still accepts values of this size.
 const HUGE_BYTES: usize = 200_000;
-/// A transaction number beyond every session window.
+/// A transaction number so far ahead that no session accepts it.
 const FAR_NUMBER: u64 = 1 << 40;
 
 /// The kind of transactions in a flood.
@@ -97,7 +97,8 @@ struct Supply {
     flood: Flood,
     place: Place,
     first_session: u64,
-    /// Invalid transactions, which the flood repeats. The gateway must verify them each time.
+    /// Invalid transactions, which the flood repeats. The gateway has to verify each repetition
+    /// anew.
     junk: Vec<SignedTransaction>,
     state: Mutex<Submitted>,
 }

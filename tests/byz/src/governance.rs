@@ -44,8 +44,8 @@ impl GovernanceCaller {
         Some(Seq::new(status.into_inner().executed))
     }
 
-    /// Builds a READY statement, which claims that `store` has reached the gateway's height. Signs
-    /// it with `vote`.
+    /// Builds a READY statement signed with `vote`. The statement claims that `store` has reached
+    /// the gateway's height.
     pub(crate) async fn ready(&self, vote: &Ed25519Signer, store: StoreId) -> Option<Ready> {
         let unsigned = Signature([0; 64]);
         let ready =
@@ -70,8 +70,8 @@ impl GovernanceCaller {
                 self.number += 1;
                 CallResult::Unknown
             }
-            // If a refusal allows a retry, the gateway is only busy and has not decided whether the
-            // call is valid.
+            // Count only final refusals. If the gateway invites a retry, it is merely busy and has
+            // not decided whether the call is valid.
             Some(outcome::Result::Refused(refused)) if refused.retry_after_ms == 0 => CallResult::Refused,
             _ => CallResult::Unknown,
         }

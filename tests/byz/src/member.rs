@@ -15,7 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// The behaviours that this program implements itself, because the simulator's adversary cannot.
-/// They act on frames and connections, or need a key that has been rotated out.
+/// These behaviours either act on frames and connections, or need a key that has been rotated out.
 const FRAME_BEHAVIOURS: [u16; 5] = [37, 40, 41, 42, 54];
 
 fn key(config: &FileConfig, file: &str) -> Result<Ed25519Signer, ByzError> {

@@ -40,8 +40,8 @@ struct State {
     frames: Vec<Box<dyn FrameLie>>,
     random: Random,
     /// Messages that the adversary injects. They are sent along with the next honest message, not
-    /// by a separate task. Such a task would keep the node's port bound after the epoch ends, and
-    /// the node could not bind the port for the next epoch.
+    /// by a separate task. A separate task would hold on to the node's socket after the epoch ends.
+    /// That would stop the node from binding the same port for the next epoch.
     unsolicited: Vec<(ReplicaId, Message)>,
 }
 
@@ -68,7 +68,7 @@ fn stream_of(message: &Message) -> Stream {
 }
 
 impl Liar {
-    /// Must be called on a Tokio runtime, which later sends the delayed messages.
+    /// Must be called on a Tokio runtime. The `Liar` uses that runtime to send delayed messages.
     pub(crate) fn new(
         adversary: Adversary,
         frames: Vec<Box<dyn FrameLie>>,
@@ -114,8 +114,8 @@ impl Liar {
         });
     }
 
-    /// Collects the messages that the adversary injects and updates the report, until the process
-    /// ends.
+    /// Runs until the process ends. On each tick, queues the messages that the adversary injects,
+    /// and then updates the report.
     pub(crate) async fn send_unsolicited(self: Arc<Self>) {
         let mut ticks = tokio::time::interval(UNSOLICITED_INTERVAL);
         loop {

@@ -1,5 +1,5 @@
-//! Counts how often each behaviour occurred. A test proves nothing if the Byzantine process never
-//! lied.
+//! Counts how often each behaviour occurred. Tests check these counts, because a test proves
+//! nothing if the Byzantine process never lied.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -28,20 +28,21 @@ fn place_of(received: &Value, from: usize, what: &str) -> Option<usize> {
 }
 
 /// The arrival times of the statements that came directly from `signer`. Excludes statements that
-/// other members relayed, because those may have been signed long before they arrived.
+/// other members relayed, because a relayed statement may arrive long after it was signed.
 fn arrivals_from(received: &Value, signer: usize) -> Vec<u64> {
     let inputs = received["inputs"].as_array().unwrap();
     let by_signer = |input: &&Value| input["from"] == signer && input["statement"]["signer"] == signer;
     inputs.iter().filter(by_signer).map(|input| input["at_ms"].as_u64().unwrap()).collect()
 }
 
-/// Three of four replicas run: the primary, a slow replica, and a third replica that has left the
-/// view. Only the slow replica has received the third replica's VIEW-CHANGE. The test then restores
-/// the third replica from an older disk image. The primary, still in the old view, sends the
-/// restored replica a proposal. The slow replica answers the restored replica's HELLO late. The
-/// restored replica must sign nothing until both peers have answered the HELLO. The slow replica's
-/// answer contains the VIEW-CHANGE that the restored replica has forgotten. This shows that the
-/// restored replica has lost votes, so it must sign nothing afterwards either.
+/// Three of four replicas run: the primary, a slow replica, and the replica that the test will
+/// restore.
+/// - The replica to be restored leaves the view. Only the slow replica receives its VIEW-CHANGE.
+/// - The test restores that replica from an older disk image, so it forgets the VIEW-CHANGE.
+/// - The primary, still in the old view, sends it a proposal. The restored replica must sign
+///   nothing yet, because the slow replica has not answered its HELLO.
+/// - The slow replica's answer arrives late and contains the forgotten VIEW-CHANGE. The restored
+///   replica now knows that it has lost votes, so it must still sign nothing.
 #[test]
 fn d6_a_replica_with_an_old_disk_image_signs_nothing() {
     let mut place = Place::new(88);

@@ -53,8 +53,7 @@ fn two_results_of_one_block_are_reported_within_five_seconds() {
     net.json(&["kv", "put", "flag", "up"]);
     let line = "corrupt-key = \"flag\"\n";
     restart(&net, line, true);
-    // All replicas still compute the same result for this block. For the next block, the results
-    // differ.
+    // This is the last block for which all replicas compute the same result.
     let last = net.json(&["kv", "put", "a", "1"])["height"].as_u64().unwrap();
     until("all replicas have the same blocks", || all_equal(&net));
 

@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 /// space.
 const OF_THIS_MACHINE: [&str; 4] = ["DiskFillsUp", "DiskFull", "SyncSlow", "ViewChangesFrequent"];
 
-/// How long the tools may take to agree on a fault. This must exceed 10 s, the time after which
-/// connections to a silent machine end.
+/// How long the tools may take to agree on a fault. This must exceed 10 s, because a connection to
+/// a silent machine takes that long to time out.
 const ROW_LIMIT: Duration = Duration::from_secs(30);
 
 /// The alerts that indicate that the ledger has stopped committing.
@@ -71,8 +71,8 @@ struct Said {
     found: BTreeSet<(String, String)>,
     /// The exit codes of `why`, `status` and `health`.
     exits: Vec<i32>,
-    /// The members that are ready according to `health`. The field `ready` lists those that are
-    /// ready according to `/readyz`.
+    /// The members that `quorate health` reports as ready. The next field holds the members that
+    /// `/readyz` reports as ready.
     healthy: BTreeSet<String>,
     ready: BTreeSet<String>,
     alerts: BTreeSet<String>,
@@ -237,8 +237,8 @@ fn all_tools_say_the_same_about_each_fault() {
     let [alice, bob, carol, dave] = set_up(&network, &Blocks::all(), prepare);
     let mut operator = Operator { machine: &alice, table: table(), wrong: Vec::new() };
     alice.run("quorate kv put flag up; for value in 1 2 3 4 5 6 7 8; do quorate kv put a $value; done");
-    // The alert on a slow disk counts the syncs between two scrapes, and an idle replica does not
-    // sync. So the test keeps writing.
+    // Keep writing, so that the alert for a slow disk can fire. The alert looks only at the syncs
+    // between two scrapes, and an idle replica does not sync.
     operator.expect_while(
         &[("a disk is nearly full", "bob"), ("a disk is slow", "bob"), ("a clock is wrong", "carol")],
         || drop(alice.run("quorate kv put a 9")),
@@ -299,8 +299,8 @@ fn all_tools_say_the_same_about_each_fault() {
         operator.expect(&[(fault, "dave")]);
     }
 
-    // A second machine has Bob's keys. Its data directory is new, so it never votes and cannot
-    // contradict Bob's real node. The real node can therefore carry on afterwards.
+    // A second machine has Bob's keys. Its data directory is new, so it never votes. Bob is
+    // therefore never caught equivocating, and his real node can carry on afterwards.
     let twin = network.machine("twin", "10.0.0.6");
     std::fs::create_dir(twin.home.join("bob")).unwrap();
     for file in std::fs::read_dir(bob.home.join("bob")).unwrap() {

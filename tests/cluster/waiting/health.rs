@@ -17,8 +17,8 @@ fn health_checks_one_replica_and_the_whole_ledger() {
 
     // Ask one replica, as an orchestrator does.
     assert_eq!(net.json(&["-e", &endpoint, "--genesis", "genesis.toml", "health"])["healthy"], true);
-    // The client APIs of the other members may be unreachable from this machine. That does not stop
-    // those members from voting.
+    // The client APIs of the other members may be unreachable from this machine, although those
+    // members vote. `status` must still count them as present.
     let closed = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let mut endpoints = vec![endpoint.clone()];
     endpoints.extend(closed.iter().map(|api| api.local_addr().unwrap().to_string()));

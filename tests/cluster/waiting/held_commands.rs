@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Almost the shortest TTL that the testnet's `max-clock-skew` allows. With this TTL, a client that
-/// cannot renew its lease ends its command after 3 seconds.
+/// A TTL just above the minimum that the testnet's `max-clock-skew` allows. With this TTL, a client
+/// that cannot renew its lease ends its command after 3 seconds.
 const TTL: [&str; 2] = ["--ttl", "5s"];
 
 /// Builds a `quorate lock` or `quorate elect` command from `arguments`. The command runs the shell
@@ -164,9 +164,9 @@ fn a_waiting_client_that_is_stopped_starts_no_command() {
     assert!(!net.dir().join("third").exists());
 }
 
-/// The client measures the lease's duration from the time of its request. The client learns that it
-/// has the lease only after the partition has healed. By then, too little of the lease is left to
-/// start the command.
+/// A partition delays the grant of a lease. The client counts the lease's duration from the moment
+/// of its request, so little of the lease is left when the grant arrives. The client must renew the
+/// lease before it starts the command.
 #[test]
 fn a_grant_that_comes_late_is_renewed_before_the_command_starts() {
     let place = Place::waiting(115);

@@ -6,7 +6,7 @@ use crate::waiting::held_commands::{hold, written_numbers};
 use std::process::Child;
 use std::time::{Duration, Instant};
 
-/// A TTL for holders that should lose the lease. It is almost the shortest TTL that the testnet's
+/// A TTL for holders that should lose the lease. It is just above the minimum that the testnet's
 /// `max-clock-skew` allows.
 const SHORT: &str = "5s";
 /// A TTL for holders that should keep the lease, even on a slow machine.

@@ -22,8 +22,8 @@ use statements::SentStatements;
 const MAX_INPUTS: usize = 400;
 
 /// Runs one member with the inputs that `bytes` describe. The first byte chooses the member, and
-/// decides whether the peers have answered the member's HELLO. The inputs follow. Each starts with
-/// a byte that selects its kind.
+/// decides whether the peers answer its HELLO right at the start. The remaining bytes are the
+/// inputs. The first byte of each input selects the kind of input.
 pub fn core(bytes: &[u8]) {
     let mut cursor = Cursor::new(bytes);
     let first = cursor.u8();

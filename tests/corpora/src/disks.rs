@@ -33,8 +33,8 @@ fn name(files: &Files, cursor: &mut Cursor<'_>) -> Option<String> {
     (!names.is_empty()).then(|| names[cursor.below(names.len())].clone())
 }
 
-/// An offset in a file. The offset usually lies before the trailing zeros, which are allocated but
-/// unwritten space.
+/// Picks an offset in a file, usually within the part that has been written. The trailing zeros of
+/// a file are only preallocated space.
 fn place(bytes: &[u8], cursor: &mut Cursor<'_>) -> usize {
     let written = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1);
     let within = if cursor.u8() < 240 { written } else { bytes.len() };

@@ -1,6 +1,6 @@
 //! Fuzz target for the recovery of the log (D4). A damaged log must either refuse to open or return
-//! a prefix of the written records. Each frame records how far the log had been synced. The prefix
-//! must include all records that were synced according to the undamaged frames.
+//! a prefix of the written records. Each frame records how far the log had been synced. If an
+//! undamaged frame shows that a record was synced, the prefix must include that record.
 
 use crate::cursor::Cursor;
 use crate::disks::{Files, disk_of, edit, files_of};
@@ -158,7 +158,7 @@ impl Image {
 
     /// How many records the log must recover if it opens at all. The count follows from the
     /// undamaged frames:
-    /// - The log must find all records before any frame's sync mark.
+    /// - The log must find every record that lies before the sync mark of an undamaged frame.
     /// - If a segment continues an existing log, the log must find all records in the earlier
     ///   segments.
     /// - If a segment begins a compacted log, the log must find all records that the compaction

@@ -182,7 +182,8 @@ fn network_inputs(seeds: &mut Vec<Seed>) {
     seeds.push(("config", "environment".to_owned(), environment.into_bytes()));
 }
 
-/// Adds seeds for random edits, for random sequences of inputs to a member, and for unedited files.
+/// Adds the seeds that describe steps: random edits to files and receipts, and sequences of inputs
+/// to a member. Also adds seeds that leave the files unedited.
 fn sequences(seeds: &mut Vec<Seed>) {
     let mut random = Random::new(1);
     let mut some = |first: u8, count: usize| -> Vec<u8> {

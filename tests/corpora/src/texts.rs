@@ -41,8 +41,8 @@ fn public_key_text(text: &str) {
     let _ = check_public_key(&key);
 }
 
-/// Skips encrypted files, because such a file sets the cost of its own key derivation. A high cost
-/// would stall the fuzzer.
+/// Skips encrypted key files. Such a file specifies how much work its decryption takes, and a high
+/// value would stall the fuzzer.
 fn private_key_text(text: &str) {
     if text.contains("ENCRYPTED") {
         return;

@@ -1,5 +1,6 @@
 //! Replays each file in the committed corpora, along with mutations generated from a fixed seed.
-//! Inputs that have revealed a bug stay in the corpora.
+//! The corpora include the inputs that have revealed bugs, so these tests are also regression
+//! tests.
 
 use quorate_fuzz_targets::mutate::{Random, mutate};
 use quorate_fuzz_targets::{TARGETS, seeds};
@@ -7,8 +8,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-/// The running test holds this lock. Only one target runs at a time, because some targets measure
-/// the allocations of the whole process.
+/// A lock that lets only one target run at a time. It is needed because some targets measure the
+/// allocations of the whole process.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 fn root() -> PathBuf {

@@ -4,16 +4,18 @@
 //! deterministic, so the explorer runs it only once per pair of replica state and stimulus. A
 //! cluster state consists of four state ids, one per replica.
 //!
-//! A stimulus is silent if it changes nothing that other replicas can notice. Envelopes never
-//! vanish, so a replica can defer its silent stimuli until just before its next visible one. The
-//! explorer therefore does not interleave silent stimuli with the steps of other replicas. Instead,
-//! it explores *moves*: a move is a sequence of silent stimuli followed by one visible stimulus.
+//! A stimulus is silent if it changes nothing that other replicas can notice. Otherwise it is
+//! visible. A sent message stays deliverable forever, so nothing is lost if a replica defers its
+//! silent stimuli until just before its next visible stimulus. The explorer therefore does not
+//! interleave silent stimuli with the steps of other replicas. Instead, it explores *moves*: a move
+//! is a sequence of silent stimuli followed by one visible stimulus.
 //!
-//! If several moves lead to the same state, the explorer needs only the short ones. A move is
-//! redundant if the result stays the same when one of its silent stimuli is omitted, or is
-//! postponed until after the visible stimulus. The explorer does not assume that stimuli commute:
-//! it runs these variants of each move on the core. Skipping redundant moves loses no state that a
-//! visible stimulus can lead to. The proof is by induction on the length of a move.
+//! If several moves lead to the same state, the explorer needs only the short ones. To test a move,
+//! it takes each silent stimulus in turn, and either omits it or postpones it until after the
+//! visible stimulus. If such a variant reaches the same state, the move is redundant. The explorer
+//! does not assume that stimuli commute: it runs each variant on the core. Every state that follows
+//! a visible stimulus stays reachable without the redundant moves. The proof is by induction on the
+//! length of a move.
 
 use crate::envelopes::EnvelopeId;
 use crate::fixtures::N;
@@ -79,7 +81,7 @@ struct Explored {
     moves: Arc<[Move]>,
     summary: Arc<Summary>,
     silent: Vec<NodeId>,
-    /// Envelopes that the explorer has tried without finding new moves.
+    /// Envelopes that the explorer has already tried and that gave no new moves.
     checked: HashSet<EnvelopeId>,
 }
 
@@ -310,8 +312,9 @@ impl Explorer {
         stimuli
     }
 
-    /// Whether a shorter move leads to the same state. For each silent stimulus in `word`, tries
-    /// omitting it and tries moving it after `last`, the visible stimulus.
+    /// Whether a shorter move leads to the same state. The move consists of the silent stimuli in
+    /// `word`, followed by the visible stimulus `last`. Tries two variants for each silent
+    /// stimulus: omitting it, and moving it after `last`.
     fn is_redundant(&mut self, from: NodeId, word: &[Stimulus], last: Stimulus, to: NodeId) -> bool {
         (0..word.len()).any(|place| {
             let others = word.iter().enumerate().filter(|(other, _)| *other != place);

@@ -44,8 +44,8 @@ fn digests(slot: u64) -> [Digest; 2] {
     batches(slot).map(|batch| HashedBatch::new(batch).digest())
 }
 
-/// Returns a message for every possible batch, two per slot. The messages model the fact that any
-/// replica supplies the batches it holds (V9).
+/// Returns a message for every possible batch, two per slot. These messages stand in for fetching,
+/// by which a real replica gets a missing batch from any peer that holds it (V9).
 pub(crate) fn batch_messages(context: &mut Context) -> Vec<EnvelopeId> {
     let liar = context.row.liar.unwrap_or_default();
     let slots = 1..=context.row.slots;
@@ -262,9 +262,9 @@ fn new_views(
     }
 }
 
-/// A second implementation of V7, which computes the proposals of a NEW-VIEW. Each slot up to the
-/// last prepared one gets the digest that was prepared in the highest view, or the null batch if
-/// none was prepared.
+/// A second implementation of V7, which computes the proposals of a NEW-VIEW. There is one proposal
+/// for each slot up to the last prepared slot. The proposal is the digest from the slot's prepared
+/// certificate with the highest view. A slot without a certificate gets the null batch.
 fn reproposals(named: &[Arc<ViewChange>]) -> Vec<Digest> {
     let entries: Vec<&PreparedCertificate> =
         named.iter().flat_map(|view_change| &view_change.prepared).collect();

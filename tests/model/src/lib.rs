@@ -9,25 +9,27 @@
 //!
 //! A row is one set of bounds (see [`Row`]). A turn is the work of one replica on one event. In
 //! addition to its bounds, every row makes these simplifications:
-//! - Replicas start after the exchange of HELLOs. After a crash, two HELLO-REPLYs arrive
-//!   immediately. The replies hold the highest statements that the replica ever sent. After a crash
-//!   between two turns, the model also tries replies without statements. No other message arrives
-//!   between the start and these replies.
-//! - STATUS, FETCH, FORWARD, EVIDENCE, ATTEST and certificates for clients are lost. Replicas never
-//!   suspect their view on their own initiative (V1). Instead, the model may at any time tell a
-//!   replica that two others suspect the view, whether or not that is true. If a row sets
-//!   `batches`, replicas can obtain any batch at any time.
+//! - Replicas start after the exchange of HELLOs. When a replica restarts after a crash, two
+//!   HELLO-REPLYs arrive before any other message. The replies hold the highest statements that the
+//!   replica ever sent. If the crash came between two turns, the model also tries replies without
+//!   statements.
+//! - The network drops STATUS, FETCH, FORWARD, EVIDENCE, ATTEST and certificates for clients.
+//!   Replicas never suspect their view on their own initiative (V1). Instead, the model may at any
+//!   time tell a replica that two others suspect the view, whether or not that is true. If a row
+//!   sets `batches`, replicas can obtain any batch at any time.
 //! - A NEW-VIEW travels with its VIEW-CHANGEs. If the receiver has not entered a view yet, that
 //!   view's votes and proposals wait in the network rather than in the receiver's buffer (R2).
-//! - A turn and the sync of its records are one step, unless a crash comes between them. Merging
-//!   the two hides no behaviour: if a crash undoes a turn before its sync, no other replica has
-//!   seen that turn.
+//! - A turn and the sync of its records are one step, unless a crash comes between them. Treating
+//!   them as one step hides no behaviour, because other replicas never see a turn that a crash
+//!   undoes before its sync.
 //! - In rows whose name contains `no decisions`, COMMITs are never delivered. The model then checks
 //!   the properties S1 and S9 against the COMMITs that were sent. It does not explore what a
 //!   replica does after committing a slot.
-//! - All replicas start with one proof that the liar has equivocated. They still suspect the liar
-//!   if it equivocates again as primary.
-//! - For each prepared certificate in its VIEW-CHANGEs, the liar tries only one set of q−1 backups.
+//! - All replicas start with one proof that the liar has equivocated. This reduces the number of
+//!   states, because a replica keeps only its first proof. Replicas still suspect the liar if it
+//!   equivocates again as primary.
+//! - For each prepared certificate in its VIEW-CHANGEs, the liar uses the PREPAREs of only one set
+//!   of q−1 backups, even if other sets are possible.
 
 mod envelopes;
 mod explorer;

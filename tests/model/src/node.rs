@@ -62,9 +62,10 @@ impl Context {
         verify_one(&self.members, &TestVerifier, &self.cache, message).expect("the signatures are valid")
     }
 
-    /// The single-request batch that a primary proposes for a slot. `flavour` (0 or 1) is added to
-    /// the batch's time, because the clocks of odd replicas are 1 ms ahead of those of even
-    /// replicas. This makes successive primaries propose batches with different digests.
+    /// The single-request batch that a primary proposes for a slot. `flavour` is 0 for a primary
+    /// with an even id and 1 for a primary with an odd id. It is added to the batch's time, because
+    /// the clocks of odd replicas run 1 ms ahead. That offset makes successive primaries propose
+    /// batches with different digests.
     pub(crate) fn batch(slot: u64, flavour: u64) -> Arc<Batch> {
         Arc::new(Batch { time: LedgerTime(WALL_CLOCK_MS + flavour), transactions: vec![transaction(slot)] })
     }
@@ -152,8 +153,8 @@ pub(crate) struct Node {
     crashes: u8,
     /// The complete NEW-VIEW that the replica recorded in the current turn.
     recorded_new_view: Option<Arc<NewView>>,
-    /// The highest reservation that became durable since the last start. It lets the replica send
-    /// PRE-PREPAREs and PREPAREs before they are durable (D7).
+    /// The highest reservation that became durable since the last start. It lets the replica send a
+    /// PRE-PREPARE or PREPARE without waiting for the log to sync (D7).
     reserved: Option<Reservation>,
 }
 
@@ -254,8 +255,8 @@ impl Node {
         }
         self.recorded_new_view = None;
         if turn == Turn::Expire && self.replica.status().view == before.replica.status().view {
-            // The timer that expired was not the new-view timer. The model does not explore other
-            // timers.
+            // The timer that expired was not the new-view timer. Undo the turn, because the model
+            // does not explore other timers.
             *self = before;
             return 0;
         }
@@ -370,12 +371,13 @@ impl Node {
         }
     }
 
-    /// Adds `message` to the network permanently if agreement depends on it. Drops all other
-    /// messages.
+    /// If `message` matters for agreement, adds it to the network, where it stays forever.
+    /// Otherwise drops it.
     fn send(&mut self, context: &mut Context, message: Message) {
         let message = match message {
-            // Replicas send a NEW-VIEW without its VIEW-CHANGEs, and the receiver fetches those
-            // that it lacks (V8). In the model, the NEW-VIEW is sent with all its VIEW-CHANGEs.
+            // Real replicas send a NEW-VIEW without its VIEW-CHANGEs, and the receiver fetches
+            // those that it lacks (V8). In the model, the NEW-VIEW is sent with all its
+            // VIEW-CHANGEs.
             Message::NewView(brief) => {
                 let whole = self.recorded_new_view.clone();
                 Message::NewView(whole.filter(|whole| whole.statement == brief.statement).unwrap_or(brief))

@@ -31,8 +31,8 @@ pub struct Row {
     /// other replicas cannot see. A move is a sequence of such events followed by one visible
     /// event.
     pub max_silent_stimuli: usize,
-    /// Whether to search depth-first. A depth-first search needs less memory, but it does not find
-    /// shortest paths, so the depth that it reports may be too large.
+    /// Whether to search depth-first. A depth-first search needs less memory. But it does not find
+    /// shortest paths, so it may overstate the depth.
     pub depth_first: bool,
     /// The maximum depth. Without a maximum, the exploration is complete unless time runs out.
     pub depth: Option<usize>,

@@ -1,5 +1,5 @@
-//! Explores the small rows exhaustively. The tests check the number of states, which changes when
-//! the core's behaviour changes.
+//! Explores the small rows exhaustively. The tests also check the exact number of states, to detect
+//! changes in the core's behaviour.
 
 use quorate_model::{check, row};
 use std::time::Duration;

@@ -18,8 +18,8 @@ impl TestSigner {
     }
 }
 
-/// Two lanes of FNV-1a over 8-byte words, each seeded with 8 bytes of the key. This is fast, and
-/// collisions do not matter, because no test searches for them.
+/// Computes two FNV-1a-style hashes over the 8-byte words of `bytes`. Each hash is seeded with 8
+/// bytes of the key. A fast, weak hash is enough, because no test searches for collisions.
 fn checksum(key: &PublicKey, bytes: &[u8]) -> Signature {
     let word = |chunk: &[u8]| {
         let mut word = [0; 8];

@@ -228,8 +228,8 @@ fn systemd_accepts_the_unit() {
     }
 }
 
-/// The last row of each section in `docs/known-failures.md`, such as A11. The rows of a section are
-/// numbered from 1 without gaps, except that there is no B10.
+/// The letter of each section in `docs/known-failures.md`, and the number of its last row. The rows
+/// of a section are numbered from 1 without gaps, except that there is no B10.
 const KNOWN_FAILURES: [(char, u32); 6] = [('A', 11), ('B', 13), ('C', 17), ('D', 11), ('E', 13), ('F', 9)];
 
 /// The source text of the simulator and of the list of mutants. It contains the names of all

@@ -1,5 +1,5 @@
-//! Measures the admission checks on a transaction, at a gateway and during the execution of a
-//! block.
+//! Measures how long it takes to check whether a transaction is admissible. Gateways make this
+//! check, and replicas make it again when they execute a block.
 
 use super::signer;
 use quorate_crypto::{
@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 const CREATED: u64 = 1_000_000;
-/// How many times a measurement repeats its work: with signature checks, and without them. The work
-/// without signature checks is faster, so it is repeated more often.
+/// How many times a measurement repeats its work. The first count is for work that verifies
+/// signatures. The second is for work that does not, which is much faster.
 const REPEATS: [usize; 2] = [1, 25];
 
 /// A ledger with registered clients, and a transaction from each sender.
@@ -67,9 +67,10 @@ impl Admitting {
         }
     }
 
-    /// Returns the microseconds per transaction for three tasks: admission at a gateway, admission
-    /// without the signature check, and the checks that a replica makes when it executes all the
-    /// transactions as one block.
+    /// Returns the microseconds per transaction for three tasks:
+    /// - admission at a gateway;
+    /// - the same admission without the signature check;
+    /// - a replica's checks when it executes all the transactions as one block.
     ///
     /// # Panics
     /// If a gateway refuses a transaction.

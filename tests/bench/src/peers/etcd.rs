@@ -11,7 +11,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic_prost::ProstCodec;
 
 pub(super) const NODES: usize = 3;
-/// The clients and the value size of `etcdctl check perf --load xl`.
+/// The number of clients and the value size that `etcdctl check perf --load xl` uses.
 pub(super) const CHECK_PERF_CASE: (usize, usize) = (1_000, 1_024);
 /// How many clients share a connection.
 const CLIENTS_PER_CONNECTION: usize = 16;
@@ -41,7 +41,7 @@ pub(super) struct Etcd {
 }
 
 impl Etcd {
-    /// Starts the nodes. They may not accept writes immediately.
+    /// Starts the nodes, without waiting until they accept writes.
     pub(super) fn start() -> Result<Self, String> {
         let version = version()?;
         let place = tempfile::tempdir().map_err(|why| why.to_string())?;

@@ -1,5 +1,5 @@
 //! Flips bytes in a replica's files. Checks that the replica gives no wrong answer, and that it
-//! recovers although the old blocks have been pruned.
+//! recovers. The replica cannot recover by replaying the old blocks, because they have been pruned.
 
 use super::checkpoints;
 use super::checks::all;
@@ -15,8 +15,8 @@ use std::time::Instant;
 
 const BLOCKS: &str = "data/blocks";
 const STATE: &str = "data/state";
-/// How many keys the check reads in one pass, unless it is searching the state's pages for a
-/// flipped byte.
+/// How many keys the check normally reads in one pass. After flipping bytes in the state's pages,
+/// the check instead reads all keys until the member notices the damage.
 const SAMPLE: usize = 10_000;
 /// How often a member may exit after its files were damaged. After more exits, the check concludes
 /// that the member cannot recover.
@@ -37,8 +37,8 @@ pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
 }
 
 fn in_blocks(ledger: &Ledger<'_>) -> Result<(), String> {
-    // The member fetched its state, so it has no older blocks to damage. Turn its pruning off, so
-    // that it keeps enough new blocks to seal a block file.
+    // The member fetched its state, so it has no older blocks to damage. Turn its pruning off and
+    // commit new blocks, until the member has filled and sealed a block file.
     let config = ledger.net.path(CHANGED, "quorate.toml");
     let pruning = std::fs::read_to_string(&config).map_err(|why| why.to_string())?;
     let configure = |text: &str| {
@@ -56,8 +56,8 @@ fn in_blocks(ledger: &Ledger<'_>) -> Result<(), String> {
         round(ledger, (BLOCKS, ending), 1)?;
     }
     configure(&pruning)?;
-    // Prune the damaged block files. The member need not notice a flipped byte that it never reads,
-    // but the later run of `quorate verify` would fail on that byte.
+    // Prune the damaged block files. A flipped byte stays in its file if the member never reads it,
+    // and would make `quorate verify` fail later.
     ledger.prune(&block_files(ledger))?;
     ledger.catch_up().map(drop)
 }
@@ -73,8 +73,9 @@ fn in_live_pages(ledger: &Ledger<'_>) -> Result<(), String> {
     Err("the member noticed no flipped byte in its pages".to_owned())
 }
 
-/// Flips bytes while the member is stopped, so that no cache hides them. Then sends reads to the
-/// member until it is healthy. Returns whether the member logged damage.
+/// Stops the member and flips bytes in its files. A running member could answer from its cache and
+/// never see the damage. Then sends reads to the member until it is healthy. Returns whether the
+/// member logged damage.
 fn round(ledger: &Ledger<'_>, (folder, ending): (&str, &str), flips: usize) -> Result<bool, String> {
     let net = &ledger.net;
     let (height, api) = (ledger.height()?, net.api(CHANGED)?);

@@ -20,8 +20,8 @@ pub(super) const MEMBERS: usize = 4;
 pub(super) const CHANGED: usize = 3;
 /// The command-line options for signing as the operator.
 const AS_OPERATOR: [&str; 4] = ["--key", "keys/operator.pem", "--timeout", "60s"];
-/// Members prune only whole block files. With small files, they can soon prune the blocks that
-/// filled the ledger with keys.
+/// Members prune only whole block files. This setting makes the files small, so that the members
+/// can soon prune the blocks that filled the ledger with keys.
 const SMALL_BLOCK_FILES: &str = "block-file-mib = 1";
 
 pub(super) struct Ledger<'p> {
@@ -59,8 +59,8 @@ impl<'p> Ledger<'p> {
         Ok(self.runtime.block_on(self.net.client_of(members))?.with_timeout(self.plan.step_limit()))
     }
 
-    /// Polls until `condition` holds or fails. Polling takes CPU time from the members, so the
-    /// interval grows with the time that has passed.
+    /// Polls until `condition` returns true or an error. Polling takes CPU time from the members,
+    /// so the interval grows with the time that has passed.
     pub(super) fn until(
         &self,
         what: &str,
@@ -69,7 +69,7 @@ impl<'p> Ledger<'p> {
         let (start, limit) = (Instant::now(), self.plan.step_limit());
         while !condition()? {
             if start.elapsed() > limit {
-                return Err(format!("waited {limit:?} in vain: {what}"));
+                return Err(format!("gave up after {limit:?} of waiting until {what}"));
             }
             std::thread::sleep((start.elapsed() / 200).min(Duration::from_millis(250)));
         }
@@ -109,8 +109,8 @@ impl<'p> Ledger<'p> {
         self.peaks[member].update(|peak| peak.max(peak_mib(pid).unwrap_or(0.0)));
     }
 
-    /// Records the peak memory of all running members. The system discards this figure when a
-    /// process ends.
+    /// Records the peak memory of all running members. Call this before stopping members, because
+    /// the operating system forgets a process's peak memory when the process ends.
     pub(super) fn note_peaks(&self) {
         for (member, pid) in self.net.pids().unwrap_or_default().into_iter().enumerate() {
             if let Some(pid) = pid {
@@ -141,7 +141,7 @@ impl<'p> Ledger<'p> {
         self.net.start(member)
     }
 
-    /// Commits small blocks: an eighth as many as lie between two checkpoints.
+    /// Commits enough small blocks to advance the ledger by an eighth of the checkpoint interval.
     pub(super) fn advance(&self) -> Result<(), String> {
         self.runtime.block_on(load::write(&self.client, self.plan.checkpoint_every.div_ceil(8), 4))
     }

@@ -9,12 +9,12 @@ use crate::processes::disk_mib;
 
 const OLD_STORE: &str = "data/state.redb";
 const NEW_STORE: &str = "data/state";
-/// A small migration can finish before the check manages to kill the member. The check gives up
-/// after this many such misses.
+/// A small migration can finish before the check manages to kill the member even once. The check
+/// gives up after this has happened `MAX_MISSES` times.
 const MAX_MISSES: usize = 20;
 
-/// Runs migrations until the check has interrupted them `--kills` times in total. `store_mib`
-/// estimates the new store's size.
+/// Repeats the migration until the total number of interruptions reaches the value of `--kills`.
+/// `store_mib` estimates the new store's size.
 pub(super) fn check(ledger: &Ledger<'_>, mut store_mib: f64) -> Result<(), String> {
     let (net, wanted) = (&ledger.net, ledger.plan.kills);
     let damaged = net.count_logged(CHANGED, "state_damaged");
@@ -24,8 +24,9 @@ pub(super) fn check(ledger: &Ledger<'_>, mut store_mib: f64) -> Result<(), Strin
         if !net.path(CHANGED, OLD_STORE).exists() {
             return Err(format!("the restored directory has no {OLD_STORE}"));
         }
-        // The size of the new store shows how far the migration has got. Kill the member at evenly
-        // spaced sizes, to cover the whole migration.
+        // The size of the new store shows how far the migration has got. Kill the member each time
+        // the store has grown by a fixed step, so that the kills are spread over the whole
+        // migration.
         let (left, mut landed) = (wanted - kills, 0);
         while landed < left && kill_at(ledger, store_mib * landed as f64 / left as f64)? {
             landed += 1;
@@ -35,7 +36,9 @@ pub(super) fn check(ledger: &Ledger<'_>, mut store_mib: f64) -> Result<(), Strin
             return Err("a kill left a damaged state, which the member rebuilt from blocks".to_owned());
         }
         kills += landed;
-        ledger.say(&format!("migration: {kills} of {wanted} kills landed; the root {state} is right"));
+        ledger.say(&format!(
+            "migration: interrupted {kills} of {wanted} times; the state root {state} is correct"
+        ));
         store_mib = disk_mib(&net.path(CHANGED, NEW_STORE));
         misses += usize::from(landed == 0);
         if misses == MAX_MISSES {

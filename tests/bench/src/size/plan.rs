@@ -6,8 +6,8 @@ use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Check {
-    /// Startup and a membership change are quick. They read less than a tenth of the size of the
-    /// state's files (or less than 64 MiB, if that is more)
+    /// Startup and a membership change are quick. During these steps, each replica reads less than
+    /// 64 MiB or a tenth of the size of its state files, whichever is larger
     Start,
     /// If ten keys change between checkpoints, a checkpoint writes less than 1 MB on average
     Checkpoints,
@@ -25,7 +25,7 @@ pub(super) enum Check {
 
 #[derive(Debug, Args)]
 pub(crate) struct Plan {
-    /// Numbers of keys to measure, each in a testnet of its own
+    /// Ledger sizes to measure, in keys. Each size gets its own testnet
     #[arg(long, value_delimiter = ',', default_value = "100000", value_parser = value_parser!(u64).range(1..))]
     pub(super) keys: Vec<u64>,
     /// Bytes of each value
@@ -44,7 +44,7 @@ pub(crate) struct Plan {
     /// failed, or if a replica's memory reached 1 GB
     #[arg(long)]
     pub(super) check: bool,
-    /// Run only these checks, and skip the two slowest rows of the table
+    /// Run only these checks, and skip the two slowest measurements
     #[arg(long, value_delimiter = ',', requires = "check")]
     only: Vec<Check>,
     /// Make the check `start` print its times without comparing them with limits

@@ -1,5 +1,5 @@
-//! Freezes a peer while it fetches the state. Checks that this does not fill the disks of the other
-//! members.
+//! Freezes a peer while it fetches the state. Checks that the stalled transfer does not fill the
+//! disks of the other members.
 
 use super::checks::{all, below};
 use super::ledger::{CHANGED, Ledger};
@@ -11,8 +11,8 @@ use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
-/// The state's files may always grow by this much, however small the state is. The reason is that a
-/// replica frees only whole files, each of at least 16 MiB.
+/// The check always allows the state files to grow by this much, however small the state is. A
+/// replica frees disk space only by deleting whole files, and each file takes at least 16 MiB.
 const GROWTH_FLOOR_MIB: f64 = 48.0;
 /// How often the check tries to freeze the member. If the state is small, the member may finish
 /// fetching it before SIGSTOP arrives.
@@ -39,7 +39,8 @@ pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
     })?;
     ledger.say(&format!("stall: the peer was frozen for {:.1?}", start.elapsed()));
     let bounded = all(before.iter().zip(largest).enumerate().map(|(member, (before, largest))| {
-        let name = format!("stall: most MiB of member {member}'s state files, from {before:.0}");
+        let name =
+            format!("stall: peak size of member {member}'s state files in MiB (initially {before:.0})");
         below(ledger, &name, largest, before + before.max(GROWTH_FLOOR_MIB))
     }));
     all([bounded, resume(ledger, &mut frozen).and_then(|()| ledger.terminate(frozen))])

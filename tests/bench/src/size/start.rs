@@ -1,4 +1,5 @@
-//! Checks that a start and a change of members are quick, and read little of the state.
+//! Checks that replicas start quickly and change their membership quickly, without reading much of
+//! the state.
 
 use super::checks::{all, below};
 use super::ledger::{Ledger, MEMBERS};
@@ -10,20 +11,20 @@ use std::time::{Duration, Instant};
 
 const START_SECONDS: f64 = 2.0;
 const CHANGE_SECONDS: f64 = 0.5;
-/// A replica may always read this much, since it reads its log however small its state is.
+/// The check always allows a replica to read this much. Even a replica with a tiny state has to
+/// read its log.
 const READ_FLOOR_MIB: f64 = 64.0;
 
 /// Restarts one member and rotates the keys of another. Then waits, and checks how much each member
-/// has read. For the restarted member, the limit covers its reads at startup and during the key
-/// rotation together.
+/// has read. For the restarted member, the count also includes what it read at startup.
 pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
     let net = &ledger.net;
     let in_time = |name: &str, seconds: f64, limit: f64| {
         let limit = if ledger.plan.no_time_limits { f64::INFINITY } else { limit };
         below(ledger, &format!("start: {name}, s"), seconds, limit)
     };
-    // Restart a backup. Restarting the primary could cause a view change, which would add to the
-    // measured time.
+    // Restart a member that is not the primary. Restarting the primary could cause a view change,
+    // which would add to the measured time.
     let restarted = usize::from(net.primary()? == 0);
     let seconds = ledger.restart(restarted)? + write_and_read(ledger, restarted)?;
     let mut results = vec![in_time("until the first write and proven read", seconds, START_SECONDS)];

@@ -14,17 +14,18 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The time limit for every wait. With the default timeouts, V6 bounds the gap between two commits.
-/// This limit is above that bound.
+/// The time limit for every wait. It exceeds the longest gap between two commits that V6 allows
+/// with the default timeouts.
 pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(60);
 /// The maximum resident memory of an honest process, in KiB.
 const MAX_RESIDENT_KIB: u64 = 256 * 1024;
-/// The maximum virtual memory of an honest process, in KiB. A message with a wrong length must not
-/// make the process allocate memory, not even memory that it never touches.
+/// The maximum virtual memory of an honest process, in KiB. A wrong length in a message must not
+/// cause a large allocation. This limit catches such an allocation even if the process never
+/// touches the memory.
 const MAX_VIRTUAL_KIB: u64 = 768 * 1024;
 
-/// The running test holds this lock. If several testnets ran at once, they would slow each other
-/// down, and the tests would exceed their time limits.
+/// A lock that lets only one test run at a time. If several testnets ran at once, they would slow
+/// each other down, and the tests would exceed their time limits.
 static TURN: Mutex<()> = Mutex::new(());
 
 /// The size of a testnet.
@@ -105,8 +106,8 @@ impl Net {
             .env_clear()
             .env("PATH", std::env::var_os("PATH").unwrap_or_default())
             .env("HOME", self.place.path())
-            // Make allocators reserve little address space in advance, so that the virtual memory
-            // shows what the process asked for.
+            // Stop the allocators from reserving much address space in advance. The size of the
+            // virtual memory then reflects what the process really allocated.
             .env("MIMALLOC_ARENA_RESERVE", "65536")
             .env("MALLOC_ARENA_MAX", "1")
             .stdin(Stdio::null());
@@ -255,8 +256,9 @@ impl Net {
     }
 
     /// Tries to force a view change by pausing the primary. If the Byzantine member is primary,
-    /// pauses the next primary instead. The pause ends when another honest member is in a higher
-    /// view. A Byzantine primary may keep its view alive, so the pause also ends after 4 seconds.
+    /// pauses the next primary instead. The paused member resumes once another honest member has
+    /// reached a higher view, or after 4 seconds at the latest. The time limit is needed because a
+    /// Byzantine primary may keep its view alive.
     pub(crate) fn force_view_change(&mut self, liar: usize) {
         const PAUSE_LIMIT: Duration = Duration::from_secs(4);
         let view = || self.endpoints().iter().filter_map(|one| position(one)).map(|status| status.view).max();
@@ -388,7 +390,7 @@ fn send(child: &Child, signal: Signal) {
 fn until(what: &str, condition: impl Fn() -> bool) {
     let start = Instant::now();
     while !condition() {
-        assert!(start.elapsed() < TIME_LIMIT, "waited {TIME_LIMIT:?} in vain: {what}");
+        assert!(start.elapsed() < TIME_LIMIT, "timed out after {TIME_LIMIT:?} waiting for: {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

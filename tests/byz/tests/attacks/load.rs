@@ -38,8 +38,8 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// Starts `count` clients with new keys. The first byte of every second key is below 128;
-    /// behaviour 16 censors the clients with such keys.
+    /// Starts `count` clients with new keys. Behaviour 16 censors clients whose key begins with a
+    /// byte below 128, so every second client gets such a key.
     pub(crate) fn start(net: &Path, endpoints: Vec<String>, count: usize) -> Self {
         let acknowledged = (0..count).map(|_| AtomicU64::default()).collect();
         let shared = Arc::new(Shared { stopped: AtomicBool::default(), acknowledged });

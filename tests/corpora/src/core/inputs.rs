@@ -1,6 +1,6 @@
 //! Generates the messages of three Byzantine peers. The peers can sign anything with their own
-//! keys. They cannot forge signatures of the member under test, but can reuse those that the member
-//! has sent.
+//! keys. They cannot forge the signature of the member under test, but can replay any statement
+//! that the member has sent.
 
 use super::statements::SentStatements;
 use crate::cursor::Cursor;

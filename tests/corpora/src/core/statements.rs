@@ -40,12 +40,14 @@ impl SentStatements {
         self.statements.values()
     }
 
-    /// Allows the member to attest blocks above `tip` again after a restart. The member does not
-    /// log its ATTESTs (table D). A real ledger can commit only one batch per slot, so after a
-    /// crash the member would attest the same block again. In this fuzz target, however, three
-    /// members lie, so they can commit two batches in one slot. The member may attest a block with
-    /// the first batch, lose this block in the crash, and then attest a block with the second
-    /// batch.
+    /// Forgets the member's ATTESTs for blocks above `tip`, so that a different ATTEST after a
+    /// restart does not count as a contradiction.
+    ///
+    /// The member does not log its ATTESTs (table D). In a real ledger that is safe: a slot commits
+    /// only one batch, so a restarted member attests the same block again. In this fuzz target,
+    /// however, three members lie, and they can commit two batches in one slot. The member may then
+    /// attest a block with the first batch, lose that block in a crash, and attest a block with the
+    /// second batch.
     pub(super) fn restarted(&mut self, tip: Seq) {
         self.statements.retain(|(kind, _, seq), _| *kind != StatementKind::Attest || *seq <= Some(tip));
     }

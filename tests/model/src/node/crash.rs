@@ -31,7 +31,7 @@ impl Node {
     }
 
     /// Runs a turn during which the process crashes. `kept` says how many of the turn's records
-    /// reach the disk. The only effects carried out are those that need not wait for the sync (D7).
+    /// reach the disk. The replica sends only the messages that need not wait for the sync (D7).
     pub(super) fn crash_within(&mut self, context: &mut Context, turn: Turn, kept: usize) {
         let inputs = self.inputs(context, turn);
         let mut out = Outbox::new();
@@ -134,10 +134,10 @@ impl Node {
         self.turn(context, Input::Message { from: liar, message });
     }
 
-    /// A replica keeps a table of its peers' highest statements. This function fills the table with
-    /// votes and NEW-VIEWs of a distant view, so that no later message changes the table. The
-    /// replica uses the table only to answer HELLOs, which the model leaves out. If the table could
-    /// vary, the model would needlessly distinguish states that behave alike.
+    /// A replica keeps a table of its peers' highest statements. It uses the table only to answer
+    /// HELLOs, which the model leaves out. If the table could vary, the model would needlessly
+    /// distinguish states that behave alike. So this function fills the table with votes and
+    /// NEW-VIEWs from a distant view, which no later message can replace.
     pub(super) fn fill_peer_table(&mut self, context: &mut Context) {
         let me = self.me;
         for from in ReplicaId::all(N).filter(|other| *other != me) {
