@@ -33,8 +33,8 @@ use tokio::task::JoinHandle;
 /// How long the threads may take to finish when the node stops. After that, the process ends
 /// anyway.
 const EXIT_LIMIT: Duration = Duration::from_secs(3);
-/// How long the threads may take to finish when an epoch ends. After that, the next epoch begins
-/// anyway.
+/// How long the threads may take to finish when an epoch ends. After that, the node fails, because
+/// the threads still hold the lock on its data directory.
 const EPOCH_END_LIMIT: Duration = Duration::from_secs(60);
 /// The shortest time between two repairs of the blocks. A replica does not vote during a repair, so
 /// a failing disk must not cause one repair after another.
@@ -91,7 +91,7 @@ pub async fn run_with(
     let mut previous = Previous::default();
     let mut known_keys = None;
     let mut ready = Some(ready);
-    let mut next_repair = Instant::now();
+    let (mut next_repair, mut is_repair_left) = (Instant::now(), false);
     let mut stop = std::pin::pin!(stop);
     let listen = config.api.listen;
     let listener = std::net::TcpListener::bind(listen).map_err(|error| NodeError::Listen(listen, error))?;
@@ -125,7 +125,10 @@ pub async fn run_with(
             notify_started();
             ready(&node);
         }
-        let shared = &node.handles.shared;
+        let shared = node.handles.shared.clone();
+        if std::mem::take(&mut is_repair_left) {
+            shared.request_repair();
+        }
         tokio::spawn(epochs::run(config.clone(), shared.clone()));
         if let Some(tls) = &tls {
             tokio::spawn(certificate::run(tls.clone(), shared.clone()));
@@ -152,6 +155,7 @@ pub async fn run_with(
             End::Epoch => {
                 tracing::info!(event = "epoch_over", "the epoch is over; the next one begins");
                 previous.stores = node.make_way(Some).await;
+                is_repair_left = shared.needs_repair();
             }
             End::DamagedBlock => {
                 tracing::warn!(
@@ -196,9 +200,8 @@ impl RunningNode {
             let (execution, execution_thread) = execution;
             post(&execution, ExecutionInput::Stop);
             let kept = execution_thread.join().ok().flatten().and_then(keep);
-            // The directory lock can be released even if the stores stay open. The open stores stay
-            // protected: another process cannot change them without opening the state file, which
-            // has its own lock.
+            // The directory lock can be released even if the stores stay open. No thread writes to
+            // them any more, and the next run fails if another process holds the lock.
             shared.directory.close();
             kept
         });

@@ -43,7 +43,7 @@ impl Service {
         let leaf = move |key: &Vec<u8>| {
             Ok(ProvenLeaf { value: tree.get(key)?.map(|value| value.to_vec()), path: tree.prove(key)? })
         };
-        let leaves = self.shared.or_stop(asked.keys.iter().map(leaf).collect());
+        let leaves = self.or_stop(asked.keys.iter().map(leaf).collect())?;
         if height == Seq::ZERO {
             return Err(Status::failed_precondition(
                 "no block is committed yet, and the state of the genesis has no signatures",

@@ -46,7 +46,7 @@ impl Service {
 
     fn read_snapshot(&self, request: v1::ReadLocalRequest) -> Result<v1::ReadLocalResponse, Status> {
         self.check_readable()?;
-        let (shared, state) = (&self.shared, self.shared.state.snapshot());
+        let state = self.shared.state.snapshot();
         let mut response = v1::ReadLocalResponse {
             height: state.height.get(),
             block_time_ms: state.time.0,
@@ -56,39 +56,39 @@ impl Service {
         };
         match request.query {
             Some(Query::KvGet(key)) => {
-                response.entries = shared
-                    .or_stop(state.kv_get(&key))
+                response.entries = self
+                    .or_stop(state.kv_get(&key))?
                     .map(|stored| kv_entry((key, stored)))
                     .into_iter()
                     .collect();
             }
             Some(Query::KvList(KvList { prefix, after, limit })) => {
                 let asked = KvKeys { prefix, after, limit };
-                (response.entries, response.more) = shared.or_stop(kv_page(&state, &asked, true));
+                (response.entries, response.more) = self.or_stop(kv_page(&state, &asked, true))?;
             }
             Some(Query::KvKeys(asked)) => {
-                (response.entries, response.more) = shared.or_stop(kv_page(&state, &asked, false));
+                (response.entries, response.more) = self.or_stop(kv_page(&state, &asked, false))?;
             }
             Some(Query::KvExpiring(asked)) => {
                 (response.entries, response.next) =
-                    shared.or_stop(expiring(&state, &asked, max_entries(asked.limit)));
+                    self.or_stop(expiring(&state, &asked, max_entries(asked.limit)))?;
                 response.more = Some(!response.next.is_empty());
             }
             Some(Query::Topic(topic)) => {
-                let found = shared.or_stop(state.topic(&topic));
+                let found = self.or_stop(state.topic(&topic))?;
                 response.topics = found.map(|leaf| topic_info(topic, leaf)).into_iter().collect();
             }
             Some(Query::TopicList(TopicList { prefix, limit })) => {
                 let asked = TopicPage { prefix, after: Vec::new(), limit };
                 (response.topics, response.more) =
-                    shared.or_stop(topic_page(&state, &asked, max_entries(limit)));
+                    self.or_stop(topic_page(&state, &asked, max_entries(limit)))?;
             }
             Some(Query::TopicPage(asked)) => {
                 (response.topics, response.more) =
-                    shared.or_stop(topic_page(&state, &asked, max_entries(asked.limit)));
+                    self.or_stop(topic_page(&state, &asked, max_entries(asked.limit)))?;
             }
             Some(Query::TopicRead(read)) => {
-                let (leaf, height) = (shared.or_stop(state.topic(&read.topic)), state.height);
+                let (leaf, height) = (self.or_stop(state.topic(&read.topic))?, state.height);
                 response.more = Some(false);
                 if let Some(leaf) = leaf {
                     let length = leaf.length;
@@ -103,7 +103,7 @@ impl Service {
                 let sender = query.sender[..].try_into().map(PublicKey);
                 let sender = sender.map_err(|_| Status::invalid_argument("sender must have 32 bytes"))?;
                 let leaf =
-                    shared.or_stop(state.get(&StateKey::Session(sender, SessionId::new(query.session))));
+                    self.or_stop(state.get(&StateKey::Session(sender, SessionId::new(query.session))))?;
                 let held = leaf.and_then(|leaf| SessionLeaf::from_bytes(&leaf).ok());
                 response.session =
                     Some(v1::Session { exists: held.is_some(), low: held.map_or(0, |leaf| leaf.low.get()) });

@@ -47,10 +47,19 @@ pub(crate) fn with_blocks<R>(
 }
 
 impl Service {
+    /// Unwraps `result`, which comes from a read of the state or the index. An error ends the
+    /// process, unless the run has ended: the next run may have truncated the files.
+    pub(crate) fn or_stop<T>(&self, result: std::io::Result<T>) -> Result<T, Status> {
+        if result.is_err() && self.shared.has_ended() {
+            return Err(stopping(Closed));
+        }
+        Ok(self.shared.or_stop(result))
+    }
+
     /// Runs `lookup` on the index of transactions and topic entries.
     pub(crate) fn look_up<R>(&self, lookup: impl FnOnce(&Index) -> std::io::Result<R>) -> Result<R, Status> {
         let store = self.shared.state_store.with(|store| store.clone()).map_err(stopping)?;
-        Ok(self.shared.or_stop(lookup(store.index())))
+        self.or_stop(lookup(store.index()))
     }
 
     /// Awaits `future`. Gives up and returns `None` when `limit` passes, the epoch ends or the node

@@ -7,6 +7,7 @@ use crate::pipeline::inputs::CoreInput;
 use crate::pipeline::shared::Shared;
 use quorate_engine::Event;
 use quorate_ledger::{StateProof, StoredState};
+use quorate_storage::state::is_damage;
 use quorate_storage::{BlockStore, steps};
 use quorate_types::{BlockCertificate, Seq};
 use std::sync::Arc;
@@ -99,6 +100,8 @@ fn retire_blocks(shared: &Shared, durable: Seq, retain: Option<u64>) {
             tracing::info!(event = "pruned", %first, "the blocks below {first} were removed")
         }
         Ok(Ok((false, _))) | Err(_) => {}
+        // `with_blocks` has requested a repair.
+        Ok(Err(error)) if is_damage(&error) => {}
         Ok(Err(error)) => disk_failed("blocks", &error),
     }
 }
@@ -106,6 +109,7 @@ fn retire_blocks(shared: &Shared, durable: Seq, retain: Option<u64>) {
 fn proof_of_state(shared: &Shared, seq: Seq, certificate: Option<BlockCertificate>) -> Option<StateProof> {
     match shared.with_blocks(|blocks| steps::proof_of_state(blocks, seq, certificate)) {
         Ok(Ok(proof)) => proof,
+        Ok(Err(error)) if is_damage(&error) => None,
         Ok(Err(error)) => disk_failed("blocks", &error),
         Err(_) => None,
     }

@@ -4,10 +4,15 @@
 
 use crate::diagnostics::fatal::{disk_failed, state_is_damaged};
 use crate::pipeline::shared::{Closed, Shared};
+use quorate_pbft::{Phase, ReplicaStatus};
 use quorate_storage::state::{is_damage, mark_damaged};
 use quorate_storage::{BlockStore, RealDisk};
+use quorate_types::Seq;
 use std::io;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// How often a node with a damaged block checks whether it can begin the repair.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Shared {
     /// Unwraps `result`, which comes from an operation on the state or the index. Ends the process
@@ -57,15 +62,43 @@ impl Shared {
                 if blocks.mark_damaged().unwrap_or_else(|failure| disk_failed("blocks", &failure)) {
                     tracing::error!(event = "block_read_failed", %error, "{error}: this node will repair its blocks");
                 }
-                self.damaged_block.notify_one();
+                self.request_repair();
             }
             result
         })
     }
 
-    /// Resolves once a read has found a damaged block, but not before `earliest`.
+    /// Whether the node must repair its blocks.
+    pub(crate) fn needs_repair(&self) -> bool {
+        *self.needs_repair.borrow()
+    }
+
+    pub(crate) fn request_repair(&self) {
+        self.needs_repair.send_replace(true);
+    }
+
+    /// Resolves once the node must and can repair its blocks, but not before `earliest`.
     pub(crate) async fn repair_is_due(&self, earliest: Instant) {
-        self.damaged_block.notified().await;
+        let _ = self.needs_repair.subscribe().wait_for(|needs| *needs).await;
         tokio::time::sleep_until(earliest.into()).await;
+        loop {
+            let proof = self.state_store.with(|store| store.proof()).ok().flatten();
+            if can_repair(&self.status(), proof.map_or(Seq::ZERO, |proof| proof.header.height)) {
+                return;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     }
 }
+
+/// Whether a replica can set its blocks aside and continue from its stored state. `proven` is the
+/// height of that state, or zero if the state has no proof. Recovery needs the state of the local
+/// checkpoint, and a replica that catches up may not store that state. A halted replica waits for
+/// its operator.
+fn can_repair(status: &ReplicaStatus, proven: Seq) -> bool {
+    let is_behind = status.phase == Phase::CatchingUp || status.executed < status.stable_checkpoint;
+    status.phase != Phase::Halted && !is_behind && proven >= status.local_checkpoint
+}
+
+#[cfg(test)]
+mod tests;

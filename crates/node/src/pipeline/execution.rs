@@ -92,7 +92,9 @@ pub(crate) fn run(
 fn is_left_to_next_epoch(machine: &Machine, shared: &Shared, seq: Seq) -> bool {
     let next = machine.members(shared.trust.members().epoch().next());
     let me = shared.member_name(shared.me);
-    next.is_some_and(|next| next.after() == seq && next.iter().any(|(_, member)| member.name == me))
+    // A repair of the blocks needs the stored state.
+    !shared.needs_repair()
+        && next.is_some_and(|next| next.after() == seq && next.iter().any(|(_, member)| member.name == me))
 }
 
 fn execute(

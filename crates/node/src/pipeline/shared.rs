@@ -17,7 +17,7 @@ use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 
 /// The replica's status, as the core thread publishes it after each round.
 #[derive(Clone, Debug)]
@@ -95,8 +95,8 @@ pub(crate) struct Shared {
     published: Mutex<Published>,
     next_client: AtomicU64,
     ended: watch::Sender<bool>,
-    /// Notified when a read finds a damaged block.
-    pub(super) damaged_block: Notify,
+    /// Becomes true when a read finds a damaged block.
+    pub(super) needs_repair: watch::Sender<bool>,
     /// One more than the height that this member signs in a READ-MARK (X1). Zero means that the
     /// member must not sign a READ-MARK.
     read_index: AtomicU64,
@@ -136,7 +136,7 @@ impl Shared {
             published: Mutex::new(parts.published),
             next_client: AtomicU64::new(1),
             ended: watch::Sender::new(false),
-            damaged_block: Notify::new(),
+            needs_repair: watch::Sender::new(false),
             read_index: AtomicU64::new(0),
             proven,
             reserved: Mutex::new(None),
@@ -186,6 +186,10 @@ impl Shared {
     /// Ends the current run. Afterwards, either the process exits or the node begins a new run.
     pub(crate) fn end_run(&self) {
         self.ended.send_replace(true);
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        *self.ended.borrow()
     }
 
     /// Resolves once this run has ended.
