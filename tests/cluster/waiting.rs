@@ -10,3 +10,4 @@ pub(crate) mod held_commands;
 mod in_process;
 mod links;
 mod locks;
+mod memory;

@@ -74,6 +74,14 @@ pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
     member::recover(&context.near(&config, true)?, &config).await
 }
 
+/// Turns transparent huge pages off for this process. They speed up access to a large cache, but
+/// they add up to 40 MiB of resident memory, and that amount varies. An operator who shrinks the
+/// cache wants a small and steady process instead.
+fn avoid_huge_pages() {
+    // If the kernel refuses, the node only takes more memory.
+    let _ = nix::sys::prctl::set_thp_disable(true);
+}
+
 /// Runs a node until a signal stops it.
 pub(crate) fn run(
     context: &Context,
@@ -98,6 +106,9 @@ pub(crate) fn run(
             .what(format!("{} is not initialised", config.node.dir.display())));
     }
     crate::panics::report_to(&config.node.dir);
+    if config.storage.cache_mib < FileConfig::default().storage.cache_mib {
+        avoid_huge_pages();
+    }
     crate::runtime::run(crate::runtime::new(config.threads.runtime)?, async move {
         if std::process::id() == 1 {
             // As PID 1 of a container, the node inherits all orphaned processes. It must reap them,
