@@ -144,8 +144,8 @@ pub(crate) struct Node {
     /// Whether a fault has damaged the state store. The replica must repair the damage without help
     /// from an operator.
     pub(crate) state_was_damaged: bool,
-    /// The reason why the replica set files aside at its last start: either its blocks, or a state
-    /// that no fault had damaged. `None` if it set no such files aside.
+    /// Why the replica set aside its blocks or its state at its last start. `None` if it set
+    /// nothing aside, or only a state that a fault had damaged.
     pub(crate) set_aside: Option<String>,
 }
 

@@ -7,8 +7,8 @@ use quorate_api::{receipt_from, v1};
 use quorate_proof::{Receipt, TrustRoot, is_signed};
 use quorate_types::{ErrorCode, SignedTransaction, TransactionId};
 
-/// Checks `signed` locally for a defect that makes it permanently invalid (C3). The transaction may
-/// be for another ledger, be too large, or lack a valid signature from its sender.
+/// Checks `signed` locally for a defect that makes it permanently invalid (C3). Returns an error
+/// code if the transaction is for another ledger, is too large, or has an invalid signature.
 pub(crate) fn permanent_fault(trust: &TrustRoot, signed: &SignedTransaction) -> Option<ErrorCode> {
     let transaction = &signed.transaction;
     if transaction.ledger != trust.ledger() {

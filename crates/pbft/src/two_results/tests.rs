@@ -152,7 +152,7 @@ fn a_certificate_ends_the_alarm() {
         for from in [2, 3] {
             let _ = cluster.hand(from, 0, Message::Vote(signed(from, statement.clone())));
         }
-        // Once block 1 is certified, the replica reports block 2. Once block 2 is certified, no
+        // Once block 1 is certified, the alarm moves to block 2. Once block 2 is certified, no
         // alarm is left.
         assert_eq!(known(&cluster, 0), (seq == 1).then(|| (2, vec![2, 2])));
     }
