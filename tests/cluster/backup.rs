@@ -41,7 +41,7 @@ fn a_backup_grows_under_load_and_a_replica_is_made_from_it() {
     );
     assert_eq!(verified["certified"], verified["blocks"], "certificates prove the whole backup");
     assert_eq!(verified["state"], format!("after block {}", added["checkpoint"]));
-    // Another replica loses its data directory. A new directory is made from the backup.
+    // Node2 loses its data directory. Restore the directory from the backup of another replica.
     net.succeed(&["testnet", "kill", "2"]);
     let there = net.run(&["backup", "restore", "copy", "--dir", "node2"]);
     assert!(!there.status.success(), "nothing is overwritten");
@@ -135,8 +135,8 @@ fn a_damaged_or_empty_backup_is_refused() {
     net.up();
 }
 
-/// A ledger with few transactions may have no checkpoint for weeks. A backup must nevertheless
-/// contain every confirmed transaction on the node that it copies, even if that node was killed.
+/// A ledger with few transactions may have no checkpoint for weeks. A backup of a node must still
+/// contain every confirmed transaction that the node has. This holds even if the node was killed.
 #[test]
 fn a_young_ledger_is_backed_up_and_restored() {
     let place = Place::beside_others(180);

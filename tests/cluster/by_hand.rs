@@ -97,8 +97,9 @@ fn four_operators_set_up_a_ledger() {
     let locked = place.fail(&[&["kv", "put", "deal", "broken"][..], &signing].concat(), 8);
     assert!(locked["what"].as_str().unwrap().contains("encrypted"), "{locked}");
     place.succeed(&["node", "status", "--dir", "alice"]);
-    // Dave's disk is lost. His node needs a RECOVER transaction to vote again, but cannot act as
-    // the gateway for it. So `node recover` also contacts the members listed in the genesis.
+    // Dave's disk is lost. His node needs a RECOVER transaction to vote again. The node cannot be
+    // the gateway for that transaction, so `node recover` also contacts the members listed in the
+    // genesis.
     let dave = &mut nodes.0[3];
     dave.kill().unwrap();
     dave.wait().unwrap();

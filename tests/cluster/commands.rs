@@ -48,7 +48,8 @@ fn every_command_runs_against_a_live_testnet() {
     let put = net.json(&["kv", "put", "a", "1", "--receipt", "receipt.json"]);
     let txid = put["txid"].as_str().unwrap();
     run.insert("kv put".to_owned());
-    // `lease end` runs under the lock `job`, and ends that same lock's lease.
+    // `lease end` needs a lease to end. So run it inside `quorate lock`, which holds the lease
+    // `job`.
     net.succeed(&["lock", "job", "--", env!("CARGO_BIN_EXE_quorate"), "lease", "end", "job"]);
     run.insert("lease end".to_owned());
     for (command, arguments) in [
@@ -152,7 +153,7 @@ fn every_command_runs_against_a_live_testnet() {
     run.extend(changes.map(str::to_owned));
     // rules.rs tests raising the rules version and downgrading a node.
     run.extend(["rules raise", "node downgrade"].map(str::to_owned));
-    // The tests of `quorate-examples` read the state of an application.
+    // The tests of `quorate-examples` cover `app get`.
     run.insert("app get".to_owned());
     // locks.rs tests leases.
     run.insert("lease show".to_owned());
@@ -226,8 +227,8 @@ fn documents_match_their_schemas() {
         vec!["explain", "list"],
         vec!["schema"],
         vec!["version"],
-        // `testnet chaos` must come last. It injects link faults, and a command that ran soon after
-        // it would still report them.
+        // `testnet chaos` must come last. It injects link faults, which would still show up in the
+        // output of the next commands.
         vec!["testnet", "chaos", "--for", "1s", "--load", "20"],
     ] {
         check(&place, &net.json(&arguments));

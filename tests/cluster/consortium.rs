@@ -234,8 +234,8 @@ async fn take_orders(
         let order = format!("{program}/{}", receipts.len());
         let mut outcome = ledger.topic("orders").append(order).await.unwrap();
         if let Outcome::Refused { id, code: ErrorCode::Unregistered, .. } = outcome {
-            // An order may have been executed even though a gateway refused it. So ask whether the
-            // order is in the ledger.
+            // One gateway's refusal does not prove that the order was never executed. So ask
+            // whether the order is in the ledger.
             ledger = next.clone();
             outcome = ledger.outcome(id, Duration::ZERO).await.unwrap();
         }

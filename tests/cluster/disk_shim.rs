@@ -109,9 +109,9 @@ impl DiskShim {
             std::fs::remove_file(journal).unwrap();
         }
         // The folder `names` contains one list for each simulated directory. The list records the
-        // directory's unsynced creations, renames and removals. `names` also contains links that
-        // preserve the files which those changes removed or replaced. Sorting the entries puts each
-        // list before the links that belong to it.
+        // directory's unsynced creations, renames and removals. The shim keeps each removed or
+        // replaced file as a link in `names`, so that the change can be undone. Sorting the entries
+        // puts each list before the links that belong to it.
         let mut entries: Vec<PathBuf> =
             std::fs::read_dir(&self.names).unwrap().map(|entry| entry.unwrap().path()).collect();
         entries.sort();

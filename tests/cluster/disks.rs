@@ -161,9 +161,9 @@ fn every_damaged_file_is_repaired_or_named() {
     net.succeed(&["testnet", "kill", "2"]);
     let (data, image) = (net.dir().join("node2/data"), net.place.path("image"));
     copy(&data, &image);
-    // Damage the files that the replica cannot repair first, and the repairable files last. After a
-    // repair, the replica casts new votes that the original image lacks. From then on, the test
-    // must not restore the original image.
+    // Start with the files that the replica cannot repair, and damage the repairable files last.
+    // After a repair, the replica casts new votes. Restoring the original image would erase those
+    // votes, so the test takes a new image after each repair.
     let files: [(&str, &dyn Fn() -> PathBuf); 6] = [
         ("META.toml", &|| data.join("META.toml")),
         ("a handover", &|| newest(&data.join("handovers"))),
@@ -199,9 +199,10 @@ fn every_damaged_file_is_repaired_or_named() {
                     assert!(error.contains("segment") || error.contains("the log"), "{error}");
                 }
                 ("the log", Fate::Follows) => {}
-                // A truncated log looks as if a crash had interrupted its last write. The peers
-                // tell the replica about votes that it has lost (D6). If a stable checkpoint covers
-                // all lost votes, the loss is harmless, and the replica votes again.
+                // The replica cannot tell a truncated log from a log whose last write a crash
+                // interrupted, so it starts. The peers then tell the replica about votes that it
+                // has lost (D6). If a stable checkpoint covers all lost votes, the loss is
+                // harmless, and the replica votes again.
                 ("the log", Fate::Votes)
                     if old_log_left || what == "cut in half" || what.contains("middle") =>
                 {

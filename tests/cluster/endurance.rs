@@ -52,8 +52,8 @@ fn ten_killed_primaries_lose_no_acknowledged_transaction() {
     stop_and_verify(&net, load);
 }
 
-/// This test does not cover the loss of unsynced writes, because they survive when a process is
-/// killed. `power.rs` tests power cuts, which do lose them.
+/// This test does not cover the loss of unsynced writes, because the kernel keeps them when a
+/// process is killed. `power.rs` tests power cuts, which do lose unsynced writes.
 #[test]
 fn twenty_kills_of_all_replicas_lose_no_acknowledged_transaction() {
     let place = Place::beside_others(17);

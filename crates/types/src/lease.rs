@@ -1,6 +1,7 @@
 //! Leases. A lease reserves a name for one holder until a given ledger time. Each grant has a
-//! higher fencing token than the previous one. A protected resource can therefore reject former
-//! holders without a clock. The resource only has to remember the highest token that it has seen.
+//! higher fencing token than the previous grant. So a resource that the lease protects needs no
+//! clock to reject former holders. The resource remembers the highest token that it has seen, and
+//! rejects lower tokens.
 
 use crate::bytes::PublicKey;
 use crate::layout::{LayoutError, Reader, Writer};
@@ -12,17 +13,17 @@ use std::time::Duration;
 const MARGIN_SKEWS: u32 = 4;
 
 /// The safety margin of a lease: the holder must stop working this long before the lease ends
-/// (N11). The holder times the lease on its own clock, starting when it sent its request. A holder
-/// that observes the margin stops before anyone else can acquire the lease. This guarantee assumes
-/// that clocks differ by at most `max_clock_skew` and run at about the same rate.
+/// (N11). The holder times the lease on its own clock, starting when it sent its request. If the
+/// holder stops in time, nobody else can acquire the lease while the holder still works. This
+/// guarantee assumes that clocks differ by at most `max_clock_skew` and run at about the same rate.
 pub fn margin(lasts: Duration, max_clock_skew: Duration) -> Duration {
     (max_clock_skew * MARGIN_SKEWS).max(lasts / 5)
 }
 
 /// How long a holder may use its lease (N11). The holder measures the time on its own clock,
-/// starting when it sent the request. Usually the result is `lasts` minus the [`margin`]. The
-/// result can be shorter if a lying primary backdates the block that grants the lease, because
-/// `expires` then comes earlier.
+/// starting when it sent the request. Usually the result is `lasts` minus the [`margin`]. However,
+/// a lying primary can backdate the block that grants the lease. The lease then expires earlier, so
+/// the result can be shorter.
 pub fn holds_for(
     lasts: Duration,
     asked: LedgerTime,

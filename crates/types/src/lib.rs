@@ -20,7 +20,7 @@
 //! - **quorum**: a set of at least q members, where q is large enough that any two quorums share a
 //!   correct member.
 //! - **core**: the code of the protocol, which does no IO. The **host** is the layer around the
-//!   core: it admits transactions, answers clients and transfers states.
+//!   core. The host admits transactions, answers clients and transfers states.
 //!
 //! Agreement:
 //! - **transaction**: a client's signed request, which the ledger executes.

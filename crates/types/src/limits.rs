@@ -30,11 +30,11 @@ pub const MAX_PARALLEL_PARTS: usize = 8;
 pub const STATE_PART_BYTES: usize = 64 * 1024;
 /// The maximum distance, in windows, between a block and the certificate that proves it (M8). A
 /// block without its own certificate relies on a later block's certificate, which is normally at
-/// most one window away. The distance is larger only if a replica fetches several windows of
-/// blocks, and none of its peers has the certificates for them.
+/// most one window away. The exception is a replica that fetches several windows of blocks from
+/// peers that all lack the certificates for those blocks.
 pub const LINK_WINDOWS: u32 = 4;
-/// The maximum number of headers that link a block to a later certificate, for a ledger whose
-/// window is `MAX_WINDOW`.
+/// The maximum number of headers that link a block to a later certificate. Only a ledger with the
+/// largest window, `MAX_WINDOW`, can reach this limit.
 pub const MAX_LINKS: u64 = LINK_WINDOWS as u64 * MAX_WINDOW;
 /// The maximum size of a transaction, including its signature. Four such transactions fit into
 /// `MAX_BATCH_BYTES`.
@@ -109,11 +109,11 @@ pub const GENESIS_FORMAT: u32 = 1;
 pub const PEER_FORMAT: u32 = 1;
 /// The format version of a new data directory. See [`MARKED_STORE_FORMAT`].
 pub const STORE_FORMAT: u32 = 1;
-/// The format version of a data directory that contains marks. A mark names a version of the rules.
-/// Only a program that supports this version may open the directory.
+/// The format version of a data directory that contains marks. A mark names a rules version that a
+/// program must support in order to open the directory.
 pub const MARKED_STORE_FORMAT: u32 = 2;
-/// The format version of a data directory that stores the state in page files. Such a directory may
-/// also contain marks (see `MARKED_STORE_FORMAT`). A node migrates its directory to this format at
+/// The format version of a data directory that stores the state in page files. This format also
+/// allows marks (see `MARKED_STORE_FORMAT`). A node migrates its directory to this format at
 /// startup.
 pub const PAGED_STORE_FORMAT: u32 = 3;
 

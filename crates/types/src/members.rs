@@ -30,7 +30,7 @@ pub struct Members {
     epoch: Epoch,
     /// The last block of the previous epoch. The members vote on the slots after that block (G2).
     after: Seq,
-    /// The certificate of block `after`. `None` unless the member set came from a handover.
+    /// The certificate of block `after`. Present only if the member set came from a handover.
     closing: Option<BlockCertificate>,
     quorums: Quorums,
     members: Vec<Member>,
@@ -99,8 +99,8 @@ impl Members {
         self.after
     }
 
-    /// The proof of the epoch's first stable checkpoint. That checkpoint is the last block before
-    /// the epoch.
+    /// The proof of the stable checkpoint with which the epoch starts: the previous epoch's last
+    /// block, or block 0 in epoch 0.
     pub fn opening(&self) -> CheckpointProof {
         if self.epoch == Epoch::ZERO {
             CheckpointProof::Genesis

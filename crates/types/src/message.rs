@@ -92,7 +92,8 @@ pub struct NewView {
     /// The new primary's signatures on the PRE-PREPAREs that begin the view, in slot order. The
     /// corresponding batch digests are in the `proposals` field of `statement`.
     pub proposals: Vec<Signature>,
-    /// The VIEW-CHANGEs that `statement` refers to. Empty unless the receiver lacks some of them.
+    /// The VIEW-CHANGEs that `statement` refers to. The sender fills this list only if the receiver
+    /// lacks some of those VIEW-CHANGEs.
     pub view_changes: Vec<Arc<ViewChange>>,
 }
 
@@ -125,9 +126,9 @@ impl StateLeaves {
     const TOO_LARGE: u32 = 1 << 31;
 
     /// Creates a reply saying that part `index` is too large for one network frame. The receiver
-    /// should request the part in slices instead. The reply sets the top bit of `index`. An older
-    /// replica that does not support slices sees an index that it never requested, and so ignores
-    /// the reply.
+    /// should request the part in slices instead. The reply sets the top bit of `index`. Older
+    /// replicas do not support slices. To them, the changed index names a part that they never
+    /// requested, so they ignore the reply.
     pub fn too_large(height: Seq, index: u32) -> Self {
         Self { height, index: index | Self::TOO_LARGE, leaves: Vec::new() }
     }

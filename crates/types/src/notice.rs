@@ -62,12 +62,12 @@ pub struct Status {
     /// The members from which the sender has a VIEW-CHANGE for `view` or a higher view. Like every
     /// member set in this file, the field is a bitmap with one bit per member index.
     pub view_changes: u128,
-    /// The status of the slots that follow `executed`. The list also includes executed slots that
-    /// the NEW-VIEW for `view` re-proposed, until the sender has sent its COMMIT for them in `view`
-    /// (R1). The list is sorted by slot and has at most [`crate::limits::STATUS_SLOTS`] entries.
+    /// The status of the slots that follow `executed`. The NEW-VIEW for `view` may re-propose a
+    /// slot that the sender has already executed. The list includes that slot too, until the sender
+    /// has sent its COMMIT for the slot in `view` (R1). The list is sorted by slot and has at most
+    /// [`crate::limits::STATUS_SLOTS`] entries.
     pub slots: Vec<SlotStatus>,
-    /// The members whose CHECKPOINT the sender has received. Refers to the lowest checkpoint for
-    /// which the sender has no certificate yet.
+    /// The members from which the sender has a CHECKPOINT for its lowest uncertified checkpoint.
     pub checkpoints: u128,
     /// The members from which the sender has an ATTEST for block `certified + 1`.
     pub attests: u128,
@@ -83,11 +83,12 @@ pub enum Suspicion {
     /// Two statements of the primary contradict each other.
     Misbehaviour,
     /// The primary's proposals have bad timestamps. Either a timestamp is too old (N2), or two
-    /// empty batches are less than half a `tick` apart (K6). A timestamp may lag this replica's
-    /// clock by at most the view timeout plus twice `max-clock-skew`.
+    /// empty batches are less than half a `tick` apart (K6). A timestamp is too old if it lags this
+    /// replica's clock by more than the view timeout plus twice `max-clock-skew`.
     BadTime,
     /// The replica restarted during this view, and may have sent PREPAREs that never reached its
-    /// log. It therefore sends no PREPARE for slots in which it may already have voted (D7).
+    /// log. It therefore sends no new PREPARE for slots in which it may already have voted. Without
+    /// those PREPAREs, the view may lack a quorum (D7).
     Abstention,
     /// The primary has not proposed a request that has been waiting for several times the usual
     /// commit latency (V12).
@@ -97,8 +98,8 @@ pub enum Suspicion {
 }
 
 impl Suspicion {
-    /// Whether this reason blames the primary. `Abstention` and `LeftBehind` do not. They mean that
-    /// the view may be short of voters even with a correct primary (D7, V13).
+    /// Whether this reason blames the primary. `Abstention` and `LeftBehind` do not. Those two
+    /// reasons mean that the view may be short of voters even with a correct primary (D7, V13).
     pub fn is_of_primary(self) -> bool {
         !matches!(self, Self::Abstention | Self::LeftBehind)
     }
@@ -187,9 +188,9 @@ pub struct HelloReply {
     pub view: Option<SignedStatement>,
     /// The asking replica's PRE-PREPARE, PREPARE or COMMIT with the highest epoch, view and slot.
     pub vote: Option<SignedStatement>,
-    /// All of the asking replica's COMMITs that the answering replica still has, sorted by slot.
-    /// If any of them is missing from the asking replica's log, that replica has lost votes.
-    /// Checking only the highest COMMIT would not be enough: a replica can commit slots out of
-    /// order, so a lost COMMIT may be for a lower slot.
+    /// All of the asking replica's COMMITs that the answering replica still has, sorted by slot. If
+    /// the asking replica's log lacks one of these COMMITs, the log has lost votes. Checking only
+    /// the highest COMMIT would not be enough: a replica can commit slots out of order, so a lost
+    /// COMMIT may be for a lower slot.
     pub commits: Vec<SignedStatement>,
 }

@@ -192,8 +192,8 @@ impl Operations {
     }
 
     /// Like [`Operations::from_payload`], but also returns the highest kind byte among the
-    /// operations. A version of the rules allows kinds up to
-    /// [`crate::RuleSet::last_operation_kind`].
+    /// operations. The caller can compare that byte with [`crate::RuleSet::last_operation_kind`] to
+    /// see whether a version of the rules allows all the operations.
     ///
     /// # Errors
     /// Returns the same errors as [`Operations::from_payload`].

@@ -2,10 +2,10 @@
 //! defines the payload of a raise, and the statements that operators and members sign for it.
 //!
 //! Old and new programs must agree on the result of a raise. An old program, which does not support
-//! raises, records every raise as malformed. A new program does the same unless all preconditions
-//! of the raise hold. One precondition is that every member has signed a declaration of support,
-//! and an old program never signs one. So while any member runs an old program, all programs record
-//! the raise as malformed, and it changes nothing.
+//! raises, records every raise as malformed. A new program also records a raise as malformed if any
+//! precondition of the raise fails. One precondition is that every member has signed a declaration
+//! of support. An old program never signs a declaration. So while any member runs an old program,
+//! all programs record the raise as malformed, and it changes nothing.
 
 use crate::bytes::{LedgerId, PublicKey, Signature, StoreId};
 use crate::ids::Epoch;

@@ -14,9 +14,10 @@ use std::sync::Arc;
 /// A reservation of slots in one view (D7). In a reserved slot, a replica may send a PRE-PREPARE or
 /// PREPARE before that statement is durable.
 ///
-/// A crash can therefore erase statements from the log that peers have already received. So after a
-/// restart, the replica sends a PRE-PREPARE or PREPARE for a reserved slot only if it finds that
-/// statement in its log.
+/// A crash can therefore make the replica forget a statement that peers have already received. A
+/// new statement for the same slot could contradict the forgotten one. So after a restart, the
+/// replica sends a PRE-PREPARE or PREPARE for a reserved slot only if it finds that statement in
+/// its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct Reservation {
     /// The epoch of the reserved statements.

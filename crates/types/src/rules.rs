@@ -10,7 +10,8 @@
 //! line to `docs/upgrading.md`.
 //!
 //! The checks that replicas make before ordering a transaction must not depend on the rules
-//! version. Otherwise replicas would refuse each other's proposals.
+//! version. Replicas reach a new version at different moments, so a backup could otherwise refuse
+//! the proposal of a correct primary.
 
 use std::ops::RangeInclusive;
 
@@ -55,16 +56,16 @@ pub struct RuleSet {
     /// values.
     pub min_output_bytes: usize,
     /// The maximum number of sessions that one block checks for eviction. The limit is twice the
-    /// number of sessions that one block can open.
+    /// number of sessions that one block can open, so that the checks keep up with new sessions.
     pub max_session_reviews: usize,
     /// How many membership proposals may wait for approvals at the same time. Each waiting proposal
     /// occupies a leaf of the state.
     pub max_proposals: usize,
     /// How long a proposal stays open for approval, in milliseconds of ledger time.
     pub proposal_lasts_ms: u64,
-    /// How many times in a row a member may change its data directory (L2). Such a change needs no
-    /// approval, but it ends an epoch. The changes are limited because each epoch adds work for
-    /// every client that verifies the ledger.
+    /// How many times in a row a member may change its data directory (L2). A member needs no
+    /// approval for the change, yet each change starts a new epoch. The limit exists because each
+    /// epoch adds work for every client that verifies the ledger.
     pub recoveries_in_a_row: u64,
     /// The wait between data directory changes once a member has used up `recoveries_in_a_row`, in
     /// milliseconds of ledger time.
@@ -162,7 +163,8 @@ const VERSION_3: RuleSet = RuleSet {
         // rotate again. A client therefore has at most two valid keys at any time.
         rotation_interval_ms: 3_600_000,
         replaced_key_lasts_ms: 3_600_000,
-        // `max_key_ends` exceeds the number of keys that clients can replace in one block.
+        // A block can remove more replaced keys than clients can replace in one block. So the
+        // removals keep up.
         max_key_ends: 4_000,
         shortest_cap_ms: 1_000,
     }),

@@ -44,14 +44,14 @@ pub enum StateKey<'a> {
     MemberSet(Epoch),
     /// A proposed membership change (G0); the leaf is a [`crate::governance::Pending`].
     Proposal(TransactionId),
-    /// Limits how often a member may change its data directory (L2). The field is the member's vote
+    /// A member's allowance for changing its data directory (L2). The field is the member's vote
     /// key. The leaf is a `u64`: the ledger time at which the member regains its full allowance of
     /// [`crate::RuleSet::recoveries_in_a_row`] changes.
     Recovery(PublicKey),
     /// The rules version of the named application, or of the ledger itself if the name is empty.
     /// The leaf is a `u32`, and is absent for version 1.
     RulesVersion(&'a str),
-    /// Limits the sessions that a sender opens beyond `sessions-per-client`. The leaf is a `u64`:
+    /// A sender's allowance for opening sessions beyond `sessions-per-client`. The leaf is a `u64`:
     /// the ledger time at which the sender regains its full burst allowance. See
     /// [`crate::rules::ExtraSessions`].
     ExtraSessions(PublicKey),

@@ -27,8 +27,8 @@ pub struct Transaction {
     pub payload: Vec<u8>,
 }
 
-/// The sender, session and number of a transaction. Of all transactions with the same nonce, at
-/// most one is executed (C1).
+/// The nonce of a transaction: its sender, session and number. The ledger executes at most one
+/// transaction for each nonce (C1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct TransactionNonce {
     /// The key that signs the transaction.

@@ -193,8 +193,8 @@ fn measure(program: &Path, attack: &Attack, load: &Load, duration: Duration) -> 
     Ok(Attacked { sample, attacker: taken.unwrap_or_default() })
 }
 
-/// Formats a table with one row per attack. Each round has one run without an attack, and the table
-/// shows throughput as a percentage of that run's.
+/// Formats a table with one row per attack. Throughput is shown as a percentage of the throughput
+/// without an attack in the same round.
 fn text(attacks: &[Attack], rounds: &[Vec<Attacked>]) -> String {
     let mut text =
         String::from("| attack | tx/s, % of the first row | worst run | p99, ms |\n|---|---|---|---|\n");

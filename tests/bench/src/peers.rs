@@ -132,7 +132,8 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
 }
 
 /// Checks that this program's load generator gets at least as many writes per second from a new
-/// etcd cluster as `etcdctl check perf` does.
+/// etcd cluster as `etcdctl check perf` does. A slower generator would make the comparison unfair
+/// to etcd.
 fn check_generator(runtime: &Runtime, duration: Duration) -> Result<String, String> {
     let etcd = Etcd::start()?;
     let own =

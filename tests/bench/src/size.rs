@@ -82,8 +82,8 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
         add("wiped member executes all blocks, s", ledger.refill()?);
         ledger.admit()?;
     }
-    // Run this check before the members prune their blocks. After pruning, a member could read all
-    // its blocks at startup and still pass the check.
+    // Run this check before the members prune their blocks. After pruning, few blocks are left, so
+    // the check would not catch a member that reads all its blocks at startup.
     checks.run(Check::Start, start::check);
     checks.run(Check::Checkpoints, checkpoints::check);
     add("pause at a change of members, s", ledger.pause(contents)?);

@@ -123,8 +123,8 @@ async fn write_random_keys(net: &Net<'_>, contents: Contents, plan: &Plan) -> Re
 }
 
 /// How many MiB a member's memory grew in the second half of the run. Memory rises and falls with
-/// each checkpoint, so single readings would mislead. This function therefore compares two means,
-/// each taken over the last sixth of one half.
+/// each checkpoint, so single readings would mislead. This function therefore averages the last
+/// sixth of each half of the run, and returns the difference between the two averages.
 fn growth(readings: &[Reading], member: usize) -> f64 {
     let mean_at_end = |half: &[Reading]| {
         let count = half.len().div_ceil(6);

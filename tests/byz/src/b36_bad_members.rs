@@ -1,6 +1,7 @@
 //! Behaviour 36: an operator proposes new members with bad keys. The keys are weak, already in use,
-//! or owned by someone else (G5). Each proposal includes the member's READY statement and needs no
-//! further approval. If the ledger accepted such a proposal, the member would join at once.
+//! or owned by someone else (G5). The ledger must refuse each proposal. Otherwise the new member
+//! would join at once, because the proposal includes a READY statement and needs no further
+//! approval.
 
 use crate::b40_malformed_frames::NEUTRAL;
 use crate::governance::{CallResult, GovernanceCaller};

@@ -39,8 +39,7 @@ pub(crate) const NEUTRAL: Signature = {
     Signature(bytes)
 };
 
-/// All malformed variants of `message`. Replicas must not accept any of them as coming from the
-/// signer.
+/// All malformed variants of `message`. Replicas must refuse every variant.
 pub(crate) fn malformed(message: &Message, honest: &[u8]) -> Vec<Vec<u8>> {
     let mut frames = vec![Vec::new(), [honest, &[0]].concat(), honest[..honest.len() - 1].to_vec()];
     let mut no_kind = honest.to_vec();
@@ -65,7 +64,7 @@ pub(crate) fn malformed(message: &Message, honest: &[u8]) -> Vec<Vec<u8>> {
         }
         // Bytes 24 and 25 of a STATUS say whether its view is active and whether the sender
         // suspects the primary. These bytes follow the message kind, the notice kind, the epoch and
-        // the view. The values 2 and 7 are invalid there.
+        // the view. Write an invalid value into each: 2 into byte 24, and 7 into byte 25.
         Message::Notice(Notice::Status(_)) => {
             for (place, byte) in [(24, 2), (25, 7)] {
                 let mut neither = honest.to_vec();

@@ -19,7 +19,7 @@ use tokio_stream::wrappers::ReceiverStream;
 /// time as verifying it costs the gateway.
 const SIGNED_IN_ADVANCE: u64 = 1_024;
 /// The number of sessions in one flood. An attack runs four floods at each of four gateways, so it
-/// uses 1,024 sessions in total. One client may not have more.
+/// uses 1,024 sessions in total. That total is the session limit for one client.
 const SESSIONS: u64 = 64;
 /// The size of a huge value, in bytes. The ledger still accepts values of this size.
 const HUGE_BYTES: usize = 200_000;

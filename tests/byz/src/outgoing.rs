@@ -41,7 +41,7 @@ struct State {
     random: Random,
     /// Messages that the adversary injects. They are sent along with the next honest message, not
     /// by a separate task. A separate task would hold on to the node's socket after the epoch ends.
-    /// That would stop the node from binding the same port for the next epoch.
+    /// The node could then not bind the same port for the next epoch.
     unsolicited: Vec<(ReplicaId, Message)>,
 }
 

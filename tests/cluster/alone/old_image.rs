@@ -39,8 +39,9 @@ fn arrivals_from(received: &Value, signer: usize) -> Vec<u64> {
 /// restore.
 /// - The replica to be restored leaves the view. Only the slow replica receives its VIEW-CHANGE.
 /// - The test restores that replica from an older disk image, so it forgets the VIEW-CHANGE.
-/// - The primary, still in the old view, sends it a proposal. The restored replica must sign
-///   nothing yet, because the slow replica has not answered its HELLO.
+/// - The primary, still in the old view, sends a proposal to the restored replica. The restored
+///   replica must sign nothing yet, because it still waits for the slow replica to answer its
+///   HELLO.
 /// - The slow replica's answer arrives late and contains the forgotten VIEW-CHANGE. The restored
 ///   replica now knows that it has lost votes, so it must still sign nothing.
 #[test]

@@ -83,7 +83,7 @@ fn two_results_of_one_block_are_reported_within_five_seconds() {
     let deep = net.run(&["-q", "health", "--deep"]);
     assert_eq!(deep.status.code(), Some(7));
     assert!(String::from_utf8_lossy(&deep.stderr).contains(&text));
-    // Each replica logs the two results once, however many blocks follow.
+    // Each replica logs the disagreement only once, even if more blocks follow.
     let more = net.run(&["-q", "--timeout", "1s", "kv", "put", "b", "1"]);
     assert_eq!(more.status.code(), Some(75), "{}", String::from_utf8_lossy(&more.stderr));
     assert_eq!(logs_of(&net, "two_results"), [1; 4]);

@@ -2,10 +2,10 @@ use super::holds_for;
 use crate::time::LedgerTime;
 use std::time::Duration;
 
-/// In all cases, `max_clock_skew` is half a second. A holder starts timing its lease when it sends
-/// the request. Ledger time can run ahead of real time, so the holder must stop at least two
-/// seconds early. The holder must also stop at least one second before its own wall clock reaches
-/// the lease's expiry time.
+/// In the table, `max_clock_skew` is half a second. A holder starts timing its lease when it sends
+/// the request. Ledger time can run up to four skews ahead of real time, so the holder must stop at
+/// least two seconds early. The holder must also stop at least two skews (one second) before its
+/// own wall clock reaches the lease's expiry time.
 #[test]
 fn n11_a_holder_stops_before_another_can_get_the_lease() {
     const ASKED_MS: u64 = 1_000_000;

@@ -25,10 +25,10 @@ fn a_raise_round_trips_and_other_bytes_are_errors() {
     assert!(Raise::from_payload(&[bytes, vec![0]].concat()).is_err());
 }
 
-/// A raise must not decode as a [`Governance`] payload. If it did, newer programs would verify its
-/// signatures before ordering, as they do for all such payloads. An older program cannot verify a
-/// raise, so as primary it may propose an invalid one. The newer programs would then refuse the
-/// batch of a correct primary.
+/// A raise must not decode as a [`Governance`] payload. Backups verify the signatures in every
+/// `Governance` payload before ordering. A primary that runs an older program cannot verify a
+/// raise, so it may propose an invalid raise. If raises were `Governance` payloads, backups with a
+/// newer program would refuse the batch of that correct primary.
 #[test]
 fn a_raise_is_no_governance_payload() {
     assert!(Governance::from_payload(&raise().to_payload()).is_err());

@@ -16,7 +16,7 @@ use std::time::Instant;
 
 const CREATED: u64 = 1_000_000;
 /// How many times a measurement repeats its work. The first count is for work that verifies
-/// signatures. The second is for work that does not, which is much faster.
+/// signatures. The second count is for the much faster work without signature checks.
 const REPEATS: [usize; 2] = [1, 25];
 
 /// A ledger with registered clients, and a transaction from each sender.

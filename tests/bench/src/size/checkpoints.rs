@@ -43,8 +43,8 @@ pub(super) fn store_state(ledger: &Ledger<'_>) -> Result<(), String> {
         ledger.advance()?;
         Ok(ledger.net.status_of(0, "local_checkpoint").is_ok_and(|stable| stable >= executed))
     })?;
-    // The member stores a state in the background and may still be writing this one. So wait until
-    // it finishes writing one more state.
+    // The member writes states in the background, so the state of this checkpoint may not be on
+    // disk yet. Wait until the member finishes writing one more state.
     store_next(ledger)
 }
 

@@ -18,8 +18,8 @@ const STATE: &str = "data/state";
 /// How many keys the check normally reads in one pass. After flipping bytes in the state's pages,
 /// the check instead reads all keys until the member notices the damage.
 const SAMPLE: usize = 10_000;
-/// How often a member may exit after its files were damaged. After more exits, the check concludes
-/// that the member cannot recover.
+/// How many times a member may exit after its files were damaged. If it exits more often, the check
+/// concludes that the member cannot recover.
 const MAX_EXITS: usize = 5;
 
 /// Damages one kind of file at a time, since the repair of one file would hide damage in another.
@@ -37,8 +37,9 @@ pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
 }
 
 fn in_blocks(ledger: &Ledger<'_>) -> Result<(), String> {
-    // The member fetched its state, so it has no older blocks to damage. Turn its pruning off and
-    // commit new blocks, until the member has filled and sealed a block file.
+    // The member caught up by fetching the state, so it has no old blocks that the check could
+    // damage. Turn its pruning off and commit new blocks, until the member has filled and sealed a
+    // block file.
     let config = ledger.net.path(CHANGED, "quorate.toml");
     let pruning = std::fs::read_to_string(&config).map_err(|why| why.to_string())?;
     let configure = |text: &str| {
@@ -73,9 +74,9 @@ fn in_live_pages(ledger: &Ledger<'_>) -> Result<(), String> {
     Err("the member noticed no flipped byte in its pages".to_owned())
 }
 
-/// Stops the member and flips bytes in its files. A running member could answer from its cache and
-/// never see the damage. Then sends reads to the member until it is healthy. Returns whether the
-/// member logged damage.
+/// Stops the member, flips bytes in its files and restarts it. Then sends reads to the member until
+/// it is healthy. Returns whether the member logged damage. Without the restart, the member could
+/// answer from its cache and never see the damage.
 fn round(ledger: &Ledger<'_>, (folder, ending): (&str, &str), flips: usize) -> Result<bool, String> {
     let net = &ledger.net;
     let (height, api) = (ledger.height()?, net.api(CHANGED)?);

@@ -10,7 +10,7 @@ use crate::processes::disk_mib;
 const OLD_STORE: &str = "data/state.redb";
 const NEW_STORE: &str = "data/state";
 /// A small migration can finish before the check manages to kill the member even once. The check
-/// gives up after this has happened `MAX_MISSES` times.
+/// gives up after this many uninterrupted migrations.
 const MAX_MISSES: usize = 20;
 
 /// Repeats the migration until the total number of interruptions reaches the value of `--kills`.

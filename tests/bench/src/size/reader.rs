@@ -4,7 +4,8 @@ use super::ledger::Ledger;
 use crate::contents::PREFIX;
 use quorate_client::v1::read_local_request::{KvList, Query};
 
-/// Reads without proofs, so that the client library cannot hide a wrong answer.
+/// Reads without proofs. With proofs, the client library would reject a wrong answer, and the check
+/// might never see it.
 pub(super) struct Reader<'l> {
     ledger: &'l Ledger<'l>,
     member: usize,

@@ -11,8 +11,9 @@ use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
-/// The check always allows the state files to grow by this much, however small the state is. A
-/// replica frees disk space only by deleting whole files, and each file takes at least 16 MiB.
+/// The check always allows the state files to grow by this much, however small the state is. Even a
+/// small state needs this room, because a replica frees disk space only by deleting whole files of
+/// at least 16 MiB.
 const GROWTH_FLOOR_MIB: f64 = 48.0;
 /// How often the check tries to freeze the member. If the state is small, the member may finish
 /// fetching it before SIGSTOP arrives.

@@ -33,7 +33,8 @@ pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
     let mut before = (0..MEMBERS).map(read).collect::<Result<Vec<_>, _>>()?;
     ledger.say(&format!("start: MiB that member {restarted} read to start: {:.2}", before[restarted]));
     before[restarted] = 0.0;
-    // The client writes only one key, so that the members read almost nothing to serve its writes.
+    // The client writes only one key, so that its writes add almost nothing to the bytes that the
+    // members read.
     let pause = ledger.pause(Contents { keys: 1, ..ledger.contents.get() })?;
     results.push(in_time("pause at a change of members", pause, CHANGE_SECONDS));
     let seconds = write_and_read(ledger, restarted)?;

@@ -78,8 +78,8 @@ fn decoders_accept_only_the_honest_frame() {
     }
 }
 
-/// Adding the group order to a scalar changes only its encoding, not its value. So if a verifier
-/// refuses the changed signature, the encoding must be the reason.
+/// Scalars count modulo the group order, so adding the order gives another encoding of the same
+/// scalar. So if a verifier refuses the changed signature, the encoding must be the reason.
 #[test]
 fn a_malleated_signature_differs_in_its_scalar_alone() {
     let signature = commit(&members(), 1).signature;

@@ -181,8 +181,9 @@ impl Net {
         send(self.child(index), Signal::SIGCONT);
     }
 
-    /// Runs a Byzantine client that attacks one gateway, signing with a new key. An attack on all
-    /// gateways would only overload the machine, because every member verifies all transactions.
+    /// Runs a Byzantine client that attacks one gateway, signing with a new key. One gateway is
+    /// enough, because every member verifies all transactions anyway. Attacking all gateways would
+    /// only overload the machine.
     pub(crate) fn attack_as_new_client(&mut self, ways: &[u16]) {
         let key = self.place.path().join("deaf.pem");
         Ed25519Signer::generate().write_file(&key, None).unwrap();
@@ -257,8 +258,8 @@ impl Net {
 
     /// Tries to force a view change by pausing the primary. If the Byzantine member is primary,
     /// pauses the next primary instead. The paused member resumes once another honest member has
-    /// reached a higher view, or after 4 seconds at the latest. The time limit is needed because a
-    /// Byzantine primary may keep its view alive.
+    /// reached a higher view, or after 4 seconds at the latest. The time limit is needed because
+    /// the view may never change while the Byzantine primary keeps running.
     pub(crate) fn force_view_change(&mut self, liar: usize) {
         const PAUSE_LIMIT: Duration = Duration::from_secs(4);
         let view = || self.endpoints().iter().filter_map(|one| position(one)).map(|status| status.view).max();

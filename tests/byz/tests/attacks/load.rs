@@ -39,7 +39,7 @@ pub(crate) struct Load {
 
 impl Load {
     /// Starts `count` clients with new keys. Behaviour 16 censors clients whose key begins with a
-    /// byte below 128, so every second client gets such a key.
+    /// byte below 128, so half of the clients get a key in that range.
     pub(crate) fn start(net: &Path, endpoints: Vec<String>, count: usize) -> Self {
         let acknowledged = (0..count).map(|_| AtomicU64::default()).collect();
         let shared = Arc::new(Shared { stopped: AtomicBool::default(), acknowledged });

@@ -29,7 +29,7 @@ fn one_member_equivocates() {
 
 /// Forces view changes until the Byzantine member has shown all behaviours in `ways`, but at most
 /// 20 times. One view change may not be enough, because some lies need the member to be the new
-/// primary. It is the primary only in views 1, 5, 9 and so on.
+/// primary. The member is the primary only in views 1, 5, 9 and so on.
 fn with_view_changes(number: u8, checkpoint_every: u64, ways: &[u16]) {
     let liar = 1;
     let mut net = Net::new(number, Plan { n: 4, checkpoint_every }, liar, ways);
