@@ -62,7 +62,8 @@ impl Caps {
 
     /// How many bytes of encoded leaves fit into a [`Message::StateLeaves`].
     pub fn part_bytes(&self) -> usize {
-        // The variant, the height and the index take 16 bytes.
+        // Subtract the rest of the message: 16 bytes for its variant, height and part index, and
+        // the entry count of the leaf list.
         self.frame - 16 - LENGTH_BYTES
     }
 
@@ -94,7 +95,7 @@ impl Caps {
             Message::StateParts(state) => {
                 self.block_certificate(&state.certificate) && state.parts.len() <= limits::MAX_STATE_PARTS
             }
-            // The cap on the whole message is enough to limit the keys and values in it.
+            // The leaves need no cap of their own, because the size of the whole message is capped.
             Message::StateLeaves(_) => true,
             Message::StateSlice(slice) => slice.siblings.len() <= StateSlice::MAX_DEPTH,
         }

@@ -87,7 +87,8 @@ pub fn decode<T: bincode::Decode<()>>(bytes: &[u8]) -> Result<T, DecodeError> {
 ///
 /// `bincode` needs the limit as a compile-time constant, so this function picks one of a few fixed
 /// limits. A short input gets 64 KiB. A longer input gets up to about 256 bytes of memory per
-/// encoded byte. That is ample, since a valid value needs only about four.
+/// encoded byte. A valid value needs only about 4 bytes of memory per encoded byte, so it always
+/// fits.
 fn read_within_memory<T: bincode::Decode<()>>(
     bytes: &[u8],
 ) -> Result<(T, usize), bincode::error::DecodeError> {

@@ -260,8 +260,9 @@ impl Claims<'_> {
         if certificate.header != header_hash(header) || certificate.height != header.height {
             return Err(Malformed::DigestMismatch);
         }
-        // This check can cost thousands of hashes. Even a message with a forged certificate incurs
-        // that cost, because signatures are verified only later, in one batch for many items.
+        // Computing the root can cost thousands of hashes. A peer can cause this cost even with a
+        // forged certificate, because the caller verifies the signatures later, in one batch for
+        // many items.
         if root_of(parts) != Some(header.state_root) {
             return Err(Malformed::DigestMismatch);
         }
@@ -371,9 +372,9 @@ impl Attested for Record {
             Record::Anchor { epoch, view, active, stable_checkpoint, local_checkpoint } => {
                 claims.checkpoint_proof(&stable_checkpoint)?;
                 if let CheckpointProof::Checkpoint(certificate) = &local_checkpoint {
-                    // Check this as an ordinary block certificate. While a replica catches up, its
-                    // local checkpoint can be any certified block, even at a height that is not a
-                    // multiple of `checkpoint-every` (K2).
+                    // Do not require a checkpoint certificate here: any block certificate will do.
+                    // While a replica catches up, its local checkpoint can be any certified block,
+                    // even at a height that is not a multiple of `checkpoint-every` (K2).
                     claims.block_certificate(certificate)?;
                 }
                 CheckedRecord::Anchor { epoch, view, active, stable_checkpoint, local_checkpoint }

@@ -148,7 +148,8 @@ pub enum CheckedRecord {
         epoch: Epoch,
         /// The replica's view.
         view: View,
-        /// Whether the replica voted in `view`.
+        /// Whether the replica was voting in `view`. If not, it was waiting for that view's
+        /// NEW-VIEW.
         active: bool,
         /// The proof of the stable checkpoint.
         stable_checkpoint: CheckpointProof,
@@ -180,6 +181,7 @@ pub enum CheckedRecord {
     StableCheckpoint(BlockCertificate),
     /// The certificate of a new local checkpoint.
     LocalCheckpoint(BlockCertificate),
-    /// Allows the replica to send PRE-PREPAREs and PREPAREs before they are durable (D7).
+    /// A reservation of slots. For these slots, the replica may send its PRE-PREPAREs and PREPAREs
+    /// before they are durable in its log (D7).
     Reserved(Reservation),
 }

@@ -73,8 +73,8 @@ pub enum KeyError {
     /// The text is not a public key.
     #[error("{0:?} is not a public key of the form qpk1…")]
     NotAPublicKey(String),
-    /// Signatures under the key would prove nothing, or different libraries could decode the key
-    /// differently.
+    /// The public key is unsafe. Either its signatures would prove nothing, or libraries could
+    /// disagree on how to decode it.
     #[error("the public key is malformed, not canonical, or of small order")]
     WeakPublicKey,
 }
@@ -267,9 +267,8 @@ pub fn public_key_from_text(text: &str) -> Result<PublicKey, KeyError> {
 /// If the key is malformed, not canonical, or of small order.
 pub fn check_public_key(key: &PublicKey) -> Result<(), KeyError> {
     let parsed = VerifyingKey::from_bytes(&key.0).map_err(|_| KeyError::WeakPublicKey)?;
-    // A canonical key has a y-coordinate below 2^255 - 19. There is no need to check the sign bit.
-    // It gives a second encoding only to the two points with x = 0, and those points are refused
-    // anyway because they are weak.
+    // A canonical key has a y-coordinate below 2^255 - 19. The sign bit needs no check. It can be
+    // non-canonical only for the two points with x = 0, and `is_weak` refuses both points.
     let [first, middle @ .., last] = &key.0;
     let canonical = *first < 0xed || last & 0x7f != 0x7f || middle.iter().any(|byte| *byte != 0xff);
     if parsed.is_weak() || !canonical { Err(KeyError::WeakPublicKey) } else { Ok(()) }

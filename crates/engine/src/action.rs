@@ -22,8 +22,8 @@ pub enum Class {
 /// Something for the node or the simulator to do.
 #[derive(Clone, Debug)]
 pub enum Action {
-    /// Perform the effect as if the replica had asked for it. The host sends its own messages with
-    /// this action.
+    /// Perform this effect like one from the replica's outbox. The host uses this action to send
+    /// its own messages.
     Core(Effect),
     /// Wait until all earlier slots are executed, then durably replace the executed state with the
     /// fetched state. The fetched leaves are in the records that earlier `KeepTransfer` actions
@@ -47,8 +47,8 @@ pub enum Answer {
     Refused(Refusal),
 }
 
-/// Why a gateway refused a transaction. The gateway may be lying, so a client should believe only a
-/// reason that it can check against the transaction itself (C3).
+/// Why a gateway refused a transaction. The gateway may be lying. A client should believe the
+/// reason only if the client can confirm it by inspecting the transaction (C3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
     pub code: ErrorCode,

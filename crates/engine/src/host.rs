@@ -123,9 +123,9 @@ pub struct Host<S> {
     replica: Replica<S>,
     /// The replica's status after its last input.
     status: ReplicaStatus,
-    /// The replica's view, and whether that view was active, when `forget_proposed` last ran. Each
-    /// time the replica becomes active in a new view, the host checks the pool for unregistered
-    /// senders.
+    /// The replica's view, and whether that view was active, when `forget_proposed` last ran. That
+    /// method compares this field with `status`, so that it searches the pool for unregistered
+    /// senders only once per active view.
     checked_view: (View, bool),
     admission: AdmissionControl,
     recent: RecentBlocks,
@@ -276,8 +276,8 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// Tells the core which view timeouts are set in the executed state. At startup, the core knows
-    /// only the timeouts of the genesis (A9).
+    /// Tells the core which view timeouts are set in the executed state. The core starts with the
+    /// timeouts of the genesis, but operators may have changed them since (A9).
     fn follow_timeouts(&mut self, now: Now, output: &mut Output) {
         let timeouts = self.admission.view_timeouts();
         if timeouts != self.replica.parameters().view_timeouts() {
@@ -289,16 +289,16 @@ impl<S: Signer> Host<S> {
     /// not worth ordering if its number is used up or its sender is unregistered, because it would
     /// be void.
     fn is_worth_ordering(&self, now: Now, transaction: &HashedTransaction) -> bool {
-        // Accept the transaction even if its sender is opening sessions too quickly. Ordering such
-        // a transaction makes it void and removes it from every replica's pool. If the primary
-        // dropped the transaction instead, the forwarding peer would keep waiting and would suspect
-        // the primary.
+        // Accept the transaction even if its sender is opening sessions too quickly. The
+        // transaction will be void in its block, but the block removes it from every replica's
+        // pool. If the primary dropped the transaction instead, the forwarding peer would keep
+        // waiting and would suspect the primary.
         let transaction = &transaction.signed().transaction;
         match self.admission.check(transaction, now.wall) {
             Admission::Ok | Admission::NextSessionLater => true,
-            // The sender's key may have expired by this replica's clock, but not yet by ledger
-            // time. Accept such a transaction too, so that the forwarding peer does not suspect the
-            // primary.
+            // `check` uses this replica's clock, by which the sender's key may have expired. Accept
+            // the transaction as long as the key is valid by ledger time. Otherwise the forwarding
+            // peer could keep waiting and suspect the primary.
             Admission::Unregistered => self.admission.may_send(&transaction.sender),
             _ => false,
         }

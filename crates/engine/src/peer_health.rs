@@ -4,9 +4,9 @@ use quorate_types::{Message, Monotonic, Notice, ReplicaId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How often the replica checks for silent peers while it watches the primary. If the primary has
-/// been silent for a whole interval, the replica pings every peer that has been silent for an
-/// interval too.
+/// How often the replica checks for silent peers while it watches the primary. Once the primary has
+/// been silent for this long, the replica pings every peer that has been silent for at least this
+/// long.
 const PING_INTERVAL: Duration = Duration::from_millis(25);
 /// How often each peer is pinged even when this replica is not watching the primary. These PINGs
 /// measure the round-trip time.
@@ -166,8 +166,8 @@ impl PeerHealth {
             link.pinged = Some(now);
             link.waiting.retain(|_, sent| now.since(*sent) <= SAMPLE_LIFETIME);
             // If too many PINGs are unanswered, keep tracking the oldest ones and do not track the
-            // new one. If a peer takes very long to answer, only the oldest PINGs can measure the
-            // delay.
+            // new one. A very slow peer answers the oldest PINGs first, so forgetting them would
+            // leave its delay unmeasured.
             if link.waiting.len() < MAX_UNANSWERED_PINGS {
                 link.waiting.insert(number, now);
             }

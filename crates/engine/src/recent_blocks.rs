@@ -6,8 +6,8 @@ use quorate_types::{BlockCertificate, Header, Seq, TransactionId, TransactionNon
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A hash map, for speed. Ids are random, so a lookup in a `BTreeMap` would cause a CPU cache miss
-/// at every level of the tree.
+/// Maps a transaction's id to its block height and index. A `BTreeMap` would be slower: ids are
+/// random, so a lookup would miss the CPU cache at every level of the tree.
 #[expect(clippy::disallowed_types, reason = "nothing iterates over this map")]
 type ById = std::collections::HashMap<TransactionId, (Seq, u32)>;
 
@@ -49,8 +49,8 @@ impl RecentBlocks {
             let old = entry.remove();
             self.certificates.remove(&old.header.height);
             for (id, signed, result) in old.transactions() {
-                // Skip void transactions. If such a transaction is in the index, the entry belongs
-                // to its outcome in a later block and must stay.
+                // Skip void transactions, which this block never added to the index. A later block
+                // may have executed the same transaction, and that block's index entry must stay.
                 if result.is_outcome() {
                     self.by_id.remove(&id);
                     self.by_nonce.remove(&signed.transaction.nonce());

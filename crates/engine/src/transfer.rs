@@ -47,9 +47,9 @@ pub(crate) struct Transfer {
     parts_asked: Option<(ReplicaId, Monotonic)>,
     /// For each part, the peer that was asked for its leaves, and when.
     leaves_asked: BTreeMap<usize, (ReplicaId, Monotonic)>,
-    /// For each requested part, the peer that is assigned to send it, and since when. An assignment
-    /// (a turn) ends after one answer timeout. A peer therefore cannot stall a part by trickling
-    /// out tiny slices.
+    /// For each requested part, the peer that is assigned to send it, and since when. The peer's
+    /// turn ends after one answer timeout, even if it keeps answering. A peer therefore cannot
+    /// stall a part by trickling out tiny slices.
     turns: BTreeMap<usize, (ReplicaId, Monotonic)>,
     /// Peers that are known to support sending a part in slices. Other peers may reject a slice
     /// request as invalid.
@@ -60,9 +60,8 @@ pub(crate) struct Transfer {
     silent: BTreeSet<ReplicaId>,
     /// The search for the next peer to ask begins at this id.
     next: u16,
-    /// Counts timeouts: it goes up when a peer times out, and down when an answer arrives. The
-    /// answer timeout doubles once for every `peers` timeouts, up to its maximum. `peers` is the
-    /// number of peers.
+    /// A counter that goes up when a peer times out, and down when an answer arrives. Each time the
+    /// counter grows by the number of peers, the answer timeout doubles, up to its maximum.
     overdue: usize,
     peers: usize,
     /// f + 1, the smallest number of members that is sure to include a correct one.
@@ -88,8 +87,8 @@ impl Transfer {
             self.ask_for_leaves(now, peers, &mut asking);
         }
         // Ask for a new list of parts if no request for leaves is outstanding, or if most peers
-        // have stopped answering. One silent peer is not enough, since a faulty peer could then
-        // restart the transfer again and again.
+        // have stopped answering. If one silent peer were enough, a faulty peer could restart the
+        // transfer again and again.
         if (self.leaves_asked.is_empty() || 2 * self.silent.len() > peers.len())
             && self.parts_asked.is_none()
             && let Some(peer) = self.next_peer(peers, &BTreeSet::new())
@@ -232,8 +231,8 @@ impl Transfer {
     pub(crate) fn take_slice(&mut self, from: ReplicaId, slice: StateSlice) -> Taken {
         let index = slice.index as usize;
         let Some(assembly) = self.awaiting(from, slice.height, index) else { return Taken::Unasked };
-        // A slice that starts at another position is not a lie. It may be a correct peer's late
-        // answer to an earlier request.
+        // Ignore a slice that does not start at the part's cursor, but do not treat it as a lie. It
+        // may be a correct peer's late answer to an earlier request.
         if assembly.cursor(index) != Some(slice.from) {
             return Taken::Unasked;
         }

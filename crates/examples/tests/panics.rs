@@ -11,8 +11,8 @@ use std::process::{Command, ExitCode, Output};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Checks that a program can choose its own allocator. This would not compile if the `quorate`
-/// library set one.
+/// Checks that a program can choose its own allocator. This file would not compile if the `quorate`
+/// library set a global allocator too.
 #[global_allocator]
 static ALLOCATOR: std::alloc::System = std::alloc::System;
 

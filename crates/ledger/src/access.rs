@@ -84,7 +84,8 @@ impl GovernanceCall<'_> {
     pub(crate) fn change_access(&self, asked: AccessRequest, state: &mut BlockState<'_>) -> Execution {
         let failed = |reason, output| Execution::Failed { reason, operation: 0, output };
         // Under rules that do not define access requests, the request fails as malformed. Older
-        // programs record the same result.
+        // programs cannot decode the request and also record it as malformed, so all replicas
+        // agree.
         let Some(rules) = self.active.access else { return failed(FailReason::Malformed, Vec::new()) };
         let changes = match asked {
             AccessRequest::Propose { changes } if changes.len() > rules.max_changes => {
@@ -215,9 +216,9 @@ impl GovernanceCall<'_> {
         if old.ends.is_some() {
             return Err(Refusal::NotNewestKey);
         }
-        // The genesis can list one key as both a client and an operator. If the client could rotate
-        // that key, the operator would be unable to approve anything, yet would still count as an
-        // available approver.
+        // The genesis can list one key as both a client and an operator. Refuse to rotate such a
+        // key, because a rotation makes the old key expire. The operator could then approve
+        // nothing, yet would still count as an available approver.
         if is_operator(&self.sender, state) {
             return Err(Refusal::StillOperator);
         }

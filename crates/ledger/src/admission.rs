@@ -103,9 +103,10 @@ impl AdmissionControl {
         }
     }
 
-    /// Applies the changes of `block`, which must be the next block. Of the senders whose registry
-    /// entries the block changed, returns those that may not send now. A new registry mode can lock
-    /// out other senders too. The list omits them; see [`AdmissionControl::changes_mode`].
+    /// Applies the changes of `block`, which must be the next block. Returns the senders that may
+    /// not send after the block. The list covers only senders whose registry entries the block
+    /// changed. A new registry mode can lock out other senders too, so also call
+    /// [`AdmissionControl::changes_mode`].
     pub fn executed(&mut self, block: &ExecutedBlock) -> Vec<PublicKey> {
         self.time = block.header.time;
         let mut concerned = BTreeSet::new();
@@ -155,9 +156,9 @@ impl AdmissionControl {
     /// Whether `transaction` needs newer rules than the ledger follows. Such a transaction would
     /// fail and waste its number, so gateways refuse it when a client submits it.
     ///
-    /// Do not apply this check to forwarded transactions. A peer with an older release cannot
-    /// detect the problem, and forwards the transaction. If replicas refused to order it, that peer
-    /// would suspect the primary.
+    /// Do not apply this check to forwarded transactions. A peer with an older release does not
+    /// know the newer rules, so it forwards such a transaction. If replicas refused to order it,
+    /// that peer would suspect the primary.
     pub fn needs_later_rules(&self, transaction: &Transaction) -> bool {
         let (active, newest) = (self.active(), rules::newest());
         if transaction.app == governance::APP {

@@ -79,9 +79,9 @@ impl<'a> BlockExecution<'a> {
             results: Vec::new(),
             consumed: Vec::new(),
             output_left: active.ledger.max_block_output_bytes,
-            // With a blind put, the key's pages are not read until the tree applies the block.
-            // Readers of the state are locked out during that step. So allow blind puts only if the
-            // pages are probably cached.
+            // A blind put delays reading the key's pages until the tree applies the block. That
+            // step locks out all readers of the state, so it should not wait for the disk. Allow
+            // blind puts only if the pages are probably cached.
             allows_blind_puts: Arc::ptr_eq(&program.application, &kv::BUILT_IN)
                 && before.tree.is_probably_cached(),
             blind_puts: BlindPuts::default(),

@@ -118,8 +118,8 @@ impl GovernanceCall<'_> {
             return self.change_access(asked, state);
         }
         // A raise (a rules upgrade) that failed its preconditions falls through to this line. It
-        // does not decode as `Governance`, so the transaction fails as malformed. Older programs,
-        // which cannot decode a raise, record the same result.
+        // does not decode as `Governance`, so the transaction fails as malformed. Older programs
+        // cannot decode a raise and also record it as malformed, so all replicas agree.
         let Ok(asked) = Governance::from_payload(payload) else {
             return failed(FailReason::Malformed, Vec::new());
         };

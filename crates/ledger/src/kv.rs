@@ -159,9 +159,9 @@ fn run(
                 return Err(Failure::lease(FailReason::LeaseHeld, held));
             }
             remove_ended_leases(context, state);
-            // A renewal keeps the fencing token and never shortens the lease. But once a lease has
-            // expired, its holder may have stopped the protected work. So acquiring an expired
-            // lease always yields a new token, even for the former holder.
+            // A renewal keeps the fencing token and never shortens the lease. Acquiring an expired
+            // lease is not a renewal, because the former holder may have stopped the work that the
+            // lease protects. Even that holder gets a new token.
             let asked = LedgerTime(context.time.0.saturating_add(lasts_ms));
             let (fence, expires) = match held {
                 Some(lease) => (lease.fence, lease.expires.max(asked)),
@@ -210,8 +210,9 @@ fn check_limits(operation: &Operation, rules: &RuleSet) -> Result<(), Failure> {
         | Operation::Get { key }
         | Operation::Cas { key, .. }
         | Operation::PutIfAbsent { key, .. } => key.len() <= rules.max_key_bytes,
-        // The range `expire_ms` excludes zero. If zero were allowed, the expiry entry could sort
-        // before the cursor of [`remove_expired`]. The key would then never be removed.
+        // The range `expire_ms` refuses a lifetime of zero. With that lifetime, the key's expiry
+        // entry could sort before the cursor of [`remove_expired`]. The key would then never be
+        // removed.
         Operation::Expire { key, lasts_ms } => {
             key.len() <= rules.max_key_bytes && rules.expire_ms.contains(lasts_ms)
         }
@@ -251,7 +252,8 @@ fn write(
     remove_expired(context, state);
     remove_ended_leases(context, state);
     let entry = entry_key(key);
-    // An encoded output begins with one byte for its kind. The flag `existed` is the next byte.
+    // A blind put needs the position of the `existed` flag. That is `offset + 1`, because an
+    // encoded output begins with one byte for its kind.
     let existed = !state.add_blind_put(&entry, offset + 1) && read(context, state, key).is_some();
     let stored = StoredValue { value, height: context.height.get(), index: context.index, expires: None };
     state.put(&entry, stored.to_bytes());
@@ -303,9 +305,9 @@ fn remove_expired(context: &TransactionContext, state: &mut Namespace<'_>) {
 }
 
 /// Checks the next few leases in name order, and removes the expired ones. A cursor under
-/// [`KV_LEASE_REVIEW`] records the last name checked. The next write resumes after that name. An
-/// index by expiry time cannot replace this scan: leases granted under rules version 1 would have
-/// no entries in it.
+/// [`KV_LEASE_REVIEW`] records the last name checked. The next write resumes after that name. The
+/// scan goes by name because an index by expiry time would miss the leases that were granted under
+/// version 1 of the rules.
 fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) {
     const POSITION: [u8; 1] = [KV_LEASE_REVIEW];
     let reviews = state.ledger_rules().lease_reviews_per_write;

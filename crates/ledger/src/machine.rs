@@ -290,7 +290,8 @@ impl Machine {
         let hash_results = |results: &[TransactionResult]| {
             MerkleTree::new(transactions().zip(results).map(|((id, _), result)| result.leaf_bytes(&id)))
         };
-        // If the results are final, hash them before readers have to wait for the lock.
+        // Without blind puts, the results are already final. Hash them now, so that the write lock
+        // blocks readers for less time.
         let results_tree = blind_puts.is_empty().then(|| hash_results(&results));
         let own_changes = own_changes(&changes);
         let mut state = self.state.write();
@@ -393,8 +394,8 @@ fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> io::Result<
     let obligation = program.rules_in(state.leaves()).ok().and_then(|rules| {
         let application = &*program.application;
         let namespace = Namespace::new(&unchanged, application.name(), rules);
-        // If `obligation` panics, it panics on every replica. So all replicas agree that the
-        // application needs no block.
+        // Treat a panic in `obligation` as "the application needs no block". All replicas still
+        // agree, because the same panic occurs on each of them.
         panics::catch(|| application.obligation(state.time(), &namespace)).unwrap_or(None)
     });
     let key_end = next_key_end(state.leaves()).filter(|_| !mutant(Mutant::EndKeysWithoutBlock));

@@ -13,8 +13,8 @@ use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// How many searches a block remembers. Each write of the built-in application repeats the same few
-/// searches for expiries and leases.
+/// How many results of [`BlockState::first_stored`] a block caches. The cache helps because each
+/// write of the built-in application repeats the same few searches for expiries and leases.
 const REMEMBERED_SEARCHES: usize = 16;
 
 /// The state before a block, with the changes that the block has made so far.
@@ -74,9 +74,9 @@ impl<'a> BlockState<'a> {
         }
     }
 
-    /// Reads a key on behalf of the ledger itself. A failed read in an application unwinds, but
-    /// here nothing would catch the panic. So on failure this method returns `None`, and
-    /// [`BlockState::into_changes`] then discards the block.
+    /// Reads a key on behalf of the ledger itself. If the read fails, returns `None`, and
+    /// [`BlockState::into_changes`] later discards the block. This method must not unwind as an
+    /// application's read does, because no caller would catch the panic.
     pub(crate) fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
         self.try_get(key).unwrap_or_else(|error| {
             self.failure.get_or_init(|| error);
@@ -138,8 +138,8 @@ impl<'a> BlockState<'a> {
             if !proposals.iter().any(|kind| key.starts_with(kind)) {
                 self.refused.get_mut().clear();
             }
-            // Always record the removal of a lease (A8). A lease is an application's leaf, so
-            // `leaves` cannot tell whether it existed before the block.
+            // Always record the removal of a lease (A8). `leaves` holds only the ledger's own
+            // leaves, so it cannot tell whether the lease existed before the block.
             if value.is_some() || !StateKey::is_own(&key) || self.leaves.contains_key(&key) {
                 self.changes.insert(key, value);
             } else {
@@ -201,7 +201,7 @@ pub struct Namespace<'a> {
     prefix: Vec<u8>,
     changes: Changes,
     rules: ActiveRules,
-    /// `None` if puts must read the old value at once.
+    /// The blind puts of this transaction so far. `None` if blind puts are disabled.
     pub(crate) blind_puts: Option<Vec<BlindPut>>,
 }
 

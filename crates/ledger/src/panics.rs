@@ -12,8 +12,8 @@ thread_local! {
     static DESCRIPTION: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// Whether [`catch`] would catch a panic on this thread. A panic hook must check this function
-/// before it terminates the process.
+/// Whether [`catch`] would catch a panic on this thread. If so, a panic hook must not terminate the
+/// process.
 pub fn is_caught() -> bool {
     CATCHES.get()
 }

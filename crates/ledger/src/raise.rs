@@ -13,10 +13,12 @@ impl GovernanceCall<'_> {
     /// Executes the raise `asked`. Returns the state changes that activate the new rules from the
     /// next block, or `None` if a precondition fails.
     ///
-    /// The preconditions are the same in every version of the rules. All replicas must accept the
-    /// same batches, and older programs cannot verify the signatures in a raise. So these
-    /// signatures are verified during execution, not before ordering. This function checks the
-    /// signatures last, so that an impossible raise costs little time.
+    /// The preconditions are the same in every version of the rules.
+    ///
+    /// Replicas verify the signatures in a raise here, not before ordering. Older programs cannot
+    /// verify them, so a check before ordering would make replicas disagree on which batches are
+    /// valid. This function checks the signatures last, so that an impossible raise costs little
+    /// time.
     pub(crate) fn raise(&self, asked: &Raise, state: &BlockState<'_>) -> Option<Changes> {
         let target = &asked.target;
         let known = target.application == raise::LEDGER || target.application == self.application;
@@ -51,8 +53,8 @@ impl GovernanceCall<'_> {
     }
 
     /// Whether `asked` has exactly the required number of operator approvals (A4). A ledger without
-    /// operators needs no approvals. On such a ledger, the members' signed declarations show that
-    /// their administrators agree.
+    /// operators needs no approvals. On such a ledger, the members' signed declarations are enough:
+    /// they show that each member's administrator agrees to the raise.
     fn has_approvals(&self, asked: &Raise, state: &BlockState<'_>) -> bool {
         if prefixed(state.leaves(), &StateKey::OPERATORS, &[]).next().is_none() {
             return asked.approvals.is_empty();

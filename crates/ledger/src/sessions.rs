@@ -86,15 +86,16 @@ pub(crate) fn check_number(
     }
 }
 
-/// The ledger time from which `sender` may again open a full burst of extra sessions. Extra
-/// sessions are those beyond `sessions-per-client`. Returns zero if `sender` has opened none.
+/// The ledger time at which `sender` regains its full allowance of extra sessions (see
+/// [`count_extra`]). Returns zero if `sender` has opened no extra session.
 fn burst_again_at(leaves: &impl Lookup, sender: PublicKey) -> LedgerTime {
     let leaf = leaves.leaf(&StateKey::ExtraSessions(sender));
     LedgerTime(leaf.and_then(|leaf| leaf.try_into().ok()).map_or(0, u64::from_be_bytes))
 }
 
-/// Applies the rate limit to a new session beyond `sessions-per-client`. The rules allow a burst of
-/// such extra sessions, and then one in each interval. Returns the new value of [`burst_again_at`].
+/// Applies the rate limit to a new extra session, that is, one beyond `sessions-per-client`. A
+/// sender may open a burst of extra sessions at once, and then one per interval. Returns the new
+/// value of [`burst_again_at`].
 fn count_extra(
     burst_again_at: LedgerTime,
     time: LedgerTime,

@@ -196,8 +196,8 @@ impl Assembly {
     /// # Errors
     /// If `leaves` does not match part `index`.
     pub fn accept(&mut self, index: usize, leaves: &PartLeaves) -> Result<(), TransferError> {
-        // Compare only the hashes. A peer may have described a part with a single leaf as
-        // [`StatePart::Many`]. The variant then differs, although the hash is right.
+        // Compare hashes, not whole parts. The peer's list may describe a single-leaf part as a
+        // [`StatePart::Many`] with the right hash. Correct leaves must match that entry too.
         self.compare(index, part_with(self.depth(), index, borrowed(leaves)).as_ref().map(hash_of))?;
         self.complete(index);
         Ok(())

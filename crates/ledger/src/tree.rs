@@ -70,8 +70,9 @@ fn damaged(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.into())
 }
 
-/// The value that the B-tree stores for `key`. For the ledger's own keys, this is a copy of
-/// `value`, because a replica reads all those values at startup. For other keys, it is empty.
+/// The value that the B-tree stores for `key`. For the ledger's own keys, the B-tree stores a copy
+/// of `value`, so that a starting replica can read all their values in one scan. For other keys, it
+/// stores an empty value.
 fn copied_value<'a>(key: &[u8], value: &'a [u8]) -> &'a [u8] {
     if StateKey::is_own(key) { value } else { &[] }
 }
@@ -213,8 +214,8 @@ impl Tree {
     /// [`Tree::apply`].
     pub fn save(&mut self) -> io::Result<()> {
         let TreeSizes { min_garbage_bytes, row_bytes, .. } = self.pages.sizes;
-        // Move some rows at every save. Otherwise compaction would barely advance on a ledger that
-        // changes few keys.
+        // Let compaction move some old rows at every save. Otherwise compaction would barely
+        // advance on a ledger that changes few keys.
         let rows = (min_garbage_bytes / 64).div_ceil(row_bytes);
         self.compact(rows).and_then(|()| self.write()).inspect_err(|_| self.spoil())?;
         let Range { start, end } = self.addresses();
@@ -294,8 +295,8 @@ impl Tree {
     /// Reads every page. Checks that the keys and values hash to [`Tree::root`], and that the
     /// B-tree lists the same keys.
     pub fn verify(&self) -> io::Result<()> {
-        // The two indexes list the keys in different orders. So compare the sums of their entries'
-        // hashes, which do not depend on the order.
+        // The two indexes list the keys in different orders. So add up the hashes of the entries in
+        // each index, and compare the two sums. A sum does not depend on the order.
         let term = |key: &[u8], value: &[u8]| {
             let hash = sha256_of(&[&(key.len() as u64).to_be_bytes(), key, copied_value(key, value)]);
             u128::from_be_bytes(*hash.0.first_chunk().expect("a hash has 32 bytes"))

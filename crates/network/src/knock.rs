@@ -2,9 +2,9 @@
 //!
 //! Members with lower indices dial this node. If another node has the same keys, these members may
 //! dial the other node and never notice this one. So if one of these members stays disconnected,
-//! this node *knocks*: it opens a probe connection, which the member closes at once. If the member
-//! is already connected to the other node, it now sees the same keys at two addresses. It then
-//! closes the probe connection with an error code that tells this node about the conflict.
+//! this node *knocks*: it opens a probe connection, which the member closes at once. A member that
+//! is already connected to the other node sees the same keys at two addresses. In that case, the
+//! member closes the probe connection with an error code that tells this node about the conflict.
 
 use crate::dial::connect;
 use crate::link::HANDSHAKE_TIMEOUT;
@@ -24,9 +24,9 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 const LOOKS_BEFORE_KNOCK: u32 = 15;
 /// After a knock, this node waits for this many further checks before it knocks again.
 const LOOKS_BETWEEN_KNOCKS: u32 = 10;
-/// How old a live connection must be before a knock with the same keys proves that a second node
-/// has those keys. A node knocks only after it has been disconnected for longer than this, so such
-/// an old connection cannot be its own.
+/// The minimum age of a connection that counts as evidence of a second node with the same keys. A
+/// node knocks only after it has been disconnected for longer than this. So a connection of this
+/// age cannot belong to the node that knocks.
 const MIN_AGE: Duration = Duration::from_secs(10);
 
 /// Knocks at `peer`, a member with a lower index, whenever `peer` has been disconnected for some

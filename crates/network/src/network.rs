@@ -453,8 +453,8 @@ pub(crate) fn transport(caps: &[usize; 3]) -> Arc<TransportConfig> {
     let largest = caps.iter().max().copied().unwrap_or(1 << 20);
     let window = u32::try_from(largest.clamp(2 << 20, 64 << 20)).unwrap_or(64 << 20);
     let mut transport = TransportConfig::default();
-    // With jumbo frames a proposal needs only a sixth as many packets. MTU discovery finds out
-    // whether the network supports such frames.
+    // Let MTU discovery find out whether the network supports jumbo frames. With jumbo frames, a
+    // proposal needs only a sixth as many packets.
     let mut probing = quinn::MtuDiscoveryConfig::default();
     probing.upper_bound(JUMBO_PAYLOAD_BYTES);
     transport

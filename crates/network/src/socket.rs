@@ -26,7 +26,8 @@ impl SocketHandle {
         Ok(Arc::new(Self { inner, receives: AtomicBool::new(true) }))
     }
 
-    /// Leaves all further packets in the socket's buffer. The handle can still send.
+    /// Stops reading from the socket, so that further packets stay in its buffer for the next
+    /// endpoint. This handle can still send.
     pub(crate) fn stop_receiving(&self) {
         self.receives.store(false, Ordering::Relaxed);
     }

@@ -193,7 +193,7 @@ async fn a_flood_of_one_member_does_not_hold_the_others_up() {
     let (two, mut at_two) = world.honest(2).await;
     let (zero, mut at_zero) = world.honest(0).await;
     let (one, mut at_one) = world.honest(1).await;
-    // A frame is lost if it is sent before the two members are connected.
+    // Wait until both senders are connected to member 2. A frame sent earlier would be lost.
     for at in [&mut at_zero, &mut at_one] {
         next(at, up(2)).await;
     }

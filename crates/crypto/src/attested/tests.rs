@@ -300,8 +300,8 @@ fn m3_a_new_view_with_any_field_changed_is_refused() {
         change(&mut other.statement.statement);
         assert!(!accepted(Message::NewView(Arc::new(other))), "{what}");
     }
-    // The primary signs each PRE-PREPARE of a NEW-VIEW (V7). Its signature for one slot is invalid
-    // for another slot.
+    // The primary signs each PRE-PREPARE of a NEW-VIEW (V7). Each signature covers its slot, so a
+    // NEW-VIEW with swapped PRE-PREPAREs must be refused.
     let swapped = NewView { proposals: signatures([null_batch_digest(), D]), ..honest };
     assert!(!accepted(Message::NewView(Arc::new(swapped))), "the signatures in O are swapped");
 }

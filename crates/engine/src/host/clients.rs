@@ -116,8 +116,8 @@ impl<S: Signer> Host<S> {
             removed = self.unregistered();
         }
         for (id, _, result) in block.transactions() {
-            // The sender has opened too many sessions in a short time. The client may send the same
-            // bytes again later.
+            // This void reason means that the sender has opened too many sessions in a short time.
+            // Answer `Busy`, because the client may send the same bytes again later.
             if *result == (TransactionResult::Void { reason: VoidReason::TooManySessions }) {
                 let refusal = Refusal { code: ErrorCode::Busy, retry_after_ms: NEXT_SESSION_MS };
                 self.answer(&id, &Answer::Refused(refusal), output);
@@ -194,8 +194,8 @@ impl<S: Signer> Host<S> {
         for (index, id, number) in self.recent.places_in(height) {
             let mut superseded = self.waiting.waiting_for_nonce(&number);
             superseded.retain(|other| *other != id);
-            // Most transactions come from other gateways, so no client waits for them at this
-            // gateway.
+            // Skip the transaction if no client at this gateway waits for it. This is the usual
+            // case, since most transactions come from other gateways.
             if superseded.is_empty() && !self.waiting.waits_for(&id) {
                 continue;
             }

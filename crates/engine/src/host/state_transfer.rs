@@ -14,8 +14,8 @@ impl<S: Signer> Host<S> {
     /// stored ([`Action::KeepTransfer`]).
     pub fn resume_transfer(&mut self, kept: Option<ResumedTransfer>) {
         // Start the transfer over if the partly fetched state is above the stable checkpoint,
-        // because the core would refuse that state. This happens only if the log has lost the
-        // certificate of the state's checkpoint.
+        // because the core would refuse that state. The state can be that high only if the log has
+        // lost the certificate of the state's checkpoint.
         if let Some(kept) = kept.filter(|kept| kept.header.height <= self.status.stable_checkpoint) {
             self.transfer.resume(kept);
         }
@@ -45,7 +45,8 @@ impl<S: Signer> Host<S> {
             self.transfer.over();
         }
         if let Some(seq) = self.fetched.as_ref().map(|fetched| fetched.header.height) {
-            // The core accepts no state above its stable checkpoint.
+            // Offer the state only once the stable checkpoint has reached its height. Until then,
+            // the core would refuse the state.
             if seq <= status.stable_checkpoint {
                 let _ = self.core(now, Input::StateFetched { seq }, output);
             }
@@ -85,8 +86,8 @@ impl<S: Signer> Host<S> {
     }
 
     /// T1: passes the checkpoint certificate in `message` to the core, so that the checkpoint
-    /// becomes stable. The core accepts no state above its stable checkpoint, and `from` may be the
-    /// only peer that can prove this checkpoint.
+    /// becomes stable. Until then, the core would refuse the checkpoint's state. The host cannot
+    /// wait for another copy of the certificate, because `from` may be the only peer that has it.
     pub(super) fn prove_checkpoint(
         &mut self,
         now: Now,

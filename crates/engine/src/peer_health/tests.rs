@@ -127,7 +127,7 @@ fn v1_a_paused_process_does_not_count_as_silence_of_the_primary() {
     let mut links = links(1);
     links.pings(at(1_000), Some(PRIMARY));
     assert_eq!(links.silence_changed(PRIMARY, (true, false), at(1_000)), None);
-    // The next check is due after 25 ms, but comes after 400 ms.
+    // Simulate a paused process: the next check is due after 25 ms, but comes after 400 ms.
     assert_eq!(links.pings(at(1_400), Some(PRIMARY)).len(), 1, "the primary is asked");
     assert_eq!(links.silence_changed(PRIMARY, (true, false), at(1_400)), None);
     for look in (1_425..=1_600).step_by(25) {

@@ -119,8 +119,9 @@ fn t2_a_state_comes_from_several_peers_each_part_once() {
     assert_eq!((fetched.header.height, fetched.leaves), (Seq::new(9), 2_000));
 }
 
-/// One peer divides the state wrongly, although its parts hash to the right root. The replica must
-/// not mistake the honest peers for liars.
+/// One peer sends a list of parts that hashes to the right root, but splits the state differently
+/// than the honest peers do. Their leaves then contradict the list. The replica must not mistake
+/// the honest peers for liars.
 #[test]
 fn t2_a_peer_that_divides_the_state_wrongly_is_found_out() {
     let source = Source::of(9, 0);
@@ -249,7 +250,8 @@ fn t2_a_transfer_continues_after_a_restart() {
     for millis in 0..4 {
         for (to, message) in transfer.ask(at(millis), EXECUTED, (&[id(1), id(2)], 2)) {
             let answer = source.answer(&message).unwrap();
-            // Some answers are still on their way when the process is killed.
+            // Deliver the leaves of only half the parts, as if the process were killed before the
+            // other answers arrived.
             if matches!(answer, Message::StateLeaves(_)) && given < all / 2 {
                 given += 1;
                 take(&mut transfer, to, answer);

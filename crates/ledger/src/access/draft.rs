@@ -133,7 +133,8 @@ impl<'s, 'b> Draft<'s, 'b> {
         self.need_unused_key(key)
     }
 
-    /// Like [`Draft::need_new_key`], but does not refuse `key` merely because it has a `KeyRecord`.
+    /// Refuses `key` if it belongs to a current client, or to any operator or member. Unlike
+    /// [`Draft::need_new_key`], this check ignores the key's `KeyRecord`.
     fn need_unused_key(&self, key: &PublicKey) -> Result<(), Refusal> {
         let places = [StateKey::Client(*key), StateKey::Operator(*key), StateKey::OperatorRecord(*key)];
         let is_taken = places.iter().any(|place| self.get(place).is_some())
@@ -157,8 +158,9 @@ impl<'s, 'b> Draft<'s, 'b> {
         self.check_new(client)?;
         let record = self.get(&StateKey::KeyRecord(client.key)).map(|leaf| read_record(&leaf));
         match record {
-            // The key has a record but has never belonged to a client: operators froze and unfroze
-            // the key while the registry was open to all senders.
+            // Accept a key that has a record but has never belonged to a client. Such a record
+            // arises if operators freeze and unfreeze the key while the registry is open to all
+            // senders.
             Some(record) if record.name.is_empty() && !record.removed && record.ends.is_none() => {
                 self.need_unused_key(&client.key)?;
                 self.set_record(client.key, &KeyRecord { name: client.name.clone(), ..record });
@@ -336,9 +338,9 @@ impl<'s, 'b> Draft<'s, 'b> {
 }
 
 /// Whether a name or address has control characters, which could hide other text on a terminal.
-/// Execution must refuse the same characters in every release. Control characters are a safe
-/// choice, because Unicode never changes that set. The program that signs a request is stricter,
-/// and refuses some other characters too.
+/// Execution refuses only control characters, because Unicode never changes that set. Replicas with
+/// different releases therefore refuse the same texts. The program that signs a request is
+/// stricter, and refuses some other characters too.
 fn has_controls(text: &str) -> bool {
     text.chars().any(char::is_control)
 }

@@ -452,8 +452,8 @@ fn a_replaced_key_of_a_client_without_name_never_returns() {
     assert!(!council.writes(1) && council.writes(21));
 }
 
-/// If the ledger accepted a malformed key for an operator, it could end up with a single operator
-/// who cannot sign anything.
+/// The ledger must refuse a malformed operator key, because nobody can sign with it. Otherwise that
+/// key could end up as the ledger's only operator.
 #[test]
 fn the_ledger_refuses_keys_whose_signatures_prove_nothing() {
     let mut council = Council::new(1);

@@ -2,8 +2,8 @@
 //!
 //! The output of a put says whether its key existed, and nothing else depends on the old value. The
 //! tree finds the old value anyway when it applies the block. So a put first reports "did not
-//! exist", and the machine corrects the output before it hashes the results. This saves one of two
-//! walks through the tree.
+//! exist", and the machine corrects the output before it hashes the results. A blind put thus walks
+//! the tree once instead of twice.
 
 use quorate_types::operation::StoredValue;
 use quorate_types::{LedgerTime, TransactionResult};

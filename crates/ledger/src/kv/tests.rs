@@ -359,8 +359,8 @@ fn leases(ledger: &Ledger) -> usize {
     ledger.snapshot().tree.keys(&prefix, &[]).collect::<Result<Vec<_>, _>>().unwrap().len()
 }
 
-/// Clients that name each lease after a job never reuse a name. The state would grow forever if it
-/// kept expired leases.
+/// A client may name each lease after a job, and so never reuse a lease name. The ledger must
+/// remove expired leases, or the state would grow forever.
 #[test]
 fn ended_leases_leave_the_state_from_version_2_on() {
     for (mut ledger, expected) in

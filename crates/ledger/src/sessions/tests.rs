@@ -156,8 +156,9 @@ fn c1_eviction_does_bounded_work_in_each_block_and_continues_in_the_next() {
     assert_eq!(sessions_and_reviews(&ledger), (0, 0));
 }
 
-/// A short-lived client program opens a new session each time it runs. Once the burst is used up,
-/// the rate limit on extra sessions determines how often such a program can run.
+/// A short-lived client program opens a new session each time it runs. Such a program can run many
+/// times in a burst. After that, it can run only as often as the rate limit on extra sessions
+/// allows.
 #[test]
 fn a_sender_may_open_a_burst_of_extra_sessions_and_then_one_every_ten_seconds() {
     const BURST: u64 = 1_024;

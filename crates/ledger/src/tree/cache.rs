@@ -10,8 +10,8 @@ use super::node::Node;
 
 /// The number of slots in a set.
 const WAYS: usize = 8;
-/// The table memory that is charged to each cached page. Right after growing, the table has three
-/// slots per page. The table never shrinks.
+/// How much memory each cached page is charged for its share of the slot table. The charge is three
+/// slots, because the table has three slots per page right after it grows. The table never shrinks.
 const TABLE_BYTES_PER_PAGE: usize = 3 * size_of::<Option<Entry>>();
 
 struct Entry {

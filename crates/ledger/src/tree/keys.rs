@@ -42,8 +42,8 @@ fn changed_level(pages: &Pages, link: &Link, mut changes: &[Change<'_>]) -> io::
             continue;
         }
         let mut replaced = changed_level(pages, child, own)?.into_iter();
-        // Keep the old child's lower bound for the first new node. The bound from `changed_level`
-        // may be too high: the node may hold smaller keys.
+        // Keep the old child's lower bound for the first new node. The bound that `changed_level`
+        // returns may be higher than some keys in that node.
         level.extend(replaced.next().map(|(_, first)| (bound.clone(), first)));
         level.extend(replaced);
     }

@@ -61,8 +61,8 @@ fn hash_of(depth: usize, leaves: &[Leaf<'_>]) -> Digest {
     match leaves {
         [] => EMPTY,
         [(key_hash, (_, value))] => leaf_hash(key_hash, &sha256(value)),
-        // These leaves have the same key hash, which happens only in a forged row. The row's hash
-        // will then fail verification.
+        // At this depth, several leaves must share one key hash, which happens only in a forged
+        // row. Return a wrong hash, so that the row fails verification.
         _ if depth >= MAX_DEPTH => EMPTY,
         _ => {
             let [left, right] = split(depth, leaves);
@@ -270,7 +270,8 @@ impl Subtree {
         from: &Digest,
         max_bytes: u64,
     ) -> io::Result<Option<(Vec<Digest>, Vec<super::Leaf>)>> {
-        // A subtree can begin at `from` only if its depth is at least `begins`.
+        // `begins` is the smallest depth at which `from` is the lowest key hash of a subtree. From
+        // that depth on, all bits of `from` are zero.
         let begins = (0..MAX_DEPTH).rfind(|at| bit(from, *at)).map_or(0, |at| at + 1);
         let (mut subtree, mut siblings) = (self.clone(), Vec::new());
         let fits = |subtree: &Self| subtree.bytes + LEAF_ENCODING_BYTES * subtree.leaves <= max_bytes;

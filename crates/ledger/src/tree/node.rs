@@ -55,9 +55,9 @@ pub(super) enum Target {
 #[derive(Clone)]
 pub(super) struct Link {
     pub(super) target: Target,
-    /// The lowest address of these pages, or `u64::MAX` if there is none.
+    /// The lowest address of any page in the linked subtree, or `u64::MAX` if it has no pages.
     pub(super) oldest: u64,
-    /// The total size of these pages.
+    /// The total size of the pages in the linked subtree.
     pub(super) page_bytes: u64,
 }
 
@@ -124,8 +124,8 @@ impl Link {
         }
     }
 
-    /// The end address of the linked page, or zero if the node is in memory. In the log, a page
-    /// comes after the pages of all its descendants.
+    /// The end address of the linked page, or zero if the node is in memory. No page of a
+    /// descendant ends later, because the log stores children before their parent.
     pub(super) fn end(&self) -> u64 {
         match self.target {
             Target::Memory { .. } => 0,

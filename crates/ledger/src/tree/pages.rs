@@ -82,8 +82,8 @@ impl TreeSizes {
         rows.max(1).ilog2() / 3
     }
 
-    /// How much of `cache_bytes` is reserved for changed nodes. The cap limits how long it takes to
-    /// write these nodes to the log.
+    /// How much of `cache_bytes` is reserved for changed nodes. The reserve is at most 64 MiB, so
+    /// that writing these nodes to the log does not take too long.
     pub(super) fn unsaved_bytes(&self) -> usize {
         (self.cache_bytes / 3).min(64 << 20)
     }
@@ -150,7 +150,8 @@ impl Pages {
         self.write_below(link, None, false)
     }
 
-    /// `above` is the parent's tier, or `None` if there is no parent fork.
+    /// Does the work of [`Pages::write`]. `above` is the tier of the parent fork, or `None` if
+    /// there is no parent fork.
     fn write_below(&self, link: &mut Link, above: Option<u32>, is_prefetched: bool) -> io::Result<()> {
         let (Some(backing), Target::Memory { node, bytes }) = (&self.backing, &mut link.target) else {
             return Ok(());
@@ -171,9 +172,10 @@ impl Pages {
         if tier.is_none() || tier != above { backing.append(link, true) } else { Ok(()) }
     }
 
-    /// Appends a changed row to the log at once, if changes are spread over many keys. Waiting
-    /// would gain little, because the row is unlikely to change again before the checkpoint.
-    /// Writing now is cheaper, because the row is still in the processor's cache.
+    /// Appends a changed row to the log at once if `writes_early` is set. The tree sets that flag
+    /// when changes are spread over many keys. The row is then unlikely to change again before the
+    /// checkpoint, so waiting would gain little. Writing now is cheaper, because the row is still
+    /// in the processor's cache.
     pub(super) fn write_early(&self, link: &mut Link) -> io::Result<()> {
         match (&self.backing, &link.target) {
             (Some(backing), Target::Memory { node: Node::Row(_), .. }) if self.writes_early => {

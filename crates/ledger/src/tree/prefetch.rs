@@ -17,7 +17,8 @@ pub(super) fn paths(cache: &Cache, top: &Link, depth: usize, changes: &[&Change<
     let (mut links, mut nodes) = (Vec::with_capacity(changes.len()), Vec::with_capacity(changes.len()));
     links.push((top, changes));
     for depth in depth..MAX_DEPTH {
-        // Keep the loops that load memory short, so that the processor can overlap many iterations.
+        // Each loop that loads from memory has a small body, so that the processor can overlap the
+        // loads of many iterations.
         for (link, _) in &links {
             if let Target::Page(place) = link.target {
                 cache.prefetch(place.address);
@@ -57,7 +58,8 @@ pub(super) fn unsaved(node: &Node) {
     }
 }
 
-/// Reads from each cache line of a fork. Safe Rust has no prefetch instruction.
+/// Loads a fork into the processor's cache by reading from each of its cache lines. Safe Rust has
+/// no prefetch instruction that could do this.
 fn touch(node: &Node) {
     if let Node::Fork(halves) = node {
         let read = |half: &Subtree| half.bytes ^ half.link.oldest;

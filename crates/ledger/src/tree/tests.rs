@@ -174,8 +174,8 @@ fn hashes_that_differ_only_in_the_last_bit_are_at_depth_256() {
     let (low, mut high) = (Digest([0; 32]), Digest([0; 32]));
     high.0[31] = 1;
     let expected = naive_root(0, &[(low, sha256(&[0])), (high, sha256(&[1]))]);
-    // Nobody can find keys with these hashes, so the test builds the subtree directly from the
-    // hashes.
+    // Finding keys with these two hashes is infeasible, so the test builds the subtree directly
+    // from the hashes.
     for row_leaves in [1, 2] {
         let sizes = TreeSizes { row_leaves, ..TreeSizes::TINY };
         let subtree = Subtree::built(&sizes, 0, &[(low, (b"low", &[0])), (high, (b"high", &[1]))]);

@@ -122,8 +122,8 @@ pub(crate) fn spare_operator_keys(state: &State) -> Option<u32> {
     (!persons.is_empty()).then(|| spare_keys(persons.into_values().collect(), needed))
 }
 
-/// How many keys can be lost so that at least `needed` persons still have a key, no matter which
-/// keys are lost. `keys` says how many keys each person has.
+/// The largest number of lost keys that always leaves at least `needed` persons with a key. `keys`
+/// says how many keys each person has.
 fn spare_keys(mut keys: Vec<u32>, needed: usize) -> u32 {
     keys.sort_unstable();
     let fatal = (keys.len() + 1).saturating_sub(needed);

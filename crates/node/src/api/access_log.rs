@@ -127,7 +127,7 @@ pub(crate) async fn record(State(caller): State<Caller>, request: Request, next:
 }
 
 fn note(add: impl FnOnce(&mut Noted)) {
-    // If the log is off, `CALL` is not set.
+    // Ignore the error: it means that `CALL` is not set, as happens when the log is off.
     let _ = CALL.try_with(|call| add(&mut call.noted.lock().unwrap_or_else(PoisonError::into_inner)));
 }
 

@@ -51,8 +51,9 @@ fn a_transaction_submitted_twice_stays_until_the_first_submission_ends() {
     assert!(is_ready(pin!(next.fits(1))));
 }
 
-/// The ledger refuses numbers that are far above an unused one. The client must notice the gap
-/// before sending. Only an unsent transaction can safely be signed again in a new session.
+/// If a session skips a number, the ledger refuses all numbers far above the skipped one. The
+/// client must detect this before it sends a transaction with such a high number. It can then sign
+/// the transaction again in a new session, which is safe only for an unsent transaction.
 #[test]
 fn a_number_that_was_never_sent_blocks_its_session() {
     let window = SessionWindow::default();

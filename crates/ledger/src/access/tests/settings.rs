@@ -79,7 +79,8 @@ fn operators_can_end_the_lease_of_a_removed_client() {
     let committed = |result: TransactionResult| matches!(result, TransactionResult::Committed { .. });
     assert!(committed(council.ledger.run((1, 0, 0), acquire(one))));
     assert_eq!(council.decide(vec![AccessChange::RemoveClient(key(1))]), Ok(()));
-    // The removed client may still be acting as the lease holder, so the lease stays valid.
+    // Removing the client does not end its lease, because the client may still be doing the work
+    // that the lease protects.
     assert!(!committed(council.ledger.run((2, 0, 0), acquire(other))));
     assert_eq!(council.decide(end()), Ok(()));
     assert!(committed(council.ledger.run((2, 0, 1), acquire(other))));
@@ -95,7 +96,8 @@ fn a_failed_read_of_a_lease_makes_execution_return_the_error() {
     council.ledger.machine.shared_state().write().tree = builder.finish().unwrap();
     log.disk().reads = 0;
     log.disk().failing_reads = 0..1;
-    // `Machine::execute` panics with the error that `Machine::try_execute` returns.
+    // `try_execute` must return the read error. This helper calls `Machine::execute`, which turns
+    // that error into the expected panic.
     let _ = council.decide(vec![AccessChange::EndLease(b"job".to_vec())]);
 }
 

@@ -45,8 +45,8 @@ impl Application for Reader {
     }
 }
 
-/// Each run injects only one read error. With more, the machine could ignore the first error and
-/// still pass by reporting a later one.
+/// Each run injects only one read error. With several errors, the test would pass even if the
+/// machine ignored the first and reported a later one.
 #[test]
 fn d3_a_failed_read_is_neither_an_absent_key_nor_a_panic_of_the_application() {
     for catches_unwinds in [false, true] {

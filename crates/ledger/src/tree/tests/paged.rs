@@ -183,7 +183,7 @@ fn unsaved_nodes_and_the_cache_stay_bounded() {
     let tree = tree.saved().unwrap();
     check(&tree, &model);
     tree.get(&key(1)).unwrap();
-    // Only values in memory can be read now.
+    // Make every disk read fail, so that `get` succeeds only for cached values.
     log.disk().failing_reads = 0..usize::MAX;
     let cached = model.keys().filter(|key| tree.get(key).is_ok()).count();
     assert!((1..=TINY.cache_bytes / 200).contains(&cached), "{cached} values");
@@ -212,7 +212,7 @@ fn a_growing_cache_loses_few_pages_and_frees_their_bytes() {
     }
 }
 
-/// Only large trees prefetch.
+/// The tree is large so that the test also covers prefetching, which small trees skip.
 #[test]
 fn a_large_tree_reports_the_values_that_it_replaces() {
     let (log, tree, mut model) = filled(5_000, 3);
