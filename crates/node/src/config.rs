@@ -290,8 +290,8 @@ impl FileConfig {
     ) -> Result<Self, ConfigError> {
         let parse = |error| ConfigError::Parse(path.to_owned(), error);
         let mut table: toml::Table = toml::from_str(text).map_err(parse)?;
-        // Parses the text without the environment first, so that an error names the line in the
-        // file.
+        // Parse the file once before applying the environment variables, so that an error can name
+        // the line in the file.
         let _: Self = toml::from_str(text).map_err(|error| match names::meant(&table) {
             Some(meant) => ConfigError::Misspelt { file: path.to_owned(), error, meant },
             None => parse(error),
@@ -325,8 +325,9 @@ impl FileConfig {
         for path in [&mut node.dir, &mut node.genesis, &mut node.keys].into_iter().chain(named) {
             *path = base.join(&*path);
         }
-        // A variable name with `_` in place of `__` usually causes only a warning. For a TLS
-        // setting the typo is an error, since the node would serve without the intended protection.
+        // A variable name with `_` in place of `__` usually causes only a warning. But the typo is
+        // an error if it leaves a TLS setting unset, since the node would then serve clients
+        // without the intended protection.
         let has_tls = config.api.tls_cert.is_some() && config.api.tls_key.is_some();
         let is_missed = |name: &String| match name.as_str() {
             "QUORATE_API_TLS_CERT" | "QUORATE_API_TLS_KEY" => !has_tls,

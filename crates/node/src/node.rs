@@ -33,11 +33,12 @@ use tokio::task::JoinHandle;
 /// How long the threads may take to finish when the node stops. After that, the process ends
 /// anyway.
 const EXIT_LIMIT: Duration = Duration::from_secs(3);
-/// How long the threads may take to finish when an epoch ends. After that, the node fails, because
-/// the threads still hold the lock on its data directory.
+/// How long the threads may take to finish when an epoch ends. If they take longer, the next epoch
+/// fails to start, because the data directory is still locked.
 const EPOCH_END_LIMIT: Duration = Duration::from_secs(60);
-/// The shortest time between two repairs of the blocks. A replica does not vote during a repair, so
-/// a failing disk must not cause one repair after another.
+/// The shortest time between two repairs of the blocks. A replica does not vote during a repair.
+/// Without this interval, a failing disk could cause one repair after another and keep the replica
+/// from voting.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Why a run ends.
@@ -175,10 +176,11 @@ impl RunningNode {
         &self.network
     }
 
-    /// Like [`RunningNode::stop`], but also leaves the socket for peers to the next run.
+    /// Like [`RunningNode::stop`], but keeps the peer socket open for the next run.
     async fn make_way(self, keep: fn(Stores) -> Option<Stores>) -> Option<Stores> {
         let network = self.network.clone();
-        // Faster peers may dial already. Their packets wait in the socket for the next run.
+        // Some peers may already be dialling for the next epoch. Stop reading the socket, so that
+        // their packets stay there until the next run reads them.
         network.stop_receiving();
         let kept = self.stop(EPOCH_END_LIMIT, keep).await;
         network.close_in_background();
@@ -200,8 +202,9 @@ impl RunningNode {
             let (execution, execution_thread) = execution;
             post(&execution, ExecutionInput::Stop);
             let kept = execution_thread.join().ok().flatten().and_then(keep);
-            // The directory lock can be released even if the stores stay open. No thread writes to
-            // them any more, and the next run fails if another process holds the lock.
+            // Releasing the directory lock is safe even if the stores stay open, because no thread
+            // writes to the stores any more. If another process takes the lock, the next run fails
+            // to start.
             shared.directory.close();
             kept
         });

@@ -128,17 +128,17 @@ impl<S: Signer> Replica<S> {
     }
 
     /// N2: how many milliseconds the timestamp of a new proposal may lag behind this replica's
-    /// clock. The primary's clock and this replica's clock may each be off by the allowed skew.
-    /// Also, under load, this replica may get to a correct proposal as much as one view timeout
-    /// (V6) after it was sent.
+    /// clock. The limit is twice the allowed skew plus one view timeout (V6). The skew counts once
+    /// for the primary's clock and once for this replica's clock. The view timeout covers how long
+    /// a correct proposal may take to reach a busy replica and be handled there.
     fn allowed_lag_ms(&self) -> u64 {
         let timeout = u64::try_from(self.view.timeout().as_millis()).unwrap_or(u64::MAX);
         (2 * self.config.parameters.max_clock_skew_ms).saturating_add(timeout)
     }
 
     /// The highest slot other than `seq` that has a proposal. The caller uses it to tell whether
-    /// `seq` is the newest proposal. An old timestamp counts against the primary only if it is on
-    /// the newest proposal (N2).
+    /// `seq` is the newest proposal. Only an old timestamp on the newest proposal makes a backup
+    /// suspect the primary, because retransmission can delay earlier proposals (N2).
     fn highest_other_proposal(&self, seq: Seq) -> Seq {
         let others =
             self.slots.iter().rev().find(|(other, slot)| **other != seq && !slot.pre_prepares.is_empty());
@@ -339,8 +339,8 @@ impl<S: Signer> Replica<S> {
             return;
         }
         let (view, digest) = (certificate.view, certificate.digest);
-        // N9: if a later view has committed a different batch in this slot, this replica must not
-        // vote for the batch that the certificate names.
+        // N9: send no COMMIT for the prepared batch if this slot has committed a different batch.
+        // That can happen if the slot was committed in a later view.
         if self.committed_another(seq, &digest) {
             return;
         }

@@ -68,8 +68,8 @@ impl Attestations {
 
     /// M8: treats a block as certified if it is [`limits::RECENT_BLOCKS`] or more blocks below
     /// `checkpoint`. The certificate of the checkpoint proves such a block through the chain of
-    /// headers in between. Without this rule, one missing certificate would make the replica keep
-    /// all later certificates in memory.
+    /// headers in between. Without this rule, `certified` could never pass a block whose
+    /// certificate is missing, and the replica would keep all later certificates in memory.
     pub(crate) fn prove_by_links(&mut self, checkpoint: Seq) {
         let far_below = checkpoint.minus(limits::RECENT_BLOCKS as u64);
         // Drops the certificates up to `far_below`, even if `certified` is lower. Only a peer that

@@ -48,9 +48,9 @@ impl<S: Signer> Replica<S> {
         }
         for seq in wanting {
             self.hold_batch(seq, batch.clone());
-            // A slot outside the window cannot hold the batch. In that case, leave the batch marked
-            // as missing. Clearing the mark would make `try_new_view` fetch the batch again and
-            // again without pause.
+            // `hold_batch` drops the batch if the slot is outside the window. The batch must then
+            // stay marked as missing. Clearing the mark would make `try_new_view` fetch the batch
+            // again and again without pause.
             if self.slots.get(&seq).is_some_and(|slot| slot.batches.contains_key(&digest)) {
                 self.view.found_batch(seq);
             }

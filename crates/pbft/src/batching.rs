@@ -84,16 +84,16 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Whether the primary may propose some of the waiting requests now. If the only waiting
-    /// requests exceed their senders' fair share of a batch, the primary first waits until all its
+    /// Whether the primary may propose some of the waiting requests now. Each sender has a fair
+    /// share of a batch. Requests beyond that share start a new batch only after all earlier
     /// proposals have committed. This keeps one busy sender from delaying the others (C5).
     fn has_more_to_propose(&self) -> bool {
         self.pool.count_within_share() > 0 || (self.pool.has_ready() && self.uncommitted_proposals() == 0)
     }
 
-    /// Whether enough requests are waiting to justify a new block. The required number grows with
-    /// the uncommitted blocks: it is four times as large with two of them, 16 times with three, and
-    /// so on.
+    /// Whether enough requests are waiting to justify a new block. With up to one uncommitted
+    /// block, `gather_requests` requests are enough. Each further uncommitted block multiplies the
+    /// required number by four.
     fn has_enough_for_a_block(&self) -> bool {
         let enough = self.config.tuning.gather_requests;
         let under_way = self.uncommitted_proposals();

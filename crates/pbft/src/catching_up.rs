@@ -70,7 +70,7 @@ impl<S: Signer> Replica<S> {
         // asking the same peer in vain.
         let hint = self.peers.fetch.hint.take().filter(|peer| !self.peers.lacks(*peer, from));
         // If the last FETCH brought no block, ignore a hint that points to the peer that was just
-        // asked. Following the hint could leave this replica stuck on one peer.
+        // asked. Otherwise a peer that sends STATUS but no blocks could attract every FETCH.
         let fruitless = self.peers.fetch.asked.filter(|_| !self.peers.fetch.brought);
         let hint = hint.filter(|peer| Some(*peer) != fruitless);
         if let Some(peer) = hint.or_else(|| self.next_source(from)) {

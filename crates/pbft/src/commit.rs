@@ -56,8 +56,8 @@ impl<S: Signer> Replica<S> {
     /// certificate for the slot. A slot that was committed through a certified block has no known
     /// view, because block certificates name none.
     ///
-    /// Callers need the view to detect contradictions. Another batch for the slot is harmless if it
-    /// was prepared in a view before the commit (N9).
+    /// Callers need the view when they see a different batch prepared for the slot. That is no
+    /// contradiction if the batch was prepared in an earlier view than the commit (N9).
     pub(crate) fn view_of_commit(&self, seq: Seq) -> Option<View> {
         let certificate = self.slots.get(&seq).and_then(|slot| slot.commit_certificate.as_ref());
         certificate.map(|certificate| certificate.view)
@@ -67,9 +67,10 @@ impl<S: Signer> Replica<S> {
     /// has executed. If so, this replica does not enter the view.
     ///
     /// If the slot is known to have been committed before `view`, more than f members are faulty,
-    /// and this replica also halts. In all other cases the mismatch is possible with at most f
-    /// faulty members. The slot may have been committed in a later view. Or it was committed in
-    /// `view` itself, and a faulty primary sent two different NEW-VIEWs.
+    /// and this replica also halts. Otherwise the replica does not halt, because the mismatch has
+    /// two explanations that need at most f faulty members. Either the slot was committed in a view
+    /// after `view`. Or it was committed in `view` itself, whose faulty primary sent two different
+    /// NEW-VIEWs.
     pub(crate) fn reproposes_another(
         &mut self,
         view: View,

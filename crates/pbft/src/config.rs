@@ -36,9 +36,9 @@ pub struct Tuning {
     pub forward: Duration,
     /// How long a replica waits for requested blocks before it asks the next peer (T1).
     pub fetch: Duration,
-    /// How many waiting requests are enough for a block (N1). With two uncommitted blocks the
-    /// primary needs four times as many requests, with three it needs 16 times as many, and so on.
-    /// If set to zero, the primary never waits for more requests.
+    /// How many waiting requests are enough for a block (N1). This number applies while at most one
+    /// block is uncommitted. Each further uncommitted block multiplies the number by four. If set
+    /// to zero, the primary never waits for more requests.
     pub gather_requests: usize,
     /// The primary proposes when no request has arrived for at least this long (N1).
     pub gather_quiet: Duration,

@@ -37,8 +37,8 @@ impl<S: Signer> Replica<S> {
         if candidates.len() < strong {
             return;
         }
-        // Batches up to the stable checkpoint are not needed: no member votes in those slots, and
-        // peers that lack the batches fetch certified blocks.
+        // The new primary need not hold the batches up to the stable checkpoint. No member votes in
+        // those slots, and a peer that lacks the batches fetches certified blocks instead.
         let proven = self.progress.stable_checkpoint();
         let holds = |seq: Seq, digest: &Digest| {
             *digest == null_batch_digest()
@@ -257,8 +257,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// V8: whether the current view's NEW-VIEW re-proposed slot `seq`. If so, this replica does not
-    /// compare the time of the batch with its own clock.
+    /// V8: whether the current view's NEW-VIEW re-proposed slot `seq`. A re-proposed batch is
+    /// exempt from the check of its timestamp against this replica's clock.
     pub(crate) fn is_reproposed(&self, seq: Seq) -> bool {
         let Some(new_view) = self.view.new_view() else { return false };
         let Statement::NewView { view, min, proposals, .. } = &new_view.statement.statement else {

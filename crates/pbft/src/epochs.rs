@@ -4,8 +4,9 @@
 //! A replica learns the last slot of its epoch when it executes the block that changes the members.
 //! The last slot is the first checkpoint at or above that block. Members that do not know the last
 //! slot yet may vote on later slots, and even commit them. Such votes have no effect (F1), because
-//! no replica executes those slots. A replica executes a slot above a checkpoint only after it has
-//! finished executing the checkpoint itself. By then it knows whether the epoch ends there.
+//! a replica always learns the last slot before it could execute a later one. The reason is that a
+//! replica waits at each checkpoint until the checkpoint's block is executed. By then it knows
+//! whether the epoch ends there.
 
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;

@@ -55,8 +55,9 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// A9: adopts `timeouts` as the range for the view timeout. If the current timeout equals the
-    /// old initial value, it changes to the new initial value.
+    /// A9: adopts `timeouts` as the range for the view timeout. A timeout that is still at the
+    /// start of the old range moves to the start of the new range. Any other timeout is clamped to
+    /// the new range.
     pub(crate) fn on_view_timeouts(&mut self, timeouts: ViewTimeouts) -> Verdict {
         let parameters = &mut self.config.parameters;
         let first = parameters.view_timeout();
@@ -87,9 +88,9 @@ impl<S: Signer> Replica<S> {
         self.attestations.tallies.retain(|seq, _| !overtaken.contains(seq));
     }
 
-    /// The slots up to the stable checkpoint that this replica will not execute soon. Such a slot
-    /// has not been handed to execution, and is so far ahead of the last executed block that two
-    /// FETCH responses would not reach it.
+    /// The slots up to the stable checkpoint that this replica will not execute soon. These slots
+    /// have not been handed to execution, and lie more than `2 * limits::FETCH_BLOCKS` blocks above
+    /// the last executed block.
     pub(crate) fn overtaken(&self) -> std::ops::RangeInclusive<Seq> {
         let near =
             self.progress.executed().plus(2 * limits::FETCH_BLOCKS as u64).max(self.progress.committed());
@@ -97,8 +98,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V1, V6: called when the oldest request has been executed. If this replica suspects the
-    /// primary, it withdraws the suspicion. After `checkpoint_every` such executions in a row
-    /// without suspicion, the view timeout is halved.
+    /// primary, it withdraws the suspicion. The view timeout is halved after `checkpoint_every`
+    /// calls in a row that find no suspicion.
     fn oldest_was_executed(&mut self, out: &mut Outbox) {
         if self.doubts_primary() {
             self.view.break_streak();

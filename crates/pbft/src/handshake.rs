@@ -130,9 +130,9 @@ impl<S: Signer> Replica<S> {
 
     /// D6: whether this replica's own statement `signed` proves that part of the log was lost. A
     /// statement from a later epoch or a higher view always proves a loss. A vote of the current
-    /// view proves a loss if it is neither logged nor covered by a reservation. However, the
-    /// replica deliberately drops its votes for slots up to [`Self::settled`] or `given_up`, so a
-    /// missing vote for such a slot proves nothing (F11).
+    /// view proves a loss if it is neither logged nor covered by a reservation. Votes for slots up
+    /// to [`Self::settled`] or `given_up` are an exception. They prove no loss, because the replica
+    /// drops them on purpose (F11).
     fn has_forgotten(&self, signed: &SignedStatement) -> bool {
         match signed.epoch.cmp(&self.epoch()) {
             Ordering::Greater => return true,

@@ -19,7 +19,7 @@ use std::time::Duration;
 /// limits the harm that a faulty member can do by pretending to wait.
 const MAX_VIEW_CHANGES: u32 = 4;
 /// How long a replica waits between suspicions once it has reached `MAX_VIEW_CHANGES` for a member.
-/// The unit is the maximum view timeout.
+/// The wait is given in multiples of the maximum view timeout.
 const INTERVAL_TIMEOUTS: u32 = 16;
 
 /// The members that are waiting in the next view. Records each member's view and when its wait
@@ -70,8 +70,9 @@ impl<S: Signer> Replica<S> {
             && !mutant(Mutant::AbandonStragglers);
         if long_enough && self.left_behind.may_suspect_for(from, now, longest * INTERVAL_TIMEOUTS) {
             hit("a view is suspected for a member that was left behind");
-            // The member's timeout expired just before the NEW-VIEW reached it. A doubled timeout
-            // makes such an early expiry less likely in the next view (V6).
+            // The member was left behind because its timeout expired just before the NEW-VIEW
+            // arrived. A doubled timeout makes such an early expiry less likely in the next view
+            // (V6).
             self.double_timeout();
             self.suspect(Suspicion::LeftBehind, out);
         }

@@ -228,8 +228,9 @@ pub fn release<L: Log>(log: &mut L, mut outboxes: Vec<Outbox>) -> Result<Release
             log.append(record)?;
         }
         urgent |= outbox.urgent;
-        // It is safe to note a reservation before the sync. Recording a reservation always sets
-        // `urgent`, which forces a sync before this function returns.
+        // `released` must name only a durable reservation, and the sync is still to come. That is
+        // safe: recording a reservation always sets `urgent`, which forces the sync before this
+        // function returns.
         released.note(&outbox.records);
         released.effects.extend(outbox.effects);
     }
@@ -271,8 +272,8 @@ impl Outbox {
         self.urgent || self.compaction.is_some()
     }
 
-    /// D1: returns the effects if none of them depends on a record in this outbox. The host may
-    /// perform them as soon as it has performed the effects of all earlier outboxes.
+    /// D1: returns the effects if this outbox has nothing to record. The host may perform the
+    /// effects as soon as it has performed the effects of all earlier outboxes.
     ///
     /// # Errors
     /// Returns the outbox unchanged if something must be recorded first.

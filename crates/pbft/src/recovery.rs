@@ -62,7 +62,7 @@ impl<S: Signer> Replica<S> {
 
     /// D4: the height up to which this replica may have discarded blocks that it had already
     /// executed. A replica discards executed blocks if their results are disputed or its state is
-    /// damaged. Never exceeds the stable checkpoint.
+    /// damaged. The returned height never exceeds the stable checkpoint.
     pub(crate) fn given_up(&self) -> Seq {
         self.disputed.min(self.progress.stable_checkpoint())
     }
@@ -216,8 +216,9 @@ impl<S: Signer> Replica<S> {
     }
 
     /// C2, V10: puts the requests of recorded proposals back into the pool. If all members have
-    /// lost power, the logs may hold the only copies of these requests. A client that received its
-    /// outcome before the power cut will not send the request again.
+    /// lost power, the logs may hold the only copies of these requests. The replica cannot rely on
+    /// clients to send the requests again, because a client may have received its outcome before
+    /// the power cut.
     fn hold_recorded_requests(&mut self, now: Now) {
         let end = self.closes.unwrap_or(Seq::MAX);
         for (seq, slot) in

@@ -58,9 +58,10 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// N9: whether this replica still has to prepare the executed slot `seq`, because the current
-    /// view re-proposed it. Other members may be unable to execute the slot without this replica's
-    /// COMMIT. This replica can send that COMMIT only after it has received their PREPAREs.
+    /// N9: whether this replica still needs PREPAREs for slot `seq`, which it has already executed.
+    /// It does if the current view re-proposed the slot and the slot is not yet prepared in this
+    /// view. Without the PREPAREs, this replica cannot send COMMIT. Other members may need that
+    /// COMMIT to execute the slot.
     fn owes_commit(&self, seq: Seq, slot: &Slot) -> bool {
         let prepared =
             slot.prepared.as_ref().is_some_and(|certificate| certificate.view == self.view.number());
@@ -190,8 +191,8 @@ impl<S: Signer> Replica<S> {
             return;
         }
         let lacks_mine = status.view_changes & bit(self.me()) == 0;
-        // L1: `can_vote` is false if the log has lost votes. Such a replica must not resend any
-        // vote, not even one that is still in its log.
+        // L1: a replica whose log has lost votes must not resend any vote, not even one that is
+        // still in its log. The check of `can_vote` enforces this rule.
         if (status.view < self.view.number() || (waiting && lacks_mine))
             && self.can_vote()
             && let Some(own) = self.view.own_view_change().filter(|own| own.view() == self.view.number())

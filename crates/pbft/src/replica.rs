@@ -70,8 +70,8 @@ pub struct Replica<S> {
     /// execution during the installation (T3).
     pub(crate) installing: Option<Seq>,
     /// The slot that this replica must have executed before it answers linearizable reads (N9, F2).
-    /// It is set at startup to the highest slot with a certificate in the log. It is never below
-    /// the last slot of the previous epoch, nor below `given_up`.
+    /// Startup sets it to the highest of three slots: the highest slot with a certificate in the
+    /// log, the last slot of the previous epoch, and [`Self::given_up`].
     pub(crate) read_index_floor: Seq,
     /// The present [`Position`], and when it last changed. If the position has not changed for a
     /// long time although work is pending, this replica sends STATUS more often (R1).

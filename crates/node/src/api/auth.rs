@@ -17,9 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Routes that need no access token, since they reveal nothing of the ledger's content. Submitting
-/// a transaction needs no token either: an unregistered sender learns only that it is not
-/// registered.
+/// Routes that need no access token, since they reveal nothing of the ledger's content. The list
+/// includes the routes that submit transactions. Through those routes, an unregistered sender
+/// learns only that it is not registered.
 const PUBLIC_ROUTES: [&str; 12] = [
     "/livez",
     "/readyz",
@@ -54,8 +54,8 @@ pub(crate) async fn check(State(shared): State<Arc<Shared>>, request: Request, n
     if !is_private(&shared) {
         let response = next.run(request).await;
         // The ledger may become private later, and an endless stream must then end. Only a
-        // successful response needs this check, because an error response is short and ends by
-        // itself.
+        // successful response must watch for that change, because an error response is short and
+        // ends by itself.
         return match is_endless && response.status().is_success() {
             true => response.map(|body| end_after(body, became_private(shared), is_grpc)),
             false => response,
@@ -119,7 +119,7 @@ async fn lost_right(shared: Arc<Shared>, key: PublicKey, left: Duration) -> &'st
 /// reason in the trailers.
 fn end_after(body: Body, end: impl Future<Output = &'static str> + Send + 'static, is_grpc: bool) -> Body {
     let (ended, mut why) = oneshot::channel();
-    // `send` fails only if the client has left, so its result does not matter.
+    // Ignore a failed `send`, which only means that the client has disconnected.
     let end = end.map(|reason| ended.send(reason).is_ok());
     let frames = BodyStream::new(body).take_until(Box::pin(end));
     let trailers = async move {

@@ -97,9 +97,10 @@ impl RenewedTls {
         }
     }
 
-    /// Logs the expiry time of the certificate. Also logs a warning if clients would refuse the
-    /// certificate at the address `api`. Repeats these lines once a day while there is a warning.
-    /// Without a warning, logs each certificate only once.
+    /// Logs the expiry time of the certificate. Warns if the certificate expires soon or has
+    /// expired. Also warns if clients that connect to the address `api` would refuse the
+    /// certificate. A warning is repeated once a day. A certificate that causes no warning is
+    /// logged only once.
     fn log_state(&self, now_ms: u64, api: &str) {
         let mut state = self.state();
         let Some(expires_ms) = state.served.expires_ms else { return };

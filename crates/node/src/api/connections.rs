@@ -99,8 +99,8 @@ impl<L: Listener<Addr = SocketAddr>> Limited<L> {
             permit = permit(&self.probes) => (permit, true),
         };
         let (io, from) = self.listener.accept().await;
-        // If another client has disconnected in the meantime, this connection gets that client's
-        // permit.
+        // A client may have disconnected while `accept` was waiting. If so, swap the spare permit
+        // for the freed one, so that the new connection is not limited to health probes.
         if only_probes && let Ok(free) = self.clients.clone().try_acquire_owned() {
             (permit, only_probes) = (free, false);
         }
@@ -128,8 +128,8 @@ pub(crate) struct Connection<I> {
     pub(crate) caller: Option<Caller>,
     /// How many bytes have arrived. Counted only while the `silence` timer runs.
     received: usize,
-    /// The timer for the first bytes. `None` once these bytes have arrived or the node has sent an
-    /// answer.
+    /// The deadline for the first `FIRST_BYTES` bytes. `None` once that many bytes have arrived or
+    /// the node has sent an answer.
     silence: Option<Pin<Box<Sleep>>>,
 }
 

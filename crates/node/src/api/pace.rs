@@ -6,8 +6,8 @@ use quorate_types::{ErrorCode, limits};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long the node stops reading after a refusal. This pause applies if the node is busy, if the
-/// signature is invalid, or if the node refuses the transaction before checking the signature.
+/// How long the node stops reading after a refusal. The pause follows three kinds of refusal:
+/// `Busy`, `BadSignature`, and any refusal that comes before the signature check.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(50);
 /// How long the node stops reading for each useless transaction. A transaction is useless if it is
 /// validly signed but refused for a reason that its sender could have foreseen. The pause lasts

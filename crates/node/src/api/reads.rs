@@ -17,8 +17,9 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 use tonic::Status;
 
-/// Limits how many list queries can have a dedicated thread at the same time. A list query reads
-/// many pages from disk, so it would delay any network tasks that shared its thread.
+/// Limits how many list queries can have a dedicated thread at the same time. A list query needs
+/// its own thread because it reads many pages from disk. On a shared thread, it would delay network
+/// tasks.
 static LONG_READS: Semaphore = Semaphore::const_new(16);
 
 /// The maximum number of entries in an answer, given the request's `limit`. A `limit` of zero asks

@@ -71,9 +71,9 @@ impl Service {
                 "this program knows the rules of {subject} only up to version {newest}"
             )));
         }
-        // The deadline of a raise may be at most a day from now. Ledger time stands still while no
-        // blocks are executed, so it can lag far behind the wall clock. Use whichever time is later
-        // as "now".
+        // The deadline of a raise may be at most a day from now. "Now" is the later of ledger time
+        // and the wall clock. Ledger time alone could be far in the past, because it stands still
+        // while no blocks are executed.
         let now = time.max(LedgerTime(wall_millis()));
         if target.until <= time || target.until > now.plus_millis(raise::LONGEST_MS) {
             return Err(refused(

@@ -47,8 +47,9 @@ pub(crate) fn with_blocks<R>(
 }
 
 impl Service {
-    /// Unwraps `result`, which comes from a read of the state or the index. An error ends the
-    /// process, unless the run has ended: the next run may have truncated the files.
+    /// Unwraps `result`, which comes from a read of the state or the index. An error normally ends
+    /// the process. But once this run has ended, the next run may truncate the files, so a read can
+    /// fail on a healthy disk. The client then gets an error instead.
     pub(crate) fn or_stop<T>(&self, result: std::io::Result<T>) -> Result<T, Status> {
         if result.is_err() && self.shared.has_ended() {
             return Err(stopping(Closed));

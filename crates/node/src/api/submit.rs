@@ -70,8 +70,9 @@ impl Service {
     }
 
     /// Whether a refused transaction may already have executed in a block that has since been
-    /// pruned. If so, a plain refusal would mislead the client, which might perform the same
-    /// operation twice. `code` is the core's reason for the refusal.
+    /// pruned. If so, the client must not get a plain refusal. It would conclude that the
+    /// transaction had no effect, and might perform the same operation twice. `code` is the core's
+    /// reason for the refusal.
     fn may_be_pruned(&self, Submitted { nonce, valid_until, .. }: &Submitted, code: ErrorCode) -> bool {
         if !matches!(code, ErrorCode::NumberUsed | ErrorCode::Expired | ErrorCode::Unregistered) {
             return false;
@@ -103,8 +104,8 @@ impl Service {
             access_log::refused_sender(&sender, name);
         }
         // After `Busy` or `BadSignature`, the signature is unverified or invalid, so anybody could
-        // have created the transaction. Skip the lookup, because only the owner of the sender's key
-        // may learn which transaction used the number.
+        // have created the transaction. Only the owner of the sender's key may learn which
+        // transaction used this number of the session. So do not look the number up.
         if matches!(refusal.code, ErrorCode::Busy | ErrorCode::BadSignature) {
             return answered(id, answer);
         }

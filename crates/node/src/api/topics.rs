@@ -63,8 +63,8 @@ impl Service {
                 break;
             }
         }
-        // A new entry appears in the state shortly before it appears in the index. During that gap,
-        // the client gets an empty answer instead of an error.
+        // The state counts a new entry shortly before the index can locate the entry. A client that
+        // asks in between gets an empty answer instead of an error.
         let is_indexed = self.shared.status().executed >= height;
         if entries.is_empty() && read.from < length && is_indexed {
             let held = first_held(read.from, length, |index| Ok::<_, Status>(place(index)?.is_some()))?;

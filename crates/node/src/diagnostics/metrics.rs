@@ -452,8 +452,8 @@ pub fn process_usage() -> (f64, i64) {
     (ticks.as_secs_f64(), resident_bytes(&status))
 }
 
-/// Parses the resident memory from `status`, the text of /proc/self/status. That file is used
-/// because it counts in KiB. /proc/self/stat counts in pages, and the page size varies between
+/// Parses the resident memory from `status`, the text of /proc/self/status. That file gives the
+/// size in KiB. The alternative, /proc/self/stat, gives it in pages, whose size varies between
 /// systems.
 fn resident_bytes(status: &str) -> i64 {
     let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));

@@ -19,8 +19,8 @@ enum Work {
     SyncPages,
     /// Make the blocks up to `seq` durable, and tell the core.
     Sync { seq: Seq },
-    /// Store `state`. `certificate` belongs to the local checkpoint. That checkpoint may be above
-    /// the height of `state`, and `certificate` is then ignored.
+    /// Store `state`. `certificate` is the certificate of the local checkpoint. The thread ignores
+    /// it if the local checkpoint is above the height of `state`.
     Store { state: StoredState, certificate: Option<BlockCertificate> },
     /// Replace the stored state with a fetched one, and answer as soon as the fetched state is
     /// durable.
@@ -100,7 +100,7 @@ fn retire_blocks(shared: &Shared, durable: Seq, retain: Option<u64>) {
             tracing::info!(event = "pruned", %first, "the blocks below {first} were removed")
         }
         Ok(Ok((false, _))) | Err(_) => {}
-        // `with_blocks` has requested a repair.
+        // Damage needs no handling here, because `with_blocks` has already requested a repair.
         Ok(Err(error)) if is_damage(&error) => {}
         Ok(Err(error)) => disk_failed("blocks", &error),
     }

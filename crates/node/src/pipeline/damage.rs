@@ -34,9 +34,9 @@ impl Shared {
         }
     }
 
-    /// K4: checks the stored state in the background, after this replica has diverged. Faulty
-    /// memory may have changed a page before its checksum was computed. Such a page has a valid
-    /// checksum, so a restart alone would not repair it.
+    /// K4: checks the stored state in the background, after this replica has diverged. If the check
+    /// finds damage, marks the store for repair. A restart alone could miss the damage: if faulty
+    /// memory changed a page before its checksum was computed, the page's checksum is valid.
     pub(crate) fn check_stored_state(&self) {
         let stored = self.state_store.with(|store| store.stored());
         let disk = self.directory.with(|directory| RealDisk::open(&directory.state()?));
@@ -93,8 +93,8 @@ impl Shared {
 
 /// Whether a replica can set its blocks aside and continue from its stored state. `proven` is the
 /// height of that state, or zero if the state has no proof. Recovery needs the state of the local
-/// checkpoint, and a replica that catches up may not store that state. A halted replica waits for
-/// its operator.
+/// checkpoint. Returns `false` during catch-up, when the replica might not store that state. Also
+/// returns `false` for a halted replica, which must wait for its operator.
 fn can_repair(status: &ReplicaStatus, proven: Seq) -> bool {
     let is_behind = status.phase == Phase::CatchingUp || status.executed < status.stable_checkpoint;
     status.phase != Phase::Halted && !is_behind && proven >= status.local_checkpoint

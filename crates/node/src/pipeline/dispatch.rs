@@ -43,9 +43,9 @@ impl PeerLinks {
         }
     }
 
-    /// C5: slows down a peer that sent a malformed message or an invalid signature. The node also
-    /// calls this function if a peer overflows its verification queue while on probation, that is,
-    /// shortly after sending an invalid signature.
+    /// C5: slows down a peer that sent a malformed message or an invalid signature. Also slows down
+    /// a peer on probation that overflows its verification queue. A peer is on probation if it
+    /// recently sent an invalid signature.
     pub(crate) fn pause_reading(&self, peer: ReplicaId) {
         self.network.pause_reading(peer, INVALID_MESSAGE_PAUSE);
     }

@@ -85,14 +85,15 @@ pub(crate) fn run(
     None
 }
 
-/// Whether the next epoch will store the state at height `seq`, so that this epoch need not. That
-/// is the case if block `seq` ends this epoch. Its state is then the next epoch's initial state,
-/// which the next epoch stores in the background. Storing the state now would delay the next epoch
-/// and pause commits. Returns `false` for a removed member, which does not run the next epoch.
+/// Whether this epoch can skip storing the state at height `seq`. It can if `seq` is the epoch's
+/// last block. The next epoch starts from that block's state, and stores the state in the
+/// background. Storing the state now would delay the next epoch and pause commits. Returns `false`
+/// for a removed member, which does not run the next epoch.
 fn is_left_to_next_epoch(machine: &Machine, shared: &Shared, seq: Seq) -> bool {
     let next = machine.members(shared.trust.members().epoch().next());
     let me = shared.member_name(shared.me);
-    // A repair of the blocks needs the stored state.
+    // If the blocks need a repair, store the state now, because the repair starts from the stored
+    // state.
     !shared.needs_repair()
         && next.is_some_and(|next| next.after() == seq && next.iter().any(|(_, member)| member.name == me))
 }

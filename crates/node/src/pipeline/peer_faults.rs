@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-/// Two nodes that use the same member's keys keep taking over each other's connections. If no
-/// takeover has happened for this long, one of the two nodes has stopped.
+/// Two nodes that use the same member's keys keep taking over each other's connections. After this
+/// long without a takeover, this node assumes that one of the two has stopped.
 const RIVALS_LIMIT: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
@@ -53,8 +53,8 @@ impl PeerFaults {
     }
 
     /// The addresses of the two nodes that use the keys of `member`. Empty if only one node uses
-    /// them. Also empty for this node's own keys, since this node does not know the other node's
-    /// address.
+    /// them. Also empty if `member` is this node itself, which does not know the address of its
+    /// rival.
     pub(crate) fn rivals(&self, member: ReplicaId, now: Instant) -> Vec<String> {
         let rivals = lock(&self.rivals);
         let present = rivals.get(&member).filter(|(_, at)| now.duration_since(*at) <= RIVALS_LIMIT);

@@ -10,8 +10,7 @@ use quorate_types::PublicKey;
 use std::cell::Cell;
 use std::num::NonZeroU32;
 
-/// The limiter does not remove inactive client keys until it holds more than this many keys in
-/// total.
+/// The limiter removes inactive client keys only when it holds more than this many keys in total.
 const MAX_INACTIVE: usize = 10_000;
 
 /// Counts the transactions of each key. Only transactions with valid signatures count, so no client
@@ -19,9 +18,9 @@ const MAX_INACTIVE: usize = 10_000;
 pub(crate) struct ClientQuota {
     limiter: RateLimiter<PublicKey, HashMapStateStore<PublicKey>, MonotonicClock>,
     /// Once the limiter has more keys than this, it forgets the inactive ones. That cleanup visits
-    /// every key, so it must be rare. With a fixed threshold, the active clients alone could exceed
-    /// it, and every transaction would then trigger a cleanup. So the threshold grows with the
-    /// number of active clients.
+    /// every key, so it must be rare. The threshold therefore grows with the number of active
+    /// clients. If it were fixed, the active clients alone could exceed it, and every transaction
+    /// would trigger a cleanup.
     most: Cell<usize>,
 }
 

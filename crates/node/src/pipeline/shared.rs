@@ -97,8 +97,8 @@ pub(crate) struct Shared {
     ended: watch::Sender<bool>,
     /// Becomes true when a read finds a damaged block.
     pub(super) needs_repair: watch::Sender<bool>,
-    /// One more than the height that this member signs in a READ-MARK (X1). Zero means that the
-    /// member must not sign a READ-MARK.
+    /// The height that this member signs in a READ-MARK (X1), plus one. Adding one keeps the value
+    /// zero free to mean that the member must not sign a READ-MARK.
     read_index: AtomicU64,
     /// The highest block that a stored certificate proves.
     proven: watch::Sender<Seq>,

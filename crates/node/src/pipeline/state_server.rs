@@ -13,7 +13,8 @@ use std::sync::Arc;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
-/// After this time without a request, the thread drops its snapshots.
+/// After this time without a request, the thread drops the state snapshots from which it answers
+/// requests.
 const IDLE_LIMIT: Duration = Duration::from_secs(30);
 
 /// Runs until [`StateInput::Stop`], or until the stores are closed.
@@ -57,8 +58,9 @@ pub(crate) fn run(shared: &Arc<Shared>, input: &Receiver<StateInput>, core: &Sen
     }
 }
 
-/// Whether the stored state is older than this epoch's initial state. Peers in this epoch could not
-/// verify such an old state. A peer that gets no answer asks again later.
+/// Whether the stored state is older than this epoch's initial state. If so, the thread ignores
+/// requests from peers, because peers in this epoch could not verify the stored state. The peers
+/// ask again later.
 fn is_before_epoch(shared: &Shared, store: &StateStore) -> bool {
     matches!(store.position(), Some(height) if height < shared.trust.members().after())
 }

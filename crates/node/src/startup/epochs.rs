@@ -1,11 +1,11 @@
 //! Learns from the client APIs of other nodes that an epoch has ended (G2, G4).
 //!
-//! Peers accept only the transport keys of their epoch's members. So a node cannot connect to its
-//! peers if it does not know of a key change. The node may have missed the change, or lost the disk
-//! that recorded the change. Nor can the node connect if all the members that it knows have left.
-//! Such a node needs the handovers of the epochs that it missed. It fetches them from a *gateway*,
-//! which is any node with a client API. The gateway need not be trusted, because every handover can
-//! be verified.
+//! Peers accept only the transport keys of their epoch's members. So a node with an outdated member
+//! set may be unable to connect: keys may have changed, or all the members that it knows may have
+//! left. A node's member set is outdated if the node missed a change, or lost the disk that
+//! recorded the change. The node then needs the handovers of the epochs that it missed. It fetches
+//! them from a *gateway*, which is any node with a client API. The gateway need not be trusted,
+//! because every handover can be verified.
 
 use crate::config::FileConfig;
 use crate::error::NodeError;
@@ -105,8 +105,9 @@ async fn ask(gateway: &str, tls: &Tls, trust: &TrustRoot, directory: &Path) -> R
     keep_valid(trust, &handovers.map_err(|error| error.to_string())?, directory)
 }
 
-/// Verifies `handovers`, starting at the last known epoch, and stores the valid ones. An invalid
-/// handover must not replace a valid one. Returns whether any handover was stored.
+/// Verifies `handovers`, starting at the last known epoch, and stores the valid ones. Verification
+/// comes first, so that an invalid handover never overwrites a valid one. Returns whether any
+/// handover was stored.
 fn keep_valid(trust: &TrustRoot, handovers: &[Handover], directory: &Path) -> Result<bool, String> {
     let disk = RealDisk::open(directory).map_err(|error| error.to_string())?;
     let mut stored = Handovers::new(disk, trust.ledger());
@@ -241,8 +242,8 @@ async fn ask_all(
 
 /// Looks for a later epoch, and returns whether it found one. The node calls this if its keys
 /// belong to no member of the last known epoch. Normally asks each gateway once. A node that is
-/// waiting to join keeps asking until a later epoch begins. `was_member` is true if this process
-/// ran as a member and was then removed. Such a node does not wait to join again.
+/// waiting to join keeps asking until a later epoch begins. A removed member does not wait to join
+/// again: `was_member` is true if this process ran as a member before its removal.
 pub(crate) async fn catch_up(config: &FileConfig, keys: &Keys, was_member: bool) -> Result<bool, NodeError> {
     let directory = handovers_at(config)?;
     let Some(trust) = follow_stored(keys, &directory)? else { return Ok(false) };

@@ -88,8 +88,9 @@ impl Keys {
         &self.trust
     }
 
-    /// Every combination of this node's vote keys and transport keys. The data directory may belong
-    /// to any of these combinations.
+    /// Every combination of this node's vote keys and transport keys. A data directory is bound to
+    /// one vote key and one transport key. During a key rotation, that pair may be any of the
+    /// combinations.
     pub(crate) fn identities(&self) -> Vec<Identity> {
         let ledger = self.trust.ledger();
         let of = |vote| self.transport.iter().map(move |transport| identity(ledger, vote, transport));

@@ -47,9 +47,9 @@ pub(crate) struct Previous {
     /// The previous epoch's stores, still open. By reusing them, the node keeps its cache and need
     /// not execute blocks again.
     pub(crate) stores: Option<Stores>,
-    /// Whether the last call of [`load`] reused `stores`. If that call reused them and then
-    /// reported damage, the caller can try again. The second call may succeed, since it reads
-    /// everything from disk.
+    /// Whether the last call of [`load`] reused `stores`. If `load` reports damage after reusing
+    /// the stores, the caller can call `load` again. The second call may succeed, since it opens
+    /// the stores afresh from disk.
     pub(crate) was_taken_over: bool,
     /// A locked file that shows other processes that this node is running. See
     /// [`DataDirectory::show_running`].

@@ -12,7 +12,7 @@ use std::time::Duration;
 /// The last slot of the epoch in these tests: the first checkpoint.
 const LAST: Seq = Seq::new(4);
 
-/// Four members that commit one slot after the other. The third slot changes the members.
+/// A cluster of four members in which block 3 changes the member set.
 fn changing() -> Cluster {
     let mut cluster = Cluster::new(4);
     cluster.change = Some((Seq::new(3), LAST));

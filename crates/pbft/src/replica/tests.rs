@@ -436,7 +436,8 @@ fn a9_a_replica_takes_over_the_view_timeouts_of_the_ledger() {
         let _ = cluster.input(member, timeouts(3_000, 12_000));
         assert_eq!(cluster.status(member).view_timeout_ms, 3_000);
     }
-    // With the timeouts of the genesis, the others would change the view within 2 s.
+    // The view change must take over 2.5 s, which shows that the new timeouts apply. With the
+    // timeouts of the genesis, it would come within 2 s of the primary's crash.
     cluster.crash(0);
     cluster.request(1, transaction(1, 0));
     let left = |cluster: &Cluster| cluster.status(1).view > View::ZERO;

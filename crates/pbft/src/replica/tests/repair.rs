@@ -29,7 +29,7 @@ fn m8_a_certificate_of_a_checkpoint_certifies_its_block() {
     for number in 0..8 {
         cluster.request(1, transaction(1, number));
         // Member 3 misses the CHECKPOINTs for block 4, so its first stable checkpoint is block 8.
-        // For the other members block 4 becomes stable first.
+        // The other members get those CHECKPOINTs, and thus a checkpoint certificate for block 4.
         cluster.deliver_if(|_, to, message| !(attests(message, 4) || to == id(3) && checkpoint_4(message)));
     }
     assert_eq!((cluster.status(3).local_checkpoint.get(), cluster.status(3).certified.get()), (8, 3));
@@ -163,8 +163,8 @@ fn window_filled_without_one() -> Cluster {
 
 /// A quorum has executed a full window above its stable checkpoint. Then the primary dies for good
 /// and the others restart. After that, members 1 and 2 hold a prepared certificate for each
-/// committed slot, but no commit certificate. They need the vote of member 3, which has received no
-/// proposal.
+/// committed slot, but no commit certificate. To move the window, they need a CHECKPOINT from
+/// member 3. But member 3 has received no proposal, so they must first resend the proposals.
 #[test]
 fn r1_executed_slots_reach_a_member_after_their_primary_died() {
     let mut cluster = window_filled_without_one();

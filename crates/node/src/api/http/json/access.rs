@@ -185,8 +185,8 @@ struct Change {
     key: Option<String>,
     /// The name of whatever the change concerns: a new client, a new operator, a member or a lease.
     name: Option<Bytes>,
-    /// If the change adds a spare key for an operator, this is the operator's other key. If the
-    /// change affects settings, this holds the new settings.
+    /// The new value, if the change affects a setting or a member's addresses. If the change adds a
+    /// spare key for an operator, the field holds that operator's existing key.
     value: Option<String>,
 }
 

@@ -19,8 +19,8 @@ use std::convert::Infallible;
 use std::future::ready;
 use utoipa::IntoParams;
 
-/// If a stream begins with past blocks, the node first scans this many blocks before the stream's
-/// start, to learn when keys expire.
+/// How many blocks the node scans before the first block of a stream that begins in the past. The
+/// scanned blocks tell the node the expiry times of keys that are no longer in the state.
 const BLOCKS_BEFORE: u64 = 256;
 
 /// A block with its transactions and its signers. Ask for height 0 to get the newest block.

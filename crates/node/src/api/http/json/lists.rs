@@ -96,8 +96,9 @@ pub(super) async fn kv_list(
     Ok((headers, Json(Listed { height: answer.height, entries, next })).into_response())
 }
 
-/// Reads keys with their values until the JSON answer is full. One read may not be enough: each
-/// read is bound by the size limit of a gRPC answer, and a JSON answer may be larger.
+/// Reads keys with their values until the JSON answer is full. This may take several calls of
+/// `read_local`. Each call returns only as much as fits into a gRPC answer, and a JSON answer may
+/// be larger.
 fn entries_of_one_answer(
     service: &Service,
     prefix: &[u8],

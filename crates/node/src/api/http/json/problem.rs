@@ -136,8 +136,8 @@ impl From<PathRejection> for Problem {
 
 impl From<JsonRejection> for Problem {
     fn from(rejection: JsonRejection) -> Self {
-        // axum responds with 422 if the JSON lacks a field. This API reserves 422 for requests that
-        // the ledger refuses, so it responds with 400 instead.
+        // axum responds with 422 if the JSON lacks a field. Change that status to 400, because this
+        // API reserves 422 for requests that the ledger refuses.
         let status = match rejection.status() {
             StatusCode::UNPROCESSABLE_ENTITY => StatusCode::BAD_REQUEST,
             status => status,

@@ -18,7 +18,7 @@ fn the_metrics_of_a_member_go_when_it_leaves() {
     assert!(!text.contains("dave"), "{text}");
     assert!(text.contains("quorate_consensus_evidence_total{peer=\"bob\"} 1\n"), "{text}");
     assert!(text.contains("quorate_consensus_evidence_total{peer=\"erin\"} 0\n"), "{text}");
-    // Fewer messages have arrived in the new epoch than in the previous epoch.
+    // The counter must show the new epoch's count, although the previous epoch's count was higher.
     metrics.peer("bob", &received(2), None);
     let text = metrics.encode();
     let line = "quorate_peer_messages_total{peer=\"bob\",direction=\"received\"} 2\n";
