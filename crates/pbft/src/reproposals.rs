@@ -94,12 +94,13 @@ pub(crate) fn compute_reproposals(view_changes: &[Arc<ViewChange>]) -> Reproposa
     Reproposals { min, proposals }
 }
 
-/// V7: selects q VIEW-CHANGEs, this replica's own among them. The selection determines which
-/// batches to re-propose, and this replica must hold them all.
+/// V7: selects q VIEW-CHANGEs, this replica's own among them. This replica must hold every batch
+/// that the selected VIEW-CHANGEs require it to re-propose.
 ///
 /// A certificate can name a batch that no member supplies. To keep the cluster from stalling, this
 /// function drops any VIEW-CHANGE that names a missing batch, and tries the VIEW-CHANGE of another
-/// member instead (F9). If that fails too, it returns the missing batches.
+/// member instead (F9). If too few VIEW-CHANGEs remain, the function returns the slots and digests
+/// of the missing batches.
 pub(crate) fn select_view_changes(
     me: ReplicaId,
     candidates: &[Arc<ViewChange>],

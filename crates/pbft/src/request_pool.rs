@@ -9,8 +9,8 @@ use quorate_types::{
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// When several senders are active, this number is divided equally among them. Each sender may put
-/// at most its share of requests into a batch. A share is never smaller than
+/// When several senders are active, each may put only its share of requests into a batch. The share
+/// is this number divided by the number of active senders. A share is never smaller than
 /// [`MIN_SHARE_REQUESTS`].
 const SHARED_BATCH_REQUESTS: usize = 512;
 const MIN_SHARE_REQUESTS: usize = 16;
@@ -90,8 +90,8 @@ pub(crate) struct RequestPool {
     ready: BTreeMap<PublicKey, BTreeSet<u64>>,
     /// All unproposed requests.
     all_ready: BTreeSet<u64>,
-    /// The senders that used up their share of the last batch. The set is left empty if half or
-    /// more of the active senders did so.
+    /// The senders that used up their share of the last batch. The set is left empty if these
+    /// senders make up half or more of the active senders.
     greedy: BTreeSet<PublicKey>,
     /// The round-robin queue of senders. Each batch resumes where the previous one stopped.
     round: VecDeque<PublicKey>,
@@ -144,10 +144,11 @@ impl RequestPool {
         }
     }
 
-    /// Whether the sender's own backlog excuses the delay of request `id`. Two conditions must
-    /// hold. The sender has more than [`MIN_SHARE_REQUESTS`] requests waiting, and the primary
-    /// proposed one of the sender's requests less than `within` ago. Each request is excused only a
-    /// limited number of times, so that a faulty primary cannot skip it forever.
+    /// Whether to blame the delay of request `id` on its sender's backlog rather than on the
+    /// primary. For this excuse, the sender must have more than [`MIN_SHARE_REQUESTS`] unproposed
+    /// requests. The primary must also have proposed one of the sender's requests less than
+    /// `within` ago. Each request is excused only a limited number of times, so that a faulty
+    /// primary cannot skip it forever.
     pub(crate) fn excuse(&mut self, id: &TransactionId, now: Monotonic, within: Duration) -> bool {
         let Some(request) = self.by_id.get(id).and_then(|order| self.requests.get_mut(order)) else {
             return false;
@@ -440,7 +441,8 @@ impl RequestPool {
         Some((request.transaction.id(), request.since))
     }
 
-    /// The oldest unproposed requests, for a new primary that may lack them.
+    /// The oldest unproposed requests. After a view change, a backup forwards them to the new
+    /// primary, which may lack them.
     pub(crate) fn ready_transactions(&self, max_requests: usize) -> Vec<SignedTransaction> {
         let ready = self.all_ready.iter().take(max_requests);
         ready.map(|order| self.requests[order].transaction.signed().clone()).collect()

@@ -6,8 +6,9 @@
 //! module. `sign` also records PREPARE, COMMIT and CHECKPOINT. For other kinds of vote, the caller
 //! writes the necessary records. Sending a vote is always up to the caller.
 //!
-//! The node itself signs everything else: READ-MARKs and READYs (`node/src/api/members.rs`), and
-//! declarations (`node/src/api/rules.rs`).
+//! Messages that are not votes are signed in the node crate. `node/src/api/members.rs` signs
+//! READ-MARKs (X1) and READYs (G3). `node/src/api/rules.rs` signs the declaration that a member
+//! knows the next version of the ledger's rules.
 //!
 //! The rules to audit:
 //! - one digest for each (view, slot, kind);
@@ -21,14 +22,14 @@
 //! Why D7 is safe: a prepared certificate has the primary's PRE-PREPARE and PREPAREs of q−1
 //! backups. If two certificates of one view and slot named different digests, some correct member
 //! would have signed votes for both digests. But no correct member signs both. Within one run, a
-//! member remembers its votes. After a restart, its log may lack a vote that it sent. But such a
-//! vote is always covered by a durable reservation. That reservation stops the member from voting
-//! again in the same slot and view.
+//! member remembers its votes. After a restart, its log may lack a vote that it sent. But before
+//! sending an unlogged vote, the member logged a reservation for that slot and view. The
+//! reservation stops the member from voting again in the same slot and view.
 //!
 //! D7 does not weaken view changes. A COMMIT still waits until the prepared certificate and the
-//! batch are durable (table D), so the VIEW-CHANGEs name everything that was committed. A lost
-//! PREPARE does not matter, because a view change considers only the PREPAREs inside certificates
-//! (V2, V7).
+//! batch are durable (table D), so even after a crash the VIEW-CHANGEs name every committed batch.
+//! A lost PREPARE does not matter, because a view change considers only the PREPAREs inside
+//! certificates (V2, V7).
 //!
 //! A reservation applies to one view only. A replica may vote freely in a higher view, because it
 //! enters that view only with a durable VIEW-CHANGE or NEW-VIEW.
@@ -136,8 +137,8 @@ impl<S: Signer> SafetyRules<S> {
         self.inherited = self.inherited.max(Some(reservation));
     }
 
-    /// D7: whether an earlier run may have signed and lost a PRE-PREPARE or PREPARE for slot `seq`
-    /// in `view`.
+    /// D7: whether this replica must sign no new PRE-PREPARE or PREPARE for slot `seq` in `view`.
+    /// The reason to abstain is that an earlier run may have sent one without logging it.
     pub(crate) fn abstains(&self, view: View, seq: Seq) -> bool {
         self.inherited.is_some_and(|inherited| inherited.reaches(view, seq))
             && !mutant(Mutant::PrepareReservedSlots)
@@ -288,7 +289,8 @@ impl<S: Signer> SafetyRules<S> {
         self.signed_before(statement).is_some()
     }
 
-    /// Forgets the votes of settled slots. ATTESTs stay, because peers may ask for them (M8).
+    /// Forgets the votes of the slots up to `settled`, in which voting is over. ATTESTs stay,
+    /// because peers may ask for them (M8).
     pub(crate) fn forget_settled(&mut self, settled: Seq) {
         self.votes.retain(|(seq, kind), _| *kind == StatementKind::Attest || *seq > settled);
     }

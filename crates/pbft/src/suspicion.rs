@@ -35,8 +35,8 @@ impl<S: Signer> Replica<S> {
         self.view.suspicion().is_some_and(Suspicion::is_of_primary)
     }
 
-    /// V1: withdraws a suspicion after progress, unless the suspicion rests on proven misbehaviour
-    /// or its cause persists.
+    /// V1: withdraws a suspicion after progress. A suspicion stays as long as its cause persists.
+    /// Progress never clears a suspicion of proven misbehaviour.
     pub(crate) fn withdraw_suspicion(&mut self, out: &mut Outbox) {
         let lasts = |suspicion| match suspicion {
             Suspicion::Misbehaviour => true,
@@ -108,9 +108,9 @@ impl<S: Signer> Replica<S> {
         }
         match wanted {
             // A late checkpoint is not the primary's fault, so allow the maximum view timeout. If
-            // even that timeout expires, the view must end. Some members may be unable to execute
-            // the window's slots and sign the checkpoint because they lack proposals. A NEW-VIEW
-            // supplies those proposals.
+            // even that timeout expires, a view change is needed. Members that missed proposals
+            // cannot execute those slots, and so cannot sign the checkpoint. A NEW-VIEW gives these
+            // members the proposals again.
             Some(RequestTimer { work: TimedWork::Window(_), .. }) => {
                 let longest = self.config.parameters.view_timeout_max();
                 self.timers.set(Timer::Request, now.monotonic.plus(longest));
@@ -143,8 +143,8 @@ impl<S: Signer> Replica<S> {
         self.view.is_active() && !self.catching_up && !self.halted
     }
 
-    /// V10: whether this replica may blame the primary for delayed requests. It may do so only if
-    /// nothing else is holding the requests up.
+    /// V10: whether this replica may blame the primary for delayed requests. The primary is not to
+    /// blame while the window or this replica's execution queue is full.
     pub(crate) fn may_time_primary(&self) -> bool {
         self.follows_primary() && !self.window_waits() && !self.execution_is_full()
     }

@@ -103,7 +103,7 @@ pub(crate) struct Node {
     otherwise: bool,
     /// Whether the member's data directory is admitted for voting in this epoch (L2).
     pub(crate) may_vote: bool,
-    /// Whether the member has no state, not even the one that opened the epoch.
+    /// Whether the member starts at height 0, without the final state of the previous epoch.
     pub(crate) blank: bool,
     /// The heights of the states that the replica has asked its host to store.
     pub(crate) stored: Vec<Seq>,

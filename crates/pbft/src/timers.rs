@@ -17,7 +17,7 @@ pub(crate) enum Timer {
     Forward,
     /// The next HELLO is due (D6).
     Hello,
-    /// It is time to check again whether the state needs a block (K6).
+    /// It is time to check again whether the ledger has timed work that needs a new block (K6).
     Tick,
     /// The next FETCH of blocks is due (T1).
     Fetch,

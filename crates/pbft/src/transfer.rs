@@ -1,4 +1,4 @@
-//! Installing a fetched state in place of the executed one (T1, T3, T4).
+//! Replaces this replica's state with a state fetched from peers (T1, T3, T4).
 //!
 //! The host fetches the state and checks it. The replica installs only a state whose height is at
 //! or below the stable checkpoint. No member votes at or below that checkpoint any more, so the
@@ -37,8 +37,8 @@ impl Installed {
 }
 
 impl<S: Signer> Replica<S> {
-    /// T3: the host has fetched the state after block `seq`. If the verdict is `TooFarAhead`, the
-    /// host offers the state again after the next checkpoint.
+    /// T3: the host has fetched the state after block `seq`. Returns `TooFarAhead` if `seq` is
+    /// above the stable checkpoint. The host then offers the state again after the next checkpoint.
     pub(crate) fn on_state_fetched(&mut self, seq: Seq, out: &mut Outbox) -> Verdict {
         if self.halted || self.installing.is_some() {
             return Verdict::Ignored(Ignored::NotVoting);

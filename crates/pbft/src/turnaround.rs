@@ -4,11 +4,11 @@
 //! expires. So this file sets a shorter limit: a multiple of the measured time from proposal to
 //! commit.
 //!
-//! Faulty members could try to loosen the limit by slowing commits down. They can inflate the
-//! measurements of at most f correct members, for two reasons. First, the correct members form a
-//! quorum on their own, so a commit needs no faulty member's vote. Second, if the primary withholds
-//! a proposal from a member, f + 1 other members relay the proposal to that member. Prime (Amir et
-//! al., DSN'08) and Aardvark (Clement et al., NSDI'09) limit a primary in a similar way.
+//! Faulty members could try to raise the limit by slowing commits down. But they can delay the
+//! commits of at most f correct members, for two reasons. First, the correct members form a quorum
+//! on their own, so a commit needs no faulty member's vote. Second, if the primary withholds a
+//! proposal from a member, f + 1 other members relay the proposal to that member. Prime (Amir et
+//! al., DSN'08) and Aardvark (Clement et al., NSDI'09) set similar time limits for the primary.
 
 use crate::outbox::Outbox;
 use crate::replica::Replica;
@@ -26,8 +26,8 @@ use std::time::Duration;
 /// latency, whichever is longer.
 const SMOOTHED_FACTOR: u32 = 8;
 const WORST_FACTOR: u32 = 4;
-/// A proposal with at least this many transactions indicates that the primary has a backlog. Each
-/// such proposal adds one to the multiplier of the primary's time limit.
+/// A proposal with at least this many transactions indicates that the primary has a backlog. A busy
+/// primary gets more time: each such proposal adds one to the multiplier of its time limit.
 const BUSY_BATCH_TRANSACTIONS: usize = 32;
 /// The maximum number of busy proposals that count towards extending the limit. A busy proposal has
 /// at least [`BUSY_BATCH_TRANSACTIONS`] transactions.
@@ -51,9 +51,9 @@ pub(crate) struct Turnaround {
     /// The times at which the most recent busy proposals were accepted (see
     /// `BUSY_BATCH_TRANSACTIONS`).
     busy: VecDeque<Monotonic>,
-    /// The base multiplier of the primary's time limit. The proposals in `busy` add to it. It
-    /// doubles whenever a view ends because the primary was slow. Without the doubling, heavy load
-    /// on all replicas could cause one view change after another.
+    /// The base multiplier of the primary's time limit. Recent proposals in `busy` each add one to
+    /// this base. The base doubles whenever a view ends because the primary was slow. Without the
+    /// doubling, heavy load on all replicas could cause one view change after another.
     multiplier: u32,
     /// When the wait for the primary began. `None` while the primary has nothing that it could
     /// propose.
@@ -124,7 +124,7 @@ impl Turnaround {
 
 impl<S: Signer> Replica<S> {
     /// V12: starts to measure the time from an accepted proposal to its commit, for one proposal at
-    /// a time. Does not measure a proposal that already has q COMMITs.
+    /// a time. Skips a proposal that already has q COMMITs, because it would commit in no time.
     pub(crate) fn time_commit(&mut self, seq: Seq, transactions: usize, now: Now) {
         if transactions >= BUSY_BATCH_TRANSACTIONS {
             self.turnaround.busy.push_back(now.monotonic);

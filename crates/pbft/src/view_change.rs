@@ -157,8 +157,9 @@ impl<S: Signer> Replica<S> {
             }
         }
         self.view.keep_view_change(view_change.clone());
-        // K2: adopts the checkpoint that the VIEW-CHANGE proves. Otherwise, as the next primary,
-        // this replica might need older batches that other members have already dropped.
+        // K2: adopts the checkpoint that the VIEW-CHANGE proves. This replica may be the next
+        // primary. With an older checkpoint, it might have to re-propose batches that other members
+        // have already dropped.
         if let CheckpointProof::Checkpoint(certificate) = &view_change.checkpoint_proof {
             self.adopt_checkpoint(certificate.clone(), out);
         }

@@ -213,8 +213,8 @@ impl ViewState {
         self.timeout = (self.timeout * 2).min(most);
     }
 
-    /// A9: clamps the timeout to the new range `first..=longest`. A timeout that still equals
-    /// `before`, the old initial value, becomes `first`.
+    /// A9: clamps the timeout to `first..=longest`, the range that operators have newly set.
+    /// `before` is the old initial timeout. A timeout that still equals `before` becomes `first`.
     pub(crate) fn fit_timeout(&mut self, before: Duration, first: Duration, longest: Duration) {
         let present = if self.timeout == before { first } else { self.timeout };
         self.timeout = present.max(first).min(longest);

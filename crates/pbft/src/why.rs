@@ -117,7 +117,8 @@ impl<S: Signer> Replica<S> {
             return wait(SlotStep::Execution, Vec::new());
         }
         // An obligation is a block that the state needs at a certain ledger time (K6). The request
-        // timer runs for an obligation only once the obligation is due.
+        // timer starts for an obligation only at that time. So the replica expects a proposal only
+        // if the timer is running.
         let obliged = self.obligation.is_some() && self.timers.is_set(Timer::Request);
         let expected = self.pool.len() > 0 || self.highest_proposed() >= seq || obliged;
         let Some(slot) = self.slots.get(&seq) else {
@@ -173,7 +174,7 @@ impl<S: Signer> Replica<S> {
         if self.progress.committed() < self.window_end() {
             return None;
         }
-        // Names the highest checkpoint that members have signed, because it would move the window
+        // Pick the highest checkpoint that any member has signed, because it would move the window
         // furthest.
         let signed = self.checkpoints.tallies.last_key_value();
         let none = || (self.progress.committed(), Vec::new());

@@ -42,7 +42,8 @@ pub enum Fault {
     /// The header has the wrong parent.
     #[error("its header does not name the previous block as its parent")]
     Parent,
-    /// The header has the wrong time.
+    /// The header's time is wrong. It must be the batch's time or the previous block's time,
+    /// whichever is later.
     #[error("its time is not the later of its batch's time and the previous block's time")]
     Time,
     /// The batch does not match the header.
@@ -123,8 +124,8 @@ pub fn check_contents(
     blocks: &[(&Block, &[TransactionResult])],
 ) -> Vec<Result<CheckedContents, ChainError>> {
     let mut claims = Vec::new();
-    // A claim is a signature to verify. `places[i]` says which transaction `claims[i]` came from,
-    // as an index into the block.
+    // A claim is a signature to verify. `places[i]` is the position, in its block, of the
+    // transaction that `claims[i]` came from.
     let mut places = Vec::new();
     let checked: Vec<_> = blocks
         .iter()
@@ -276,8 +277,8 @@ pub struct Totals {
 /// A chain of checked blocks that starts at the genesis or at a later certified block.
 ///
 /// The chain's memory use grows by 32 bytes for each block. The chain also keeps the id of each
-/// executed transaction until the transaction expires, to detect a second execution. C1 forbids
-/// executing a transaction twice, or after it has expired.
+/// executed transaction until the transaction expires, to detect a second execution. After that the
+/// id is not needed, because the chain refuses every execution of an expired transaction (C1).
 #[derive(Clone, Debug)]
 pub struct Chain {
     time: LedgerTime,
@@ -371,7 +372,8 @@ impl Chain {
     }
 
     /// Removes and returns the header hashes of the blocks below [`Chain::certified`], in order.
-    /// The caller must keep them for [`Chain::certify_with`].
+    /// The caller must keep the hashes: [`Chain::certify_with`] needs them to check a certificate
+    /// for one of these blocks.
     pub fn take_old_hashes(&mut self) -> Vec<Digest> {
         let count = self.certified.get().saturating_sub(self.hashes_from.get());
         self.hashes_from = self.hashes_from.plus(count);

@@ -16,8 +16,8 @@ use quorate_types::{
 pub struct Expiry {
     /// The transaction.
     pub transaction: SignedTransaction,
-    /// The sender's session leaf with its proof, or a proof that the leaf is absent. The state
-    /// comes from a block whose time is after `valid_until`.
+    /// The proven state of the sender's session, which shows the numbers that are used. The proof
+    /// may instead show that the session does not exist. The block's time is after `valid_until`.
     pub state: ProvenState,
     /// The handovers from the first epoch to the block's epoch (G4).
     pub handovers: Vec<Handover>,

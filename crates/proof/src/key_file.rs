@@ -29,9 +29,9 @@ pub struct KeyRights {
     pub client: Option<String>,
     /// The name of the operator who has the key; `None` if no operator has it.
     pub operator: Option<String>,
-    /// The record of changes to a client's key since its registration; `None` if there were none.
+    /// What has happened to a client's key since its registration; `None` if nothing has changed.
     pub record: Option<KeyRecord>,
-    /// The record of changes to an operator's key since the genesis; `None` if there were none.
+    /// What has happened to an operator's key since the genesis; `None` if nothing has changed.
     pub operator_record: Option<OperatorRecord>,
 }
 

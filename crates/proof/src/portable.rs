@@ -1,5 +1,5 @@
-//! Code shared by all proof files. It defines the fields at the end of every such file, and ensures
-//! that each proof has exactly one valid representation.
+//! Code shared by all proof files. This module defines the fields that end every proof file. It
+//! also ensures that each proof has exactly one valid representation.
 //!
 //! After reading a file, [`from_text`] serializes the proof again, and refuses the file if the two
 //! texts differ. Only white space and the order of fields may differ, since editors and JSON tools
@@ -25,15 +25,16 @@ const MAX_STATE_PATH: usize = 256;
 /// quorum.
 ///
 /// The files embed this struct with `serde(flatten)`, which serde cannot combine with
-/// `deny_unknown_fields`. [`from_text`] still rejects unknown fields: it serializes the proof again
-/// and compares the two texts, and only the input has those fields.
+/// `deny_unknown_fields`. [`from_text`] still rejects unknown fields: it serializes the parsed
+/// proof again, which drops those fields, so the result differs from the input.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct BlockProofFile {
     header: HeaderFile,
-    /// Left out if the certificate is for the header itself.
+    /// The headers from the next block up to the certified block. Omitted if the certificate is for
+    /// `header` itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     links: Vec<HeaderFile>,
-    /// Left out in the first epoch.
+    /// The handovers that lead to the block's epoch. Omitted for a block of the first epoch.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     handovers: Vec<HandoverFile>,
     certificate: CertificateFile,

@@ -10,9 +10,8 @@ use std::collections::BTreeMap;
 /// nonce, so the member must have signed after the read began.
 pub type Nonce = [u8; 32];
 
-/// A member's signed statement that it has executed every block up to a height. If the member is
-/// correct, the mark also implies that the member has not yet signed an ATTEST for any higher
-/// block.
+/// A member's signed statement that it has executed every block up to a height. A correct member
+/// signs a mark only if it has not yet attested any higher block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadMark {
     /// The member's epoch.
@@ -68,8 +67,8 @@ impl ReadIndex {
         if valid {
             if mark.epoch != self.epoch {
                 // All marks of a quorum must come from one epoch. A quorum that mixed two epochs
-                // might contain no member that has executed the latest blocks. So this mark
-                // replaces all marks of the other epoch.
+                // might contain no member that has executed the latest blocks. So discard the marks
+                // collected so far, and start again with this mark.
                 (self.epoch, self.marks) = (mark.epoch, BTreeMap::new());
             }
             self.marks.insert(mark.member, mark.executed);
@@ -85,9 +84,9 @@ impl ReadIndex {
     /// The read index; `None` until a quorum has answered. The state at this height, or at a later
     /// one, contains every write that was acknowledged before the nonce was generated.
     ///
-    /// The highest mark of any quorum is a safe index, so this function picks the quorum with the
-    /// lowest marks. Once a quorum of correct members has answered, a liar can no longer inflate
-    /// the index.
+    /// Within any quorum, the highest mark is a safe index. So this function takes the q lowest
+    /// marks and returns the highest of them. Once a quorum of correct members has answered, a liar
+    /// can no longer inflate the index.
     pub fn height(&self, trust: &TrustRoot) -> Option<Seq> {
         let members = trust.members();
         let mut marks: Vec<Seq> = self.marks.values().copied().collect();

@@ -257,9 +257,9 @@ impl TrustRoot {
     }
 
     /// Whether `header` names the members that decide the next block, as M7 requires. An epoch's
-    /// final header names the members of the next epoch, and an epoch can end at any checkpoint. So
-    /// until the next epoch's members are known, this method accepts any members in a checkpoint's
-    /// header.
+    /// final header names the members of the next epoch, and an epoch can end at any checkpoint.
+    /// While the next epoch is unknown, any checkpoint could therefore be the final block. In that
+    /// case, this method does not check which members a checkpoint's header names.
     pub fn names_members(&self, header: &Header) -> bool {
         let Some(own) = self.known(header.epoch).filter(|_| self.belongs(header.height, header.epoch)) else {
             return false;

@@ -112,8 +112,8 @@ impl Clients {
         self.waiting.iter().filter(move |(_, waiting)| may_send(waiting)).map(|(key, _)| key)
     }
 
-    /// Counts the transactions that still need an outcome and began before `marks` was taken with
-    /// [`Self::marks`].
+    /// Counts the older transactions that still need an outcome. A transaction is older if it began
+    /// before the call to [`Self::marks`] that returned `marks`.
     pub(crate) fn waiting_since(&self, cluster: &Cluster, marks: &[u64]) -> usize {
         self.entitled(cluster).filter(|(client, number, _)| *number < marks[*client]).count()
     }
@@ -209,8 +209,8 @@ impl Clients {
                 self.waiting.remove(&key);
                 self.answered += 1;
             }
-            // A restarted gateway has forgotten the outcome. Like a real node, it searches its
-            // block store for the transaction with this number.
+            // After a restart, a gateway knows that the number is used, but has forgotten the
+            // outcome. So search the gateway's block store for the outcome, as a real node does.
             Answer::Refused(refusal) if refusal.code == ErrorCode::NumberUsed => {
                 let done = match cluster.stored_outcome(gateway, &waiting.transaction) {
                     StoredOutcome::Proven => true,

@@ -386,8 +386,8 @@ impl Cluster {
         process.sync_due = false;
         let outboxes: Vec<Outbox> = process.outboxes.drain(..).collect();
         match planned {
-            // The sync fails. `crash` then chooses at random how much of the unsynced write
-            // survives.
+            // Make the sync fail, so that the write stays unsynced. `crash` then chooses at random
+            // how much of the unsynced write survives.
             Some((CrashPoint::BeforeSync, CrashKind::PowerCut)) => node.disks.log.fail_syncs(),
             Some((CrashPoint::BeforeSync, CrashKind::Kill)) => node.disks.log.omit_syncs(),
             _ => {}

@@ -85,8 +85,8 @@ impl Council {
         clients.ask(cluster, person.place, cluster.signed_with(&person.key, (SESSION, number), payload));
     }
 
-    /// Replaces a client's key, as the client or a thief would. From then on, both the old key and
-    /// the new key send transactions.
+    /// Replaces a client's key, as the client or a thief would. From then on, the simulator sends
+    /// transactions with both the old key and the new key.
     fn replace_key(&mut self, cluster: &Cluster, clients: &mut Clients, person: &Person) -> Vec<u8> {
         let new = self.new_key();
         let at_once = self.people.len().is_multiple_of(2);

@@ -14,8 +14,8 @@ use quorate_types::{Parameters, ReplicaId};
 const RETIRED_KEY: u16 = 37;
 /// Behaviour 55 attacks leases, so it is enabled only in runs with leases.
 const OLD_TIMES: u16 = 55;
-/// A separate random stream decides whether behaviour 57 is enabled, so that this decision does not
-/// affect other random choices.
+/// Behaviour 57 forges a certificate with a single signer. A separate random stream decides whether
+/// to enable the behaviour, so that other random choices are not affected.
 const ONE_SIGNER: u16 = 57;
 /// Behaviour 58 proposes requests from removed clients, so it is enabled only in runs that can
 /// remove clients.
@@ -129,8 +129,8 @@ fn changes(seed: u64) -> u64 {
     on(&mut Random::new(seed ^ 0x0C4A_96E5), 200, 40)
 }
 
-/// Draws the rate of access changes. Fault-free runs get such changes more often, because only
-/// these runs can show that an access change causes no view change.
+/// Draws the rate of access changes. An access change must not cause a view change. Only fault-free
+/// runs can check this, so they get access changes more often.
 fn access_changes(seed: u64, calm: bool) -> u64 {
     let mut random = Random::new(seed ^ 0x4D24_6B84);
     if random.permille(if calm { 400 } else { 100 }) { random.between(100, 600) } else { 0 }
@@ -261,8 +261,8 @@ impl Draw {
             access_changes: if too_many_liars { 0 } else { access_changes(seed, false) },
             membership_attacks,
             workload: Workload { leases: leases(seed), ..workload(random) },
-            // Enough steps for more than half of the seeds to produce the number of blocks that
-            // `blocks` asks for.
+            // With this many steps, more than half of the seeds reach their target of `blocks`
+            // blocks.
             steps: random.between(280, 900) * 3 / 2 / (1 + u64::from(n > 7)),
             blocks: random.between(101, 112),
             liars,
@@ -284,9 +284,10 @@ impl Draw {
     /// Picks a message delay that may be too long for the initial view timeout, but never for the
     /// maximum timeout (V6).
     ///
-    /// A view change and a commit together take five message delays, and each may be 1.5 times the
-    /// returned value: 7.5 times in total. The returned value is at most an eighth of the maximum
-    /// timeout, as measured on the fastest clock. So all five delays fit into that timeout.
+    /// A view change and a commit together take five message delays. Each delay may be 1.5 times
+    /// the returned value, so the total is at most 7.5 times that value. The returned value is at
+    /// most an eighth of the maximum timeout, as measured on the fastest clock. So all five delays
+    /// fit into that timeout.
     ///
     /// In some runs the maximum timeout is 32 times the initial timeout. Delays are then so long
     /// that a replica cannot make progress unless it doubles its timeout.

@@ -1,6 +1,6 @@
-//! Kills and restarts processes. Often a power cut follows soon after the restart. This tests that
-//! the new process syncs what it reads at startup. Otherwise it could rely on data that exists only
-//! in the page cache, and the power cut would destroy that data.
+//! Kills and restarts processes. Often a power cut follows soon after the restart. A killed process
+//! can leave data that exists only in the page cache. The new process must sync that data before
+//! relying on it. The power cut exposes a process that fails to do so.
 
 use crate::cluster::CrashPoint;
 use crate::random::Random;

@@ -112,8 +112,8 @@ impl CrashHistory {
 /// One machine with its disks, and the replica process if it runs.
 pub(crate) struct Node {
     pub(crate) disks: SimulatedDisks,
-    /// How many times this member has lost its store (its data directory). A member may vote only
-    /// with the store that its epoch names. The genesis names no stores, so at first each member
+    /// How many times this member has lost its store (its data directory). Each epoch names the one
+    /// store with which a member may vote. The genesis names no stores, so at first each member
     /// votes with its original store (L2).
     pub(crate) stores_before: u8,
     /// Whether the process votes even if its store is not the one registered for this member. True
@@ -144,8 +144,8 @@ pub(crate) struct Node {
     /// Whether a fault has damaged the state store. The replica must repair the damage without help
     /// from an operator.
     pub(crate) state_was_damaged: bool,
-    /// Why the replica set aside its blocks or its state at its last start. `None` if it set
-    /// nothing aside, or only a state that a fault had damaged.
+    /// Why the replica set aside its blocks or its state as unusable at its last start, if it did.
+    /// A state that an injected fault had damaged does not count.
     pub(crate) set_aside: Option<String>,
 }
 

@@ -394,8 +394,8 @@ impl<'d> Run<'d> {
     }
 
     /// Checks that no member with faulty memory contradicts a statement in its log (K4). ATTESTs
-    /// are exempt, because logs do not keep them. If a power cut erases a block, the member may
-    /// execute that block again and attest a different result.
+    /// are exempt, because logs do not keep them. After a power cut has erased a block, the member
+    /// executes it again, and may attest a different result without knowing of its first ATTEST.
     fn contradiction(&self) -> Option<Violation> {
         let mut offenders = self.cluster.checkers.against_log().into_iter();
         let offender = offenders.find(|offender| self.has_faulty_memory(*offender))?;
@@ -483,9 +483,9 @@ impl<'d> Run<'d> {
             self.step(watch)?;
         }
         // Property L1: transactions submitted before the healing phase must get their outcomes in
-        // time, even if clients go on sending new ones. Then the clients stop starting
-        // transactions. All remaining transactions must get outcomes, and all members must reach
-        // the same height (L2).
+        // time, even if clients go on sending new ones. After that check, the clients start no more
+        // transactions. All remaining transactions must then get outcomes, and all members must
+        // reach the same height (L2).
         let waiting = self.clients.waiting_since(&self.cluster, &before);
         if waiting > 0 {
             return progress::within(bound, waiting, false, &self.positions())
@@ -526,8 +526,8 @@ impl<'d> Run<'d> {
 
     /// Clause V13: every eligible replica eventually votes. A view change can bring one replica
     /// back and leave another behind. So the time limit applies to each replica separately, from
-    /// the moment it stops voting. There is also an overall deadline of `ROUNDS` times that limit.
-    /// Before the deadline, there must be a moment at which all replicas are voting.
+    /// the moment it stops voting. In addition, all replicas must be voting at the same moment
+    /// within `ROUNDS` times that limit.
     fn all_vote(&mut self, watch: Watcher<'_>, slowest_clock: u64) -> Result<(), Box<Failure>> {
         let bound = progress::bound_of_votes(&self.draw.parameters, slowest_clock);
         const ROUNDS: u128 = 4;

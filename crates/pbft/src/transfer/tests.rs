@@ -122,7 +122,7 @@ fn t3_a_state_at_the_stable_checkpoint_is_installed() {
 
 /// The stable checkpoint advances while a state is being fetched. The installed state must become
 /// the local checkpoint nevertheless. Otherwise the old local checkpoint would remain. The replica
-/// could then discard nothing until it executed a block for which it holds a certificate.
+/// could then discard no old records until it had executed another certified block.
 #[test]
 fn t3_a_state_below_the_stable_checkpoint_becomes_the_local_one() {
     let mut cluster = behind(12);

@@ -135,8 +135,8 @@ fn one_differing_member_halts_without_an_alarm() {
     }
 }
 
-/// Two of six members compute different results from the rest. The last two ATTESTs for each block
-/// come late and certify the result of the four others.
+/// Two of six members compute different results from the rest. The ATTESTs of members 2 and 3 come
+/// late. They complete the certificate for the majority's result.
 #[test]
 fn a_certificate_ends_the_alarm() {
     let mut cluster = Cluster::new(6);

@@ -1,5 +1,5 @@
 //! Behaviour 22: the replica's VIEW-CHANGE names a wrong stable checkpoint. Either the checkpoint
-//! is old, or the attached proof does not cover it.
+//! is old, or the attached proof is for a different checkpoint.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_crypto::checkpoint_proof_digest;

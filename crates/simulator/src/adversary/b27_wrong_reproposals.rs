@@ -1,5 +1,5 @@
-//! Behaviour 27: the new primary's NEW-VIEW proposes the wrong batches. PBFT's set O does not match
-//! the VIEW-CHANGEs in the message.
+//! Behaviour 27: the new primary's NEW-VIEW proposes the wrong batches. Its proposals (PBFT's set
+//! O) do not follow from the VIEW-CHANGEs that it names.
 
 use super::{Behaviour, Held, Liar, at_once, flipped};
 use quorate_crypto::null_batch_digest;

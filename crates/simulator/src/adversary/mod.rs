@@ -3,9 +3,9 @@
 //! messages, and can send additional messages.
 //!
 //! Each behaviour has a number and its own file, which begins with a description. Behaviour 30 has
-//! two files. docs/assurance.md names the behaviours that are implemented elsewhere. If a replica
-//! has several behaviours, they form a chain: each behaviour changes the messages that the previous
-//! behaviour returned.
+//! two files. Some behaviours are implemented outside this module; docs/assurance.md lists them. If
+//! a replica has several behaviours, they form a chain: each behaviour changes the messages that
+//! the previous behaviour returned.
 
 mod b01_equivocal_proposal;
 mod b02_prepare_as_primary;
@@ -137,8 +137,8 @@ pub fn numbers() -> impl Iterator<Item = u16> {
 }
 
 /// A table for behaviour 48. A primary with that behaviour makes an honest and an altered proposal
-/// for each slot. The table maps the honest digest to the altered digest. Colluding replicas share
-/// the table. A replica that does not share its table acts alone.
+/// for each slot. The table maps the honest digest to the altered digest. Replicas collude by
+/// sharing one table.
 #[derive(Clone, Debug, Default)]
 pub struct Agreed(Arc<Mutex<BTreeMap<Digest, Digest>>>);
 

@@ -45,8 +45,8 @@ impl Distinct {
     }
 }
 
-/// Applies the MurmurHash3 finalizer, which spreads each input bit over all output bits. Callers
-/// may pass poorly distributed hashes.
+/// Applies the MurmurHash3 finalizer, which spreads each input bit over all output bits.
+/// HyperLogLog needs evenly distributed bits, and the callers' hashes may not have them.
 fn mixed(mut hash: u64) -> u64 {
     for factor in [0xFF51_AFD7_ED55_8CCD, 0xC4CE_B9FE_1A85_EC53] {
         hash = (hash ^ (hash >> 33)).wrapping_mul(factor);

@@ -53,8 +53,8 @@ impl Amnesia {
         message: &Message,
         quorum: usize,
     ) -> Result<(), Violation> {
-        // Two kinds of statement are exempt. Replicas resend a NEW-VIEW on request (R2), and an
-        // ATTEST only reports the result of execution (M8).
+        // NEW-VIEWs and ATTESTs are exempt, because neither is a new vote. A replica resends an old
+        // NEW-VIEW on request (R2), and an ATTEST only reports the result of execution (M8).
         let vote = |signed: &&SignedStatement| {
             !matches!(signed.statement, Statement::Attest { .. } | Statement::NewView { .. })
         };

@@ -119,8 +119,9 @@ impl Auditor {
         }
     }
 
-    /// V2: a VIEW-CHANGE names every prepared slot above the stable checkpoint. A slot is certainly
-    /// prepared if the sender sent a COMMIT for it in a lower view.
+    /// V2: checks that a VIEW-CHANGE omits no prepared slot above the stable checkpoint. The
+    /// auditor sees only messages, so it treats a slot as prepared if `from` sent a COMMIT for the
+    /// slot in a lower view.
     fn forgotten_commit(&self, from: ReplicaId, view_change: &ViewChange) -> Result<(), Violation> {
         let Statement::ViewChange { view: to, stable_checkpoint, .. } = view_change.statement.statement
         else {

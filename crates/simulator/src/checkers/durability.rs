@@ -42,13 +42,14 @@ pub(crate) fn holds(from: ReplicaId, message: &Message, records: &[Record]) -> R
 ///
 /// A replica logs the certificate and the batch only once, so both records may be older than the
 /// COMMIT. For example, a replica may log them before it is allowed to vote, and send its COMMIT
-/// later. The batch may have come with a proposal of any view, with a certified block, or on its
-/// own. The null batch needs no record.
+/// later. The log may hold the batch in a proposal of any view, in a certified block, or in a
+/// record of its own. The null batch needs no record.
 ///
 /// If the slot was prepared again in a higher view, a compacted log holds only the certificate of
-/// the higher view. That certificate is enough, because the replica's VIEW-CHANGEs then name it
-/// (V2). The log still holds the batches of both views. At or below the stable checkpoint a COMMIT
-/// needs no record, so [`holds`] does not call this function.
+/// the higher view. That certificate is enough for the old COMMIT too, because the replica's
+/// VIEW-CHANGEs still report the slot as prepared (V2). The log still holds the batches of both
+/// views. At or below the stable checkpoint a COMMIT needs no record, so [`holds`] does not call
+/// this function.
 fn lacking_for_commit(signed: &SignedStatement, records: &[Record]) -> Option<&'static str> {
     let Statement::Commit { view, seq, digest } = signed.statement else { return None };
     let certifies = |record: &Record| match record {
@@ -60,9 +61,10 @@ fn lacking_for_commit(signed: &SignedStatement, records: &[Record]) -> Option<&'
     if !records.iter().rev().any(certifies) {
         return Some("prepared certificate");
     }
-    // This check runs for every COMMIT and must be cheap. So it trusts the digests stated in
-    // proposals and blocks, and hashes batch records only if none of those digests matches.
-    // `holds_batches` also hashes the batches in proposals, but runs only for a sample of messages.
+    // This check runs for every COMMIT and must be cheap. So it first looks for a proposal or block
+    // that states the digest, and trusts that statement. Only if there is none does it hash the
+    // batch records. `holds_batches` is stricter: it hashes the batches in proposals too, but runs
+    // only for a sample of messages.
     let names = |record: &Record| match record {
         Record::Proposal(proposal) => match proposal.pre_prepare.statement {
             Statement::PrePrepare { seq: of, digest: named, .. } => (of, named) == (seq, digest),

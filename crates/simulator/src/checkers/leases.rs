@@ -1,5 +1,6 @@
 //! Property S15: while a holder may still rely on a lease, the ledger grants that lease to no other
-//! client (N11). The property holds only while clock errors stay within their bounds.
+//! client (N11). The property holds only while no clock is off by more than half of
+//! `max_clock_skew`.
 
 use super::Violation;
 use crate::replica::EPOCH_MS;

@@ -360,8 +360,9 @@ impl Checkers {
         }
     }
 
-    /// Reports that `member`'s log was missing records when it reopened. Losing synced records is a
-    /// violation only for a correct member. Undetected damage is always a violation.
+    /// Reports that `member`'s log was missing records when it reopened. A faulty member may lose
+    /// synced records, but a correct member must not. If the log failed to detect damage, that is a
+    /// violation even for a faulty member.
     pub(crate) fn lost_records(&mut self, member: ReplicaId, lost: LostRecords) {
         let (property, what) = match lost {
             LostRecords::Damaged(what) => ("D4 damage is no torn tail", what),

@@ -51,7 +51,7 @@ pub(crate) fn kept_waiting(bound: Duration, position: &str) -> Violation {
 
 /// V13: how soon a replica must vote again after leaving its view too early. The replica may first
 /// wait for one timeout, and the view change may take a second one. To leave a margin, the bound is
-/// four timeouts. Each is the maximum view timeout, measured on the slowest clock.
+/// four timeouts. A timeout here means the maximum view timeout, measured on the slowest clock.
 pub(crate) fn bound_of_votes(parameters: &Parameters, slowest_clock: u64) -> Duration {
     Duration::from_millis(4 * parameters.view_timeout_max_ms * 1_000 / slowest_clock.max(1))
 }

@@ -30,8 +30,9 @@ impl ReadIndex {
         let correct = members.iter().filter(|status| !faulty.contains(&status.me));
         for status in correct.filter(|status| status.may_serve_read_index) {
             // A replica that has executed the last block of its epoch must send no more READ-MARKs
-            // (signed reports of its height). Otherwise a quorum of former members could report an
-            // old height (F3).
+            // (signed reports of its height). Otherwise a quorum of former members could keep
+            // reporting that height while the next epoch adds blocks, and reads would be stale
+            // (F3).
             if end(status.epoch).is_some_and(|end| status.executed >= end) {
                 let what = format!(
                     "{} sends READ-MARKs in epoch {}, although it has executed the last block of this epoch",

@@ -152,7 +152,7 @@ impl Reference {
 
     /// The expected result of a governance transaction. The model does not check whether a
     /// membership change or a rules upgrade is legal. The model does check that a membership change
-    /// ends the epoch at the right block, and that the ledger refuses further changes until then
+    /// ends the epoch at the right block. Until that block, the ledger must refuse further changes
     /// (G1).
     fn govern(
         &mut self,
@@ -355,8 +355,8 @@ impl Reference {
         let (mut held, mut more) = (Vec::<(Vec<u8>, StoredValue)>::new(), true);
         while more {
             let page = snapshot.kv_page(b"", held.last().map(|(key, _)| &key[..]), usize::MAX, true);
-            // Skip the comparison if a page is damaged. The replica must detect the damage when it
-            // reads that page.
+            // A damaged page cannot be compared, so skip the comparison. Detecting the damage is up
+            // to the replica, when it reads that page.
             let Ok(page) = page else { return Ok(()) };
             held.extend(page.entries);
             more = page.more;

@@ -430,8 +430,8 @@ fn s18_a_signature_that_holds_in_one_domain_only() {
         let message = vote(&cluster, ONE, statement);
         assert!(domains::separate(cluster.members(), &message).is_ok());
     }
-    // The check expects the signed bytes to differ on another ledger, whose ID is always `[9; 32]`.
-    // To make the check fail, give the members' own ledger that ID.
+    // The check compares the signed bytes with those for the ledger ID `[9; 32]`, and expects a
+    // difference. To make the check fail, give the members' own ledger that same ID.
     let own = Cluster::new(&Setup::of(4), Network::Manual(VecDeque::new()), 1);
     let mut genesis = own.genesis.clone();
     genesis.name = "other".to_owned();

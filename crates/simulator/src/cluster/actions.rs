@@ -169,7 +169,7 @@ impl Cluster {
         self.schedule_at(at, ScheduledEvent::Done { member, incarnation, event });
     }
 
-    /// Prunes or seals old blocks.
+    /// Removes or seals the block files that a restart no longer needs.
     fn retire_blocks(&mut self, member: ReplicaId, durable: Seq) {
         let node = &mut self.nodes[member.index()];
         let Some(process) = &mut node.process else { return };
@@ -273,8 +273,8 @@ impl Cluster {
             });
             if took {
                 // There is no need to check whether the transaction is void in this block. Callers
-                // ask only about numbers that are already used, so the outcome is in this block or
-                // a later one.
+                // ask only about numbers that are already used. So even if the transaction is void
+                // here, a later block holds the outcome.
                 let Ok(proof) = process.blocks.proof(height, links) else { return unreadable() };
                 return if proof.is_some() { StoredOutcome::Proven } else { StoredOutcome::Pending };
             }

@@ -42,8 +42,8 @@ impl Cluster {
         let was_up = self.stop(member);
         let node = &mut self.nodes[member.index()];
         node.crash_history = node.crash_history.after_power_cut();
-        // Use a copy of the generator for the state store, so that the store's file layout does not
-        // affect later random choices.
+        // How many random numbers the state store draws depends on its file layout. Give the store
+        // a copy of the generator, so that the layout does not affect later random choices.
         let mut copy = random.clone();
         node.disks.state.crash(|len| part(&mut copy, len));
         for disk in node.disks.files() {

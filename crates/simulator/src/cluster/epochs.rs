@@ -115,8 +115,9 @@ impl Cluster {
     /// If `member` is not running.
     pub fn bad_replacement(&mut self, member: ReplicaId) -> Governance {
         let other = ReplicaId::new((member.get() + 1) % self.members.count());
-        // Use the other member's genesis key, which the ledger is sure to know. A later key may be
-        // unknown, because the ledger can refuse a key change.
+        // Use the other member's genesis key, which the ledger is sure to know. If the ledger
+        // refused a key change, it does not know the later key, and proposing that key would be
+        // legal.
         let theirs = self.nodes[other.index()].keys[0].clone();
         let fresh = TestSigner::named(&format!("mallory {}", self.now));
         let vote = match self.random.below(3) {

@@ -98,8 +98,8 @@ impl Cluster {
         self.nodes[member.index()].process.as_ref().map(|process| process.blocks.first())
     }
 
-    /// The heights at which `member`'s results are disputed. The member signs nothing for those
-    /// heights (K4).
+    /// The heights at which `member` may have signed wrong headers. The member signs nothing more
+    /// for those heights (K4).
     pub fn disputed(&self, member: ReplicaId) -> Option<Disputed> {
         self.nodes[member.index()].process.as_ref()?.blocks.disputed()
     }
@@ -237,7 +237,7 @@ impl Cluster {
         let up = || statuses.iter().flatten();
         let least = |of: fn(&ReplicaStatus) -> u64| up().map(of).min().unwrap_or(0);
         let (view, executed) = (least(|status| status.view.get()), least(|status| status.executed.get()));
-        // Distances of 3 and more count as equal.
+        // Cap each distance at 3, to keep the number of distinct states small.
         let near = |number: u64, from: u64| (number.saturating_sub(from)).min(3);
         let mut hash = 0xcbf2_9ce4_8422_2325_u64;
         let mut mix = |word: u64| hash = (hash ^ word).wrapping_mul(0x0100_0000_01b3).rotate_left(7);

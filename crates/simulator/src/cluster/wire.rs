@@ -181,8 +181,8 @@ impl Cluster {
         }
     }
 
-    /// Stores `in_flight` for a later replay. It may take the place of a stored message, which is
-    /// then delivered again.
+    /// Stores `in_flight` for a later replay. If `in_flight` displaces an older stored message, the
+    /// network delivers the older message again.
     fn replay(&mut self, in_flight: InFlight) {
         const MAX_KEPT: usize = 64;
         let place = self.random.index(MAX_KEPT);

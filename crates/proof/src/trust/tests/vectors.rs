@@ -36,7 +36,8 @@ fn good(trust: &TrustRoot) -> Vec<(&'static str, Receipt)> {
 }
 
 /// Invalid receipts, each of which breaks one rule. Their signatures are valid unless the rule is
-/// about signatures. So if a verifier skips a rule, it accepts the receipt that breaks this rule.
+/// about signatures. So a verifier that skips a rule wrongly accepts one of these receipts, and
+/// fails the test.
 fn bad(trust: &TrustRoot) -> Vec<(&'static str, Receipt)> {
     let good = receipt_with(trust, TransactionResult::Committed { output: vec![1] });
     let later = receipt(trust, last(trust, 1).next(), 2);
@@ -111,8 +112,8 @@ fn changes(holds: &dyn Fn(&str) -> bool, (kind, place): (&str, usize), text: &st
 }
 
 /// Checks that `holds` accepts the valid files and refuses the invalid ones. Changing or removing a
-/// line of a valid file must make `holds` refuse it. Finally, this function compares all files with
-/// `docs/vectors`. In `texts`, the valid files come first.
+/// line of a valid file must make `holds` refuse it. Also checks that the files match the vectors
+/// stored in `docs/vectors`. `texts` must list the valid files first.
 fn keep(
     (file, kind, kinds): (&str, &str, &str),
     texts: &[(&str, String, bool)],

@@ -280,8 +280,8 @@ impl Access {
         };
         match change {
             AccessChange::AddClient(named) => {
-                // A client may have an entry before it is registered: on an open ledger, operators
-                // can freeze senders that are not registered.
+                // The model may already have an entry for this key. On an open ledger, operators
+                // can freeze an unregistered sender, and freezing creates an entry.
                 let is_stranger = |client: &&mut Client| {
                     client.has(&named.key) && !client.registered && client.removed.is_none()
                 };
