@@ -91,8 +91,9 @@ impl Builder {
         Ok(self)
     }
 
-    /// Reads the certificate of a gateway that runs on this machine. The client accepts this
-    /// certificate for every host name, and does not verify who issued it.
+    /// Pins the TLS certificate in the file at `path`: the client accepts this certificate for
+    /// every host name, and does not verify who issued it. Use this method for a gateway that runs
+    /// on this machine.
     ///
     /// # Errors
     /// If the file cannot be read, or has no certificate.

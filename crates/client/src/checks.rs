@@ -8,8 +8,8 @@ use std::ops::RangeInclusive;
 /// How many keys one read may ask for.
 pub(crate) const MAX_KEYS: usize = 64;
 
-/// The units for the message of [`ClientError::TooLarge`], as (prefix, unit) pairs. If the error's
-/// `what` field starts with a prefix, the message uses that unit instead of bytes.
+/// The message of [`ClientError::TooLarge`] normally gives sizes in bytes. This table lists the
+/// exceptions. Each pair is a prefix of the error's `what` field, and the unit to print.
 const UNITS: [(&str, &str); 2] = [("the number of ", ""), ("the time ", " ms")];
 
 /// Formats the message of [`ClientError::TooLarge`].
@@ -64,8 +64,8 @@ fn value_bytes(operation: &Operation) -> usize {
 }
 
 fn check(operation: &Operation, rules: &RuleSet) -> Result<(), ClientError> {
-    // The ledger accepts an empty key, but other parts of the API cannot refer to one. This client
-    // therefore refuses to write an empty key, but can read and delete one.
+    // This client refuses to write an empty key. The ledger would accept the key, but other parts
+    // of the API cannot refer to it. Reading and deleting an empty key are still allowed.
     match operation {
         Operation::Put { key, .. } | Operation::PutIfAbsent { key, .. } | Operation::Cas { key, .. } => {
             named("the key", key, rules.max_key_bytes)

@@ -48,9 +48,9 @@ pub struct Client {
     current_reads: Arc<ReadBatcher>,
     /// How long a call waits for the outcome of a transaction, or for the answers of a quorum.
     timeout: Duration,
-    /// The time limit for a read from a single gateway. Only [`Client::with_timeout`] sets this
-    /// limit. With `None`, each request to a gateway still has its own time limit, but the call as
-    /// a whole is unlimited.
+    /// The overall time limit for a read that needs no quorum. Only [`Client::with_timeout`] sets
+    /// this limit. With `None`, each request to a gateway still has its own time limit, but the
+    /// call as a whole is unlimited.
     read_timeout: Option<Duration>,
     /// How long a transaction stays valid after it is signed.
     valid_for: Duration,

@@ -8,10 +8,10 @@
 //!
 //! A lease can also end while the holder's machine is suspended. On Linux, the holder notices the
 //! suspension. But a process that was stopped, or whose virtual machine was paused, may keep
-//! working after its lease has expired. Only the fencing token stops such a process. Each new
-//! holder gets a higher token. The protected resource remembers the highest token so far, and
-//! refuses lower ones. If the resource is the ledger itself, [`LeaseGuard::guard`] makes the ledger
-//! check the token.
+//! working after its lease has expired. Only a fencing token can stop that process from doing harm.
+//! The token is a number that grows with each new holder. The protected resource remembers the
+//! highest token so far, and refuses lower ones. If the resource is the ledger itself,
+//! [`LeaseGuard::guard`] makes the ledger check the token.
 
 mod clock;
 
@@ -219,8 +219,8 @@ impl Drop for LeaseGuard {
 
 /// Renews a lease until it is lost, and sends each renewed lease to `latest`.
 async fn renew(candidate: Candidate, mut held: HeldLease, latest: watch::Sender<Option<HeldLease>>) {
-    // Schedule renewals from the time of the request, not of the answer. A slow answer then does
-    // not delay the next renewal.
+    // Count the renewal interval from when the client asked for the lease, not from when the answer
+    // arrived. A slow answer then does not delay the next renewal.
     let every = candidate.lasts / RENEWALS;
     let until = held.until();
     let asked = until.checked_sub(candidate.holds_for()).unwrap_or(until);

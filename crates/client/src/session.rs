@@ -133,9 +133,9 @@ impl Session {
     pub fn take(&self) -> Result<(SessionId, Number), SessionError> {
         match &self.0 {
             Kind::Memory { id, next } => {
-                // Hold the lock while taking the number. Without the lock, `renew` could run
-                // between the two reads. The result would then pair the old session's id with the
-                // new session's number.
+                // Hold the lock while taking the number. Without the lock, `renew` could run after
+                // this method has read `id` but before it reads `next`. The result would then pair
+                // the old session's id with the new session's number.
                 let id = id.lock().unwrap_or_else(PoisonError::into_inner);
                 Ok((*id, Number::new(next.fetch_add(1, Ordering::Relaxed))))
             }

@@ -45,8 +45,8 @@ _SILENCE_LIMIT_S = 2.0
 _RETRY_DELAY_S = 0.2
 # A stream that lasts less than this time counts as a failure of the gateway.
 _SHORT_STREAM_S = 10.0
-# Errors for which retrying the same gateway is useless. For example, the block was removed, or the
-# key has no right to read.
+# Errors for which retrying the same gateway is useless. For example, the gateway has pruned the
+# block, or the client's key has no right to read.
 _LASTING = (
     grpc.StatusCode.OUT_OF_RANGE,
     grpc.StatusCode.UNAUTHENTICATED,
@@ -91,9 +91,9 @@ class Entry:
 class Block:
     """A block whose transactions and results match its header.
 
-    If `signers` is empty, the block came without a certificate. The single read `Client.block`
-    returns such a block unproven. The stream `Client.blocks` holds it back until a later block's
-    certificate has proven it.
+    If `signers` is empty, the block came without a certificate. `Client.block` returns a block
+    without a certificate as it is, unproven. The stream `Client.blocks` yields the block only after
+    a later block's certificate has proven it.
     """
 
     header: Header
@@ -198,8 +198,8 @@ class Blocks:
         self._stream: Any = None
         self._reading: asyncio.Future[Any] | None = None
         self._gateway, self._opened, self._had_token = client.honest_first()[0], 0.0, False
-        # `_knows_expiries`: whether `_expiries` already covers the keys that were set before the
-        # stream's first block.
+        # Keys that were set before the stream's first block can expire during the stream. `begin`
+        # fetches their expiry times, unless `_knows_expiries` is true.
         self._expiries, self._knows_expiries = _Expiries(), self._next == 1 or not follows_expiries
         self._asking: asyncio.Future[list[tuple[bytes, int]]] | None = None
         self._asking_until = 0.0
@@ -328,8 +328,9 @@ class Blocks:
     def _end(self, why: NoAnswer) -> None:
         """Handles the end of a stream. Raises `why` if the stream ran for less than `_SHORT_STREAM_S`.
 
-        A longer stream may end without any fault. For example, on a private ledger a stream ends
-        when its access token expires. The client then opens a new stream at the same block.
+        A stream that ran longer can end even if the gateway works correctly. For example, on a
+        private ledger a stream ends when its access token expires. The client then opens a new
+        stream at the same block.
         """
         if time.monotonic() < self._opened + _SHORT_STREAM_S:
             raise why

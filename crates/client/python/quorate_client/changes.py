@@ -250,8 +250,7 @@ class KeyRecord:
     """What happened to a client's key after its registration.
 
     `first` is the client's first key. `changed` is the height of the block that last changed this
-    key's status. If another key replaces this key, `ends_ms` is the ledger time at which this key
-    becomes invalid.
+    key's status. `ends_ms` is the ledger time at which a replaced key becomes invalid.
     """
 
     first: bytes
@@ -323,8 +322,8 @@ class KeyRights:
         """Decodes the state leaves that determine a key's rights.
 
         `leaves` holds the client leaf, the operator leaf, the key record, the operator record and
-        the registry mode, in that order. `genesis` is the registry mode in the genesis, which
-        applies if the last leaf is absent.
+        the registry mode, in that order. If the state has no leaf for the registry mode, the mode
+        in `genesis` applies.
         """
         client, operator, record, _, registry = leaves
         names = [None if leaf is None else leaf.decode("utf-8", "replace") for leaf in (client, operator)]

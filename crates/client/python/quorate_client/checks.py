@@ -40,9 +40,10 @@ _NAMES = {
     "name": ("the lease's name", _MAX_NAME_BYTES),
     "about": ("the description of the holder", _MAX_NAME_BYTES),
 }
-# Operations that can create a key, topic or lease. The ledger accepts an empty name, but other
-# parts of the API cannot refer to one. This client therefore refuses an empty name in these
-# operations. It can still read and delete what other clients created with an empty name.
+# Operations that can create a key, topic or lease. This client refuses an empty name in these
+# operations. The ledger would accept the name, but other parts of the API cannot refer to an empty
+# name. The client still allows an empty name in reads and deletions, because another client may
+# have used that name.
 _CREATING = (Put, PutIfAbsent, Cas, Append, Acquire)
 
 

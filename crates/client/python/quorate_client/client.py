@@ -69,9 +69,9 @@ class _Loop:
 
     def run(self, work: Coroutine[Any, Any, _Found]) -> _Found:
         ended = threading.Event()
-        # `IgnoredOutcomeWarning` works only if the caller's thread drops the last reference to the
-        # outcome. But the loop's thread can hold the future a moment longer than the caller does.
-        # So pass the outcome through this list, not through the future.
+        # Pass the result through this list, not through the future. An outcome emits
+        # `IgnoredOutcomeWarning` from `__del__`, which must run on the caller's thread. A future
+        # would keep the outcome alive, and the loop's thread might be the last to drop that future.
         found: list[_Found] = []
 
         async def watched() -> None:
@@ -90,8 +90,8 @@ class _Loop:
         except CancelledError:
             raise ClientError("the client was closed") from None
         except BaseException:
-            # Ctrl-C must also cancel the work on the other thread, which may have to release a
-            # lease.
+            # On Ctrl-C, cancel the work on the loop's thread too. Then give the work time to clean
+            # up, for example to release a lease.
             if future.cancel():
                 ended.wait(_CANCEL_TIMEOUT_S)
             raise
@@ -342,9 +342,10 @@ class Client:
     def lock(self, name: str | bytes, *, lasts: float = 15.0, about: str = "", wait: float | None = None) -> Iterator[Held]:
         """See `AsyncClient.lock`.
 
-        Without asyncio, a lost lease cannot interrupt the body. So the body must check
-        `held.holds()` before each step, or begin its transactions with `held.guard`. If the lease
-        is lost, this raises `LeaseLostError` after the body.
+        Unlike `AsyncClient`, this client cannot interrupt the body of the `with` statement when the
+        lease is lost. So the body must check `held.holds()` before each step, or begin its
+        transactions with `held.guard`. If the lease is lost, `lock` raises `LeaseLostError` after
+        the body has ended.
         """
         held = Held(self._client, as_bytes(name, "the lease's name"), lasts, about)
         self._loop.run(held.take(wait))

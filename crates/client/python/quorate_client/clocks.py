@@ -17,8 +17,8 @@ def reported_ledger_time(times_ms: Iterable[int], faults: int) -> int:
     """Estimates the ledger's time from the times that gateways report.
 
     Returns the highest time that at least `faults + 1` gateways have reached. At least one of those
-    gateways is honest, so liars cannot inflate the result. If fewer gateways answered, returns the
-    lowest reported time.
+    gateways is honest, so liars cannot inflate the result. If at most `faults` gateways answered,
+    returns the lowest reported time.
     """
     times = sorted(times_ms, reverse=True)
     return times[min(faults, len(times) - 1)]
@@ -35,7 +35,8 @@ def is_enough(clocks: list[float], gateways: int, faults: int, quorum: int, now:
 
     `clocks` holds the times that gateways have reported so far. If `faults + 1` gateways agree with
     the local clock, at least one of them is honest, so the local clock is right. If fewer agree,
-    the client waits for a quorum of answers, and corrects the local clock using their median.
+    the client waits for a quorum of answers, and corrects the local clock using the median of the
+    reported times.
 
     A client that knows only a few gateways cannot count on `faults + 1` answers, because `faults`
     gateways may be down. Such a client requires only `gateways - faults` agreeing clocks, but at

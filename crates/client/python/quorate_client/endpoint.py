@@ -44,8 +44,8 @@ class Tls:
         return cls(None if trust is None else _trusted(trust), None if identity is None else _identity(identity))
 
 
-# `_trusted` and `_identity` check that their file can be loaded. With a bad file, gRPC would only
-# report that it cannot connect.
+# `_trusted` and `_identity` check that the certificate file can be loaded, so that the user gets a
+# clear error. Given a bad file, gRPC would only report that it cannot connect.
 
 
 def _trusted(path: str | Path) -> bytes:

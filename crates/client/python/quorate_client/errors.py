@@ -23,7 +23,9 @@ class InputError(ClientError, ValueError, TypeError):
 
 
 class TooOldError(ClientError):
-    """No gateway has a block that is new enough. An idle ledger makes no blocks."""
+    """No gateway has a block that is new enough. This can happen on an idle ledger, which makes no
+    blocks.
+    """
 
 
 # The error codes with which a transaction can fail. Each has its meaning from docs/errors.md, and

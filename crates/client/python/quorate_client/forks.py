@@ -2,8 +2,8 @@
 
 gRPC does not work in a child that was forked while gRPC was running: calls would wait for ever. So
 before a fork, each `Client` without a running call closes its connections. Parent and child each
-reconnect on their next call. An `AsyncClient` or a running call still keeps gRPC running during the
-fork. In that case, every client in the child raises an exception immediately instead of hanging.
+reconnect on their next call. gRPC still runs during the fork if an `AsyncClient` is open or a call
+is in progress. Every client in the child then raises an exception immediately instead of hanging.
 """
 
 from __future__ import annotations

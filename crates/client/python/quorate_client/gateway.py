@@ -88,8 +88,8 @@ class Gateway:
         return (("authorization", self.access.header()),)
 
     def sends_token_next(self, error: NoAnswer, had_token: bool) -> bool:
-        """Whether to repeat a refused request with an access token. If so, also enables tokens for
-        later requests.
+        """Whether the caller should repeat a refused request with an access token. If this method
+        returns true, all later requests carry a token too.
 
         A gateway starts to demand tokens when operators make the ledger private.
         """
@@ -126,8 +126,9 @@ class Gateway:
             raise failed from error.with_traceback(None)
         finally:
             connection.waits -= waits
-            # If the program keeps the exception, the traceback keeps these variables alive. They
-            # would keep gRPC running, and gRPC would then not work in a forked child: see forks.py.
+            # If the program keeps the exception, its traceback keeps the local variables alive.
+            # Delete `connection` and `ask`, because they would keep gRPC running. gRPC would then
+            # not work in a forked child: see forks.py.
             del connection, ask
         self.silent = False
         if found is None:

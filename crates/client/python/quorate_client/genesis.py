@@ -101,8 +101,8 @@ class Genesis:
     def remembers(self, valid_until_ms: int, time_ms: int) -> bool:
         """Whether the ledger is sure to remember at `time_ms` that it executed a transaction.
 
-        `valid_until_ms` is the transaction's expiry time. The ledger records an execution in the
-        sender's session, and loses that record when it removes the session for being idle.
+        `valid_until_ms` is the transaction's expiry time. The ledger records each execution in the
+        sender's session. When the ledger removes an idle session, it forgets those executions.
         """
         return time_ms < max(valid_until_ms - self.max_validity_ms, 0) + self.evict_after_ms
 
@@ -139,8 +139,9 @@ def _tables(text: str) -> dict[str, Any]:
     clients = [] if '"""' in text or "'''" in text else _CLIENT.findall(text)
     if clients:
         tables = tomllib.loads(_CLIENT.sub("", text))
-        # If `_CLIENT` missed some clients, merging the two lists could change their order. In that
-        # case, let `tomllib` parse the whole file.
+        # `tables` holds any clients that `_CLIENT` missed. Merging those with `clients` could
+        # change the order of the clients. So if `tables` has any, let `tomllib` parse the whole
+        # file.
         if "client" not in tables:
             return tables | {"client": [{"name": name, "key": key} for name, key in clients]}
     return tomllib.loads(text)

@@ -87,18 +87,19 @@ class Walk:
     """Converts steps into writes while walking the blocks from newest to oldest."""
 
     def __init__(self) -> None:
-        # The height and time of each block seen, newest first. Whenever the walk finds a write, the
-        # list restarts at that write's block.
+        # The height and time of each block seen, newest first. The walk uses this list to find the
+        # block in which a value expired. At each write, the walk drops the newer blocks from the
+        # list: an older value cannot expire after it was overwritten.
         self._times: list[tuple[int, int]] = []
-        # Whether the walk has already found the last transaction that set an expiry time for this
-        # value of the key. That transaction overrides earlier expiry times.
+        # Several transactions may set an expiry time for the same value, and only the newest
+        # counts. This flag is true once the walk has seen that newest transaction.
         self._is_decided = False
 
     def writes(self, height: int, time_ms: int, steps: list[Step]) -> list[PastWrite]:
-        """The writes of the next block, newest first.
+        """Returns the writes of the block at `height`, newest first.
 
-        If this block set an expiry time that took effect in a later block, the result includes that
-        expiry.
+        This block may have set an expiry time for the key. If the key then expired in a later
+        block, the result also includes that expiry.
         """
         self._times.append((height, time_ms))
         found = []

@@ -45,7 +45,7 @@ def _reduced(top: int) -> int:
     return reduce(xor, (generator for bit, generator in generators if top >> bit & 1), 0)
 
 
-# Computed once for all keys, since a genesis can have thousands.
+# A lookup table speeds up the checksum, since a genesis can have thousands of keys.
 _REDUCED = [_reduced(top) for top in range(32)]
 
 

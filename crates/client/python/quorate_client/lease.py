@@ -7,9 +7,10 @@ before the ledger gives the name to another holder. The holder is safe if it sto
 
 A lease can also end while the holder's machine is suspended. On Linux, the holder notices the
 suspension. But a process that was stopped, or whose virtual machine was paused, may keep working
-after its lease has expired. Only the fencing token stops such a process. Each new holder gets a
-higher token. The protected resource remembers the highest token so far, and refuses lower ones. If
-the resource is the ledger itself, `Held.guard` makes the ledger check the token.
+after its lease has expired. Only a fencing token can stop that process from doing harm. The token
+is a number that grows with each new holder. The protected resource remembers the highest token so
+far, and refuses lower ones. If the resource is the ledger itself, `Held.guard` makes the ledger
+check the token.
 """
 
 from __future__ import annotations
@@ -134,8 +135,9 @@ class Held:
         if isinstance(outcome, Committed) and isinstance(lease := outcome.outputs[-1], Lease):
             self.fence = lease.fence
             margin = _margin(self._ledger.trust.genesis)
-            # A lying primary can give the block a time in the past. Then the lease ends sooner, and
-            # the holder must stop sooner.
+            # The ledger counts the lease's duration from the block's time. If a lying primary
+            # backdates the block, the lease ends early. So also limit the holder's deadline by
+            # `expires_ms`.
             kept = lease.expires_ms / 1_000 - wall - margin / 2
             self._until = asked + min(self._lasts - max(margin, self._lasts / 5), kept)
             self._suspended_before = suspended

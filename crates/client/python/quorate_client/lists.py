@@ -69,7 +69,7 @@ async def _page(reading: Reading, gateway: Gateway, height: int, **query: Any) -
 
 
 async def _names(reading: Reading, gateway: Gateway, height: int, query: str, asked: dict[str, Any]) -> Any:
-    """A page of keys or topics. Nodes of earlier versions know only `kv_list` and `topic_list`."""
+    """A page of keys or topics. Falls back to `kv_list` or `topic_list` for older nodes."""
     try:
         return await _page(reading, gateway, height, **{query: asked})
     except NoAnswer as error:
@@ -107,9 +107,9 @@ async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> 
             if not all(one.startswith(prefix) for one in names):
                 raise ProofError("it sends other names than requested")
             found += page
-            # A page that ends with the empty name is also the last page. The empty name sorts
-            # first, so it is alone on that page, and the gateway had room to send more names if it
-            # had any.
+            # Also stop if the page ends with the empty name. The empty name sorts first, so it is
+            # the only name on the page. The page had room for more names, so the gateway has no
+            # more.
             if not names or not names[-1] or (answer.HasField("more") and not answer.more):
                 return found
             last = names[-1]
@@ -216,7 +216,7 @@ def running_hash(entries: list[bytes]) -> bytes:
 
 
 async def read_topic(reading: Reading, topic: bytes, start: int, leaf: bytes, height: int) -> list[Entry]:
-    """The entries of a topic from `start` on, up to the length in its leaf."""
+    """Reads a topic from index `start` to its end. The state leaf `leaf` gives its length."""
     reader = Reader(leaf)
     length, proven = reader.number(8), reader.fixed(32)
 

@@ -27,7 +27,7 @@ def names_in(keys: list[bytes], leaves: list[bytes | None]) -> dict[bytes, str]:
 def _name(client: bytes | None, operator: bytes | None, record: bytes | None, left: bytes | None) -> str:
     if client is not None or operator is not None:
         return (client or operator or b"").decode("utf-8", "replace")
-    # Only these records keep the names of keys that were replaced or removed.
+    # If the key was replaced or removed, only its key record or operator record still has the name.
     name = ""
     if record is not None:
         reader = Reader(record)

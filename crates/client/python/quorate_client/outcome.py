@@ -88,8 +88,8 @@ class _NotCommitted:
         raise NotCommittedError(self)  # type: ignore[arg-type]
 
     def __del__(self) -> None:
-        # Python warns about a coroutine that is never awaited, but not about an ignored result.
-        # This method adds that warning.
+        # Python warns about a coroutine that is never awaited, but not about an ignored result. So
+        # this method warns if the program discards an outcome that is not `Committed`.
         caller = sys._getframe().f_back  # None at the end of a thread
         if caller is not None and not sys.is_finalizing() and _is_ignored(caller):
             warnings.warn(f"the transaction {self}; call .committed() to get an exception", IgnoredOutcomeWarning, stacklevel=2)

@@ -358,8 +358,8 @@ class Reading:
                 if waited_for_all:
                     raise
                 # No gateway has reached the read index, so a member may have lied about its height.
-                # From now on, wait for more than a quorum of answers. The extra answers can replace
-                # the liar's answer in the quorum.
+                # From now on, wait for more than a quorum of answers. The client can then leave out
+                # the highest answers, and still have a quorum.
                 self._wait_for_all = True
                 found = await self._get(key, await self._batcher.height(), 0, _BLOCK_WAIT_S)
         return replace(found, guarantee="current")
@@ -432,16 +432,16 @@ class Reading:
                         break
                     marks.update(mark for task in done if (mark := task.result()) is not None)
                 if self._trust.epoch == epoch and len(marks) >= quorum:
-                    # The highest mark of any quorum is a safe read index, so use the quorum with
-                    # the lowest marks. Once a quorum of honest members has answered, a liar can no
-                    # longer inflate the index.
+                    # Any quorum of marks gives a safe read index: the highest mark in that quorum.
+                    # Choose the quorum with the lowest marks. Once a quorum of honest members has
+                    # answered, a liar can no longer inflate the index.
                     return sorted(marks.values())[quorum - 1]
             finally:
                 for task in asked:
                     task.cancel()
                 await asyncio.gather(*asked, return_exceptions=True)
-            # Some members might be starting, or might not be in the new epoch yet. So all members
-            # are asked again.
+            # This round found no quorum. Some members might still be starting, or entering a new
+            # epoch. So pause, and then ask all members again.
             await asyncio.sleep(_RETRY_DELAY_S)
 
     async def _mark(self, gateway: Gateway, nonce: bytes) -> tuple[int, int] | None:
@@ -514,8 +514,8 @@ class Reading:
         """Streams every block from this height on.
 
         The stream yields existing blocks immediately, and new blocks as they are committed.
-        `Block.expired` lists the keys that expired. It omits a key if the key was set before block
-        `start` and had already expired when the stream was opened.
+        `Block.expired` lists the keys that expired. That list can be incomplete for keys that were
+        set before block `start`: the stream misses those that expired before it was opened.
         """
         if not isinstance(start, SupportsIndex):
             raise InputError(f"the first height must be int, not {type(start).__name__}")
@@ -532,16 +532,20 @@ class Reading:
         return Changes(self, as_bytes(prefix, "the prefix"), start)
 
     async def expiring(self, before: int) -> list[tuple[bytes, int]]:
-        """Returns each key, with its expiry time, that was set before block `before` and had not expired by then."""
+        """Returns the keys that are due to expire, as of the start of block `before`. Each key
+        comes with its expiry time.
+        """
         found, time_ms = await read_expiring(self, before - 1)
         with contextlib.suppress(ClientError, ProofError):
             time_ms = (await self.block(before - 1)).header.time_ms
-        # If the time to live of a key was shortened, nodes of earlier versions list the key twice.
+        # Remove duplicates: nodes of earlier versions list a key twice if its time to live was
+        # shortened.
         times = {one.key: one.expires_ms for one in found if one.height < before and one.expires_ms > time_ms}
         return list(times.items())
 
     async def others_have(self, gateway: Gateway, height: int) -> bool:
-        """Whether f + 1 other gateways claim to have the block at `height`. At least one of those is correct.
+        """Whether f + 1 other gateways claim to have the block at `height`. If they do, the block
+        exists, because at least one of them is honest.
 
         If the client knows fewer than f + 1 other gateways, all of them must make that claim.
         """

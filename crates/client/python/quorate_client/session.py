@@ -147,11 +147,12 @@ class StoredSession(Session):
 class SessionWindow:
     """The window of a session: the ledger accepts only numbers close to the lowest unused one.
 
-    Gateways refuse a transaction whose number is too far above the lowest number in flight. The
-    client therefore holds such a transaction back until it fits in the window.
+    A number in flight is still unused, so gateways refuse numbers that are too far above it. The
+    client therefore holds each transaction back until its number fits in the window.
 
-    A number stays unused if, for example, its transaction is signed but never sent. Such a gap
-    blocks the session permanently. Then the client needs a new session.
+    A number stays unused if, for example, its transaction is signed but never sent. The window
+    cannot move past that gap, so the session is blocked permanently. The client then needs a new
+    session.
     """
 
     def __init__(self, window: int) -> None:
@@ -159,7 +160,7 @@ class SessionWindow:
         self._in_flight: dict[tuple[bytes, int], list[int]] = {}
         # The numbers that this client has taken but has not yet seen the ledger use.
         self._taken: dict[tuple[bytes, int], list[int]] = {}
-        # A limit for each session. The ledger is known to accept every number below the limit.
+        # For each session, the last known end of its window. The ledger accepts lower numbers.
         self._open: dict[int, int] = {}
         self._blocked: set[int] = set()
         self._looking = asyncio.Lock()
@@ -171,7 +172,7 @@ class SessionWindow:
         return copy
 
     def take(self, transaction: Transaction) -> None:
-        """Remembers the number of a transaction that the caller might not send."""
+        """Records the number, so that `has_gap` notices if the transaction is never sent."""
         bisect.insort(self._taken.setdefault((transaction.sender, transaction.session), []), transaction.number)
 
     def forget(self, transaction: Transaction) -> None:

@@ -35,8 +35,8 @@ def text_from(data: str | bytes) -> str:
 def _utf16(data: bytes) -> str | None:
     """The UTF-16 codec that fits `data`; `None` if `data` is not UTF-16.
 
-    Without a byte-order mark, the position of the zero byte in the first character shows the byte
-    order.
+    Without a byte-order mark, this function assumes that the first character is ASCII. One of its
+    two bytes is then zero, and the position of that byte shows the byte order.
     """
     if data.startswith(codecs.BOM_UTF16_LE) or (len(data) > 1 and data[0] and not data[1]):
         return "utf-16-le"

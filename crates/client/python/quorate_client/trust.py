@@ -11,8 +11,8 @@ from .keys import verify_strict
 from .layout import Reader, digest, short, tag, u8, u16, u32, u64
 
 _MAX_MEMBERS = 100
-# A later block's certificate can prove an earlier block. Their heights may differ by at most this
-# factor times the genesis parameter `window`.
+# A later block's certificate can prove an earlier block. The two blocks may be at most
+# `MAX_LINKED_WINDOWS * window` heights apart, where `window` is the genesis parameter.
 MAX_LINKED_WINDOWS = 4
 _TAGS = {"attest": tag("quorate/attest/v1"), "checkpoint": tag("quorate/checkpoint/v1")}
 
@@ -142,9 +142,9 @@ class Trust:
     def names_members(self, header: Header) -> bool:
         """Whether the header's `members_hash` matches the member set for the next block.
 
-        The last header of an epoch names the next epoch's members, and an epoch can end at any
-        checkpoint. So until the next epoch's members are known, this method accepts any
-        `members_hash` in a checkpoint's header.
+        Any checkpoint may be the last block of its epoch. Its header then has the hash of the next
+        epoch's members. The client cannot check that hash until it knows those members. Until then,
+        this method accepts any `members_hash` in a checkpoint's header.
         """
         if header.epoch > self.epoch or self.owner(header.height) != header.epoch:
             return False
@@ -195,7 +195,7 @@ class Trust:
         return valid
 
     def holds_mark(self, member: int, epoch: int, nonce: bytes, executed: int, signature: bytes) -> bool:
-        """Whether a member of the last known epoch signed this height for this nonce."""
+        """Whether `member` of the last known epoch signed the height `executed` with `nonce`."""
         if epoch != self.epoch or member >= len(self.members.members):
             return False
         signed = tag("quorate/read-mark/v1") + self.ledger + u64(epoch) + nonce + u64(executed)

@@ -30,7 +30,8 @@ def test_an_open_stream_does_not_delay_an_epoch(net: Net) -> None:
             deadline = time.monotonic() + 30
             while {getattr(status, "epoch", 0) for status in client.status().values()} != {1}:
                 assert time.monotonic() < deadline, client.status()
-                # The epoch ends at the next checkpoint, which needs more blocks.
+                # The epoch ends at the next checkpoint. Write, so that the ledger reaches that
+                # block.
                 client.put("on", "")
     finally:
         done.set()
@@ -43,7 +44,8 @@ def test_health_follows_the_grpc_protocol(net: Net) -> None:
     with grpc.insecure_channel(address) as channel:
         check, watch = channel.unary_unary("/grpc.health.v1.Health/Check"), channel.unary_stream("/grpc.health.v1.Health/Watch")
         serving = b"\x08\x01"
-        # A node that has just entered an epoch serves only once its peers have answered.
+        # Wait for the status SERVING. A node that has just entered an epoch reports that status
+        # only after its peers have answered.
         assert serving in watch(b"", timeout=30, wait_for_ready=True)
         assert check(b"") == serving
         assert check(b"\x0a\x11quorate.v1.Ledger") == serving

@@ -144,7 +144,7 @@ def test_lies_about_an_outcome(net: Net, change: Change) -> None:
 def check_caught(net: Net, method: str, change: Change, ask: Callable[[Client], object], why: str) -> None:
     """Checks that a client refuses a liar's answer.
 
-    If honest gateways are available too, the client must ask the liar only once.
+    If the client also knows honest gateways, it must stop asking the liar after the first lie.
     """
     honest, *others = gateways(net)
     with lying(honest, method, change) as liar:
@@ -238,7 +238,7 @@ def _replay(old: Any) -> Change:
 
 @pytest.mark.parametrize("replayed", [False, True], ids=["forged", "replayed"])
 def test_lies_about_how_far_a_member_has_executed(net: Net, replayed: bool) -> None:
-    """A client that accepts such a lie may read an old state as the current one."""
+    """A client that believed a falsely low height could take an old state for the current one."""
     honest = gateways(net)
     with connect(net) as client:
         client.put("now", "1")

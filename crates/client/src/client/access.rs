@@ -157,8 +157,8 @@ impl Access<'_> {
         let ask = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
         let settled = self.client.pool.gateways.iter().map(|gateway| async move {
             let executed = async {
-                // There is no need to wait for an unresponsive gateway, because it does not accept
-                // transactions either.
+                // Stop waiting if the gateway does not respond. An unresponsive gateway accepts no
+                // transactions, so its outdated access rights do not matter.
                 while gateway.ask(STATUS_TIMEOUT, ask).await.is_ok_and(|status| status.executed < height) {
                     tokio::time::sleep(POLL_INTERVAL).await;
                 }

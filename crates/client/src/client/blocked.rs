@@ -1,9 +1,10 @@
 //! Detects when the ledger would refuse a session's next transaction number.
 //!
-//! [`crate::submit`] tracks this client's unused numbers, but cannot see two other causes of a
-//! refusal. Another process that shares the session may have left a number unused. The ledger may
-//! also have removed the session after a long idle period. So the client also asks the ledger from
-//! time to time.
+//! [`crate::submit`] detects a refusal in advance only if this client has left a number unused. A
+//! refusal has two other possible causes. First, another process that shares the session may have
+//! left a number unused. Second, the ledger may have removed the session after a long idle period.
+//! To detect these two cases, the client reads the session's state from the ledger from time to
+//! time.
 
 use super::Client;
 use crate::read::{Freshness, read_keys};

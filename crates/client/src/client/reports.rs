@@ -48,8 +48,9 @@ impl Client {
     /// Asks every gateway to declare that its software supports the next version of the rules.
     ///
     /// Each member records the declaration in its store. From then on, only software that supports
-    /// the declared version can open the store. `approvals` holds the signatures of operators. On a
-    /// ledger without operators, each member needs an approval signed with its own vote key.
+    /// the declared version can open the store. `approvals` holds the signatures of operators. If
+    /// the ledger has no operators, a member instead requires an approval that is signed with that
+    /// member's own vote key.
     pub async fn declare_rules(
         &self,
         target: &RaiseTarget,

@@ -7,8 +7,8 @@ use quorate_codec::Caps;
 use quorate_types::{Message, Seq, StateLeaves, StateParts};
 use std::time::Duration;
 
-/// How long a gateway may take to answer. Before its first answer, it may have to read the whole
-/// state.
+/// How long a gateway may take to answer. The limit is long because the gateway may have to read
+/// the whole state before its first answer.
 const STATE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Client {

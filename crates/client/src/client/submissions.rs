@@ -209,8 +209,8 @@ impl Client {
     /// # Errors
     /// If no gateway answers, or no answer verifies.
     pub async fn outcome(&self, id: TransactionId, wait: Duration) -> Result<Outcome, ClientError> {
-        // Ask all gateways concurrently. Otherwise a gateway that is still waiting for the outcome
-        // would delay the call.
+        // Ask all gateways concurrently. A gateway that lacks the outcome may take all of `wait` to
+        // answer, even though another gateway could answer at once.
         let mut asked: FuturesUnordered<_> =
             self.pool.in_order().map(|gateway| self.ask_outcome(gateway, id, wait)).collect();
         let mut last = Err(ClientError::Unreachable("no gateway".to_owned()));
@@ -256,8 +256,8 @@ impl Client {
             let turn = end.saturating_duration_since(begun).min(place.turn());
             let outcome = self.ask_outcome_once(gateway, id, turn).await;
             let is_known = !matches!(outcome, Ok(Outcome::Unknown { .. }) | Err(ClientError::Unreachable(_)));
-            // Also stop if the gateway answered early, without an outcome. Such a gateway does not
-            // wait for outcomes, so asking again would only spin in this loop.
+            // Also stop if the request ended without an outcome before `turn` was over. The gateway
+            // did not wait as requested, so asking it again would make this a busy loop.
             if is_known || begun.elapsed() < turn || Instant::now() >= end {
                 return outcome;
             }

@@ -54,8 +54,9 @@ impl Clock {
     /// Records the ledger time that gateways report, but only if `time` is ahead of the local
     /// clock. The ledger can be ahead if, for example, the members' clocks were set back.
     ///
-    /// Ignoring earlier times has one drawback. If the gateways' clocks are slow, the client
-    /// adjusts to them, and may sign a transaction that has already expired. The client then learns
+    /// Ignoring a `time` that is behind the local clock has one drawback. If the gateways' clocks
+    /// are slow, the client adjusts its signing time to them. The signing time can then be so far
+    /// behind the ledger's time that a new transaction has already expired. The client then learns
     /// the ledger's time from the proof of expiry.
     pub(crate) fn observe_reported(&self, time: LedgerTime) {
         if time.0 > wall_ms() {
@@ -68,9 +69,9 @@ impl Clock {
         self.ledger_ms.fetch_max(time.0, Ordering::Relaxed);
     }
 
-    /// Returns the start of a new transaction's validity period. This is the corrected local time
-    /// or the ledger's time, whichever is later. The ledger's time is later if the clocks of the
-    /// members were set back.
+    /// Returns the start of a new transaction's validity period. The period starts at the corrected
+    /// local time or at the ledger's time, whichever is later. The ledger's time is later if the
+    /// clocks of the members were set back.
     ///
     /// Here the client corrects its clock even if fewer than a quorum of gateways reported theirs.
     /// That is safe, because a wrong correction affects only the validity period.

@@ -17,8 +17,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval between keep-alive pings. The client also closes a connection if a ping goes
 /// unanswered for this long.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
-/// How many calls may wait for outcomes at one gateway at the same time. A node serves up to 200
-/// calls on one connection at a time. Further calls wait until a running call finishes.
+/// How many calls may wait for outcomes at one gateway at the same time. Each waiting call holds
+/// one permit. The limit is below 200, because a node serves at most 200 calls on one connection at
+/// a time. Any further call would stall until a running call finishes.
 const WAITING_PLACES: usize = 150;
 /// How long a call may hold its permit while it waits for an outcome. The call that takes the last
 /// free permit gets only `SHORT_TURN`, because other calls may be queued for a permit.
@@ -128,8 +129,8 @@ impl Gateway {
         self.invalid_answers.load(Ordering::Relaxed)
     }
 
-    /// Sends a request. The gateway demands an access token if operators have made the ledger
-    /// private. The client then repeats the request once, with a token.
+    /// Sends a request. If the gateway demands an access token, repeats the request once with a
+    /// token. Gateways start to demand tokens when operators make the ledger private.
     pub(crate) async fn call<T, F>(
         &self,
         timeout: Duration,

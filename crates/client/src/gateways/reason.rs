@@ -34,8 +34,8 @@ fn hint(has_tls: bool, text: &str) -> Option<&'static str> {
             Some("the gateway's certificate is marked as that of an authority")
         }
         true if says(&["received fatal alert"]) => Some("the gateway refuses the client certificate"),
-        // The client may see the connection close before it reads the gateway's reason for closing
-        // it.
+        // This hint is a guess. The connection can close before the client has read the TLS alert
+        // that gives the gateway's reason.
         true if says(&["broken pipe", "reset", "canceled"]) => {
             Some("the gateway ended the connection; it may demand a client certificate")
         }

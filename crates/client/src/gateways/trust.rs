@@ -34,7 +34,7 @@ impl Trust {
 
     /// Fetches the membership of `epoch` from a gateway. The client needs the membership to verify
     /// any answer from that epoch (G4). If the gateway cannot prove the membership, the trust root
-    /// stays unchanged. The gateway's answer then fails verification.
+    /// stays unchanged. Answers from `epoch` then fail verification.
     pub(crate) async fn learn(&self, api: &mut Api, epoch: u64) {
         let known = self.root().members().epoch();
         if epoch <= known.get() {

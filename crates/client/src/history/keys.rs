@@ -1,8 +1,8 @@
 //! The writes of one key.
 //!
-//! The state has only the last write of a key, and nothing proves that a list of earlier writes is
-//! complete. So the client scans the blocks backwards, starting at the last write, and finds the
-//! writes itself.
+//! The state has only the last write of a key. A gateway could list the earlier writes, but could
+//! not prove that its list is complete. So the client scans the blocks backwards, starting at the
+//! last write, and finds the writes itself.
 
 use super::{PastWrite, WriteKind};
 use crate::client::Client;
@@ -211,18 +211,19 @@ impl Step {
 /// Converts steps into writes while walking the blocks from newest to oldest.
 #[derive(Debug, Default)]
 struct Walk {
-    /// Block times in descending order of height, starting at block `highest`. Whenever the walk
-    /// finds a write, the list restarts at that write's block.
+    /// Block times in descending order of height, starting at block `highest`. The walk uses this
+    /// list to find the block in which a value expired. At each write, the walk drops the newer
+    /// blocks from the list: an older value cannot expire after it was overwritten.
     times: Vec<LedgerTime>,
     highest: u64,
-    /// Whether the walk has already found the last transaction that set an expiry time for this
-    /// value of the key. That transaction overrides earlier expiry times, so the walk ignores them.
+    /// Several transactions may set an expiry time for the same value, and only the newest counts.
+    /// This flag is true once the walk has seen that newest transaction.
     is_decided: bool,
 }
 
 impl Walk {
-    /// Returns the writes of `block`, newest first. If `block` set an expiry time that took effect
-    /// in a later block, the result includes that expiry.
+    /// Returns the writes of `block`, newest first. `block` may have set an expiry time for the
+    /// key. If the key then expired in a later block, the result also includes that expiry.
     fn writes(&mut self, block: Steps) -> Vec<PastWrite> {
         let Steps { height, time, steps } = block;
         if self.times.is_empty() {
@@ -244,7 +245,7 @@ impl Walk {
             if let Some(lasts_ms) = lasts_ms.filter(|_| !self.is_decided) {
                 self.is_decided = true;
                 let expires = LedgerTime(time.0.saturating_add(lasts_ms));
-                // `times` goes from the highest block down, so the times decrease.
+                // `times` is in descending order, so the blocks at or after `expires` come first.
                 let expired = self.times.partition_point(|time| *time >= expires);
                 if let Some(first) = expired.checked_sub(1) {
                     let height = self.highest - first as u64;

@@ -114,8 +114,8 @@ impl Blocks {
     }
 
     /// Converts `self` into a [`crate::Stream`], for programs that combine streams. The stream
-    /// never ends: after an error, it continues with the next block. To give up after an error, the
-    /// caller must stop reading the stream.
+    /// never ends: after an error, it tries again to read the same block. To give up after an
+    /// error, the caller must stop reading the stream.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::ClientError> {
@@ -163,9 +163,9 @@ impl Blocks {
         }
     }
 
-    /// Whether f + 1 other gateways claim to have the next block. At least one of those gateways is
-    /// correct. If the client knows fewer than f + 1 other gateways, all of them must make that
-    /// claim.
+    /// Whether f + 1 other gateways claim to have the next block. If they do, the block exists,
+    /// because at least one of them is honest. If the client knows fewer than f + 1 other gateways,
+    /// all of them must make that claim.
     async fn others_have_more(&self) -> bool {
         let expected = self.expected().0;
         let all = self.pool.statuses().await;

@@ -15,9 +15,10 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// A watch that starts in the past also reads this many blocks before its start. The watch must
-/// report keys that have expired in the meantime. Those keys are gone from the current state, so
-/// only the earlier blocks show their expiry times.
+/// A watch that starts in the past also reads this many blocks before its start. A key may have
+/// been set before the start, and have expired between the start and now. The watch must report
+/// that expiry. The key is gone from the current state, so only the earlier blocks show its expiry
+/// time.
 const EARLIER_BLOCKS: u64 = 256;
 /// How long the client waits to learn which keys will expire. The limit keeps a gateway from
 /// holding up the watch.

@@ -26,8 +26,9 @@ pub(crate) async fn read_expiry(pool: &Pool, signed: &SignedTransaction) -> Resu
     let trust = pool.root();
     let handovers = trust.handovers_to(read.state.certificate.epoch);
     let expiry = Expiry { transaction: signed.clone(), state: read.state, handovers };
-    // `read_state` has verified the state, so the gateway answered correctly. If the next check
-    // fails, it does not count against the gateway.
+    // `read_state` has verified the state, so the gateway answered correctly. The next check fails
+    // if that state does not prove the expiry. The client does not blame the gateway for that
+    // failure.
     expiry.verify_without_certificate(&trust).map_err(ClientError::NotExpired)?;
     Ok(expiry)
 }

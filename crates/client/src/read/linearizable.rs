@@ -44,8 +44,8 @@ pub(crate) struct ReadBatcher {
     /// The caller that holds this lock runs the round for all waiting reads.
     round: tokio::sync::Mutex<()>,
     /// Set when no gateway has reached the read index, which suggests that a member lied about its
-    /// height. Later rounds then wait for more than a quorum of answers. The extra answers can
-    /// replace the liar's answer in the quorum.
+    /// height. Later rounds then wait for more than a quorum of answers. The client can then leave
+    /// out the highest answers, and still have a quorum.
     wait_for_all: AtomicBool,
 }
 
@@ -139,8 +139,8 @@ fn group(waiting: Vec<Waiting>) -> Vec<Vec<Waiting>> {
 
 /// Asks the members for the read index (X1). The state at that height includes every write
 /// acknowledged before this call. If `wait_for_all` is true, keeps collecting answers after a
-/// quorum has answered. A lying member can then inflate the result only if some correct members do
-/// not answer.
+/// quorum has answered. If all correct members answer, a lying member then cannot inflate the
+/// result.
 pub(crate) async fn read_index(pool: &Pool, wait_for_all: bool) -> u64 {
     loop {
         let mut nonce = Nonce::default();
@@ -166,8 +166,8 @@ pub(crate) async fn read_index(pool: &Pool, wait_for_all: bool) -> u64 {
         if let Some(height) = found {
             return height.get();
         }
-        // Some members might be starting, or might not be in the new epoch yet. So all members are
-        // asked again.
+        // No quorum has answered. Some members might still be starting, or entering a new epoch. So
+        // pause, and then ask all members again.
         tokio::time::sleep(RETRY_DELAY).await;
     }
 }

@@ -190,8 +190,8 @@ async fn read_from(gateway: &Gateway, list: &List<'_>, height: u64) -> Result<Re
         let is_last = match list {
             List::Keys(_) => {
                 // A page that ends with the empty key is also the last page. The empty key sorts
-                // first, so it is alone on that page, and the gateway had room to send more keys if
-                // it had any.
+                // first, so it is the only key on the page. The page had room for more keys, so the
+                // gateway has no more.
                 page.more == Some(false) || page.entries.last().is_none_or(|last| last.key.is_empty())
             }
             List::Topic(_, from, leaf) => {

@@ -79,12 +79,12 @@ pub enum Outcome {
         code: ErrorCode,
     },
     /// Gateways refuse the transaction. Either all gateways that the client knows refuse it, or
-    /// `f + 1` gateways give the same reason. ([`crate::Client::outcome`] is an exception: there,
-    /// one refusal can be enough.)
+    /// `f + 1` gateways give the same reason. However, [`crate::Client::outcome`] can return this
+    /// variant after a single refusal.
     ///
     /// A refusal is only a hint, not a proof: the transaction may still be executed later. If
-    /// `f + 1` gateways refuse, at least one of them is correct. If fewer refuse, they may all be
-    /// faulty.
+    /// `f + 1` gateways refuse, at least one of them is correct. If `gateways` lists at most `f`
+    /// gateways, they may all be faulty.
     Refused {
         /// The transaction.
         id: TransactionId,

@@ -111,9 +111,9 @@ mod tests {
         }
     }
 
-    /// Only a lying quorum can certify a block with a transaction that its sender never signed. The
-    /// client must still check the sender's signature, even for a transaction that somebody else
-    /// submitted.
+    /// A lying quorum could certify a block with a transaction that its sender never signed. So the
+    /// client must check the sender's signature in a receipt, even if somebody else submitted the
+    /// transaction.
     #[test]
     fn a_receipt_proves_a_transaction_only_if_the_sender_signed_it() {
         let member = |id: u8| {

@@ -106,8 +106,8 @@ impl Attempts {
         self.delay = (self.delay * 2).min(MAX_RETRY_DELAY);
         let Some(index) = index else { return };
         if routes[index].avoid_until > now {
-            // Every eligible gateway is in backoff. Try again when the chosen gateway's backoff
-            // ends.
+            // The client is avoiding even the best gateway. Schedule the next attempt for when the
+            // client stops avoiding that gateway.
             self.next = routes[index].avoid_until;
         }
         match routes[index].transactions.try_send(transaction_to(&self.transaction)) {

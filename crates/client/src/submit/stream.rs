@@ -47,8 +47,8 @@ impl SubmitStream {
         }
     }
 
-    /// Opens a stream and serves it until it closes. A closed stream counts as an error. Returns
-    /// `Ok` only when the client was dropped.
+    /// Opens a stream and serves it until it closes. Returns `Ok` if the client was dropped, and an
+    /// error if the stream ends for any other reason.
     async fn open(
         &self,
         first: v1::Transaction,

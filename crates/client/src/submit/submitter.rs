@@ -60,8 +60,9 @@ impl Submitter {
     ) -> Result<Outcome, ClientError> {
         let entry = self.window.enter(&transaction.transaction);
         let outcome = async {
-            // Wait for room in the session's window before acquiring a permit. Holding a permit
-            // during that wait would delay other sessions.
+            // Wait for room in the session's window before acquiring an `in_flight` permit. All
+            // sessions share the permits, so holding one during the wait would delay other
+            // sessions.
             entry.fits(window).await;
             if replaceable && self.window.is_blocked(transaction.transaction.nonce(), window) {
                 return Ok(Outcome::unsent(id));

@@ -30,8 +30,8 @@ const FIRST_DELAY_LATENCIES: u32 = 8;
 /// a backup. That backup notices if the primary fails to order the sample (V12).
 const SAMPLING_RATIO: u64 = 16;
 /// The shortest time between two samples. A sample is a transaction that goes first to a gateway
-/// other than the preferred one. The preferred gateway is usually the primary, so a sample has the
-/// extra cost of being forwarded to the primary.
+/// other than the preferred one. The client limits samples because they cost more: a sample usually
+/// goes to a backup, which must forward it to the primary.
 const SAMPLING_INTERVAL: Duration = Duration::from_millis(50);
 /// The longest pause that a gateway can request when it refuses a transaction.
 const MAX_REFUSAL_PAUSE: Duration = Duration::from_secs(1);
@@ -207,8 +207,9 @@ impl SubmitTask {
         match outcome_from(receipt, &self.trust, &first.attempts.transaction, id, supersedes) {
             Ok(outcome) => {
                 let now = Instant::now();
-                // For a gateway that has not answered yet, the time waited so far is a lower bound
-                // on its latency.
+                // Record the latency of the gateway that answered. For the other gateways, the time
+                // waited so far is only a lower bound, so record it only if it exceeds their known
+                // latency.
                 for (asked, since) in first.attempts.waiting.clone() {
                     let route = &mut self.routes[asked];
                     let sample = now - since;

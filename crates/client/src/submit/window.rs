@@ -1,12 +1,12 @@
 //! The window of a session: the ledger accepts only numbers close to the lowest unused one (C1).
 //!
-//! Gateways refuse a transaction whose number is too far ahead of the lowest number in flight. The
-//! client therefore holds such a transaction back until it fits in the window.
+//! A number in flight is still unused, so gateways refuse numbers that are too far above it. The
+//! client therefore holds each transaction back until its number fits in the window.
 //!
-//! A number stays unused if, for example, its transaction is signed but never sent. Such a gap
-//! blocks the session permanently. Then the client needs a new session. The client must notice the
-//! blocked session before it sends a transaction: only an unsent transaction can safely be signed
-//! again with another number.
+//! A number stays unused if, for example, its transaction is signed but never sent. The window
+//! cannot move past that gap, so the session is blocked permanently. The client then needs a new
+//! session. The client must notice the blocked session before it sends a transaction: only an
+//! unsent transaction can safely be signed again with another number.
 
 use quorate_types::{Number, Transaction, TransactionNonce};
 use std::collections::BTreeSet;
@@ -14,9 +14,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
-/// How many idle numbers the client remembers. A number is idle if it is taken and its transaction
-/// is not in flight. If the limit is exceeded, the client forgets all idle numbers. If a forgotten
-/// number blocks a session, the client finds out only by asking the ledger.
+/// How many idle numbers the client remembers. A number is idle if the client has signed a
+/// transaction with it, but that transaction is neither in flight nor known to be executed. If the
+/// limit is exceeded, the client forgets all idle numbers. If a forgotten number blocks a session,
+/// the client finds out only by asking the ledger.
 const MAX_IDLE: usize = 4_096;
 
 /// The numbers that this client has taken but has not yet seen the ledger use.
