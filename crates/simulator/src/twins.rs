@@ -41,8 +41,8 @@ pub struct Scenario {
     pub variant: Variant,
     /// Three partitions for each view. The first applies to proposals, NEW-VIEWs and messages that
     /// have no view. The second applies to PREPAREs, and the third to COMMITs. A partition
-    /// identifies processes by number: first come the members, then one twin for each entry of
-    /// `twinned`.
+    /// identifies processes by number. The members have the lowest numbers. Their second copies
+    /// follow, in the order of `twinned`.
     pub views: Vec<Vec<Partition>>,
 }
 
@@ -66,7 +66,7 @@ impl fmt::Display for Scenario {
 /// One in 8 scenarios has seven members with two twins. The others have four members with one twin.
 const LARGE_EVERY: u128 = 8;
 
-/// The order in which scenarios run. No two numbers give the same scenario.
+/// The order in which scenarios run. Each scenario appears at most once.
 #[derive(Debug)]
 pub struct Walk {
     small: Space,

@@ -1,6 +1,6 @@
 //! Tests that clients of honest gateways keep at least half their throughput when the first primary
 //! is Byzantine. Computation takes no virtual time, so the test measures only the effect of delays.
-//! `quorate-bench` measures floods on real processes.
+//! Message floods cost CPU time, so `quorate-bench` measures their effect on real processes.
 
 mod allocator;
 mod parallel;
@@ -14,7 +14,8 @@ use std::time::Duration;
 
 const CLIENTS: u16 = 12;
 const RUN_TIME: Duration = Duration::from_secs(5);
-/// The behaviours that delay blocks or waste slots.
+/// The Byzantine behaviours that delay blocks or waste slots, by their numbers in
+/// `quorate_simulator::adversary`.
 const BEHAVIOURS: [u16; 11] = [10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 28];
 
 /// Statistics on the answers that clients received in a run.

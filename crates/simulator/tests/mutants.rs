@@ -105,7 +105,8 @@ fn proofs_of_expiry_stay_true() -> bool {
     catch_unwind(expiry::f5_c3_an_expired_transaction_never_commits).is_ok()
 }
 
-/// V13: a member that left its view too early votes again.
+/// V13: a member misses a NEW-VIEW and moves on to the next view alone. The others must follow, so
+/// that the member can vote again.
 fn stragglers_vote_again() -> bool {
     let mut world = World::new(4, small(), 3);
     world.run(Duration::from_secs(1));
@@ -145,10 +146,10 @@ fn a_quorum_answers_before_a_replica_signs() -> bool {
     run_seed(0).is_ok()
 }
 
-/// Table D: a COMMIT is sent only after its prepared certificate is durable. A replica that does
-/// not wait for the disk violates table D twice: first with its COMMIT, then with its ATTEST. The
-/// test must not be satisfied by the ATTEST alone, so it checks that the first violation concerns
-/// the COMMIT.
+/// Section D: a replica sends a COMMIT only after the prepared certificate is durable. The mutant
+/// does not wait for the disk, so it sends both its COMMIT and its ATTEST too early. The checkers
+/// must catch the COMMIT, not just the later ATTEST. So this test asserts that the first violation
+/// concerns the COMMIT.
 fn commits_wait_for_their_certificates() -> bool {
     let Err(failure) = run_seed(0) else { return true };
     let what = failure.violation.what;

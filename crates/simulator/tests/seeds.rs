@@ -13,9 +13,9 @@ fn must_pass(seed: u64) -> quorate_simulator::Report {
     }
 }
 
-/// The comment beside a seed describes, in the present tense, a bug that the seed once found and
-/// that is now fixed. After a change to the simulator, the seed may inject different faults and
-/// miss that bug.
+/// Each of these seeds once found a bug that is now fixed. The comment beside the seed describes
+/// the bug in the present tense. A change to the simulator can change the faults that a seed
+/// injects, so the seed may no longer test for its bug.
 #[test]
 fn seeds_with_past_defects_pass() {
     let seeds = [

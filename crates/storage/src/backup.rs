@@ -198,11 +198,11 @@ impl Backup {
             at(&directory, create_folder(&directory).and_then(|()| RealDisk::open(&directory)))
         };
         let blocks = disk("blocks")?;
-        // On opening, the block store treats any damage above block `durable` as an interrupted
-        // write. It would discard the damaged block and all later ones. If the source has pruned
-        // those blocks already, the backup would lose them for good. To prevent that, this function
-        // reads all blocks first, and fails on any damage other than an incomplete frame at the
-        // end.
+        // Read all blocks before opening the block store, and fail on any damage other than an
+        // incomplete frame at the end. Without this check, the store would mistake damage above
+        // block `durable` for an interrupted write. The store would then discard the damaged block
+        // and all later blocks. If the source has already pruned these blocks, the backup would
+        // lose them for good.
         let durable = state.position()?.unwrap_or(Seq::ZERO);
         match read_entries(&blocks, ledger, |_, _| true) {
             Ok(_) => {}
@@ -250,8 +250,9 @@ impl Backup {
     /// far.
     ///
     /// If the source has no block `upto` yet, the backup gets the blocks that exist. That is not an
-    /// error: the caller can copy again once the node has written the rest. [`Backup::finish`]
-    /// refuses a state above the last block.
+    /// error: the caller can copy again once the node has written the rest. The caller cannot
+    /// finish the backup too early, because [`Backup::finish`] refuses a state above the last
+    /// copied block.
     ///
     /// # Errors
     /// If a file cannot be read or written, or the source has removed the next block that the

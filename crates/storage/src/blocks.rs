@@ -136,20 +136,24 @@ impl<D: Disk> BlockStore<D> {
         Self::open_with(disk, ledger, FILE_BYTES, Seq::ZERO)
     }
 
-    /// Like [`BlockStore::open`], but begins a new file after `file_bytes` bytes. The caller
-    /// guarantees that the blocks up to `durable` were synced. So if one of these blocks is
-    /// damaged, the store reports an error instead of assuming an interrupted write. This function
-    /// rewrites all blocks above `durable`, because the previous process may have exited before
-    /// syncing them. An old block file is *sealed* once its block locations are saved in a
-    /// `*.places` file. This function does not scan sealed files, so damage to a sealed block shows
-    /// up only when the block is read; see [`remove_places`].
+    /// Like [`BlockStore::open`], but begins a new file after `file_bytes` bytes.
+    ///
+    /// The caller guarantees that the blocks up to `durable` were synced. So if one of these blocks
+    /// is damaged, the store reports an error instead of assuming an interrupted write. This
+    /// function rewrites all blocks above `durable`, because the previous process may have exited
+    /// before syncing them.
+    ///
+    /// An old block file is *sealed* once its block locations are saved in a `*.places` file. This
+    /// function does not scan sealed files, so damage to a sealed block shows up only when the
+    /// block is read. To force a full scan, call [`remove_places`] first.
     ///
     /// # Errors
     /// As [`BlockStore::open`], and `InvalidData` if a block up to `durable` is damaged or missing.
     /// All files then stay unchanged.
     pub fn open_with(mut disk: D, ledger: LedgerId, file_bytes: usize, durable: Seq) -> io::Result<Self> {
-        // The previous process may have been killed before the base file's name was durable. The
-        // name must be durable before this function removes the block files below the base.
+        // The previous process may have been killed before the base file's name was durable. Sync
+        // the name before removing the block files below the base. Otherwise a power cut could
+        // bring back the old base without its block files.
         if !mutant(Mutant::TrustUnsyncedNames) {
             disk.sync_directory()?;
         }
@@ -237,9 +241,9 @@ impl<D: Disk> BlockStore<D> {
     }
 
     /// Removes files whose blocks are all below `keep_from`. The last removed block becomes the
-    /// base, which needs a certificate of its own. If that block has no certificate, the store
-    /// removes fewer files. Returns whether any file was removed. All blocks must be durable before
-    /// this call.
+    /// base, which needs a certificate of its own. So the removal ends with a file whose last block
+    /// has its own certificate, even if more files could go. Returns whether any file was removed.
+    /// All blocks must be durable before this call.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).
@@ -305,8 +309,8 @@ impl<D: Disk> BlockStore<D> {
     }
 
     fn advance_certified(&mut self) {
-        // Removed and sealed blocks count as certified. From there, advance past each following
-        // block that has its own certificate.
+        // Removed and sealed blocks count as certified. Advance `certified` past these blocks, and
+        // then up to the first gap in the certificates.
         self.certified = self.certified.max(self.last_sealed());
         let more =
             self.blocks.range(self.above_certified()..).take_while(|kept| kept.certificate.is_some()).count();

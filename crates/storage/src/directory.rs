@@ -297,8 +297,8 @@ impl DataDirectory {
     }
 
     /// Opens and locks the data directory of this node. `identities` has an entry for each pair of
-    /// keys that the node holds. META.toml must match one entry. After a key rotation, that may
-    /// still be the entry for the old keys.
+    /// keys that the node holds. META.toml must match one entry. After a key rotation, META.toml
+    /// may still name the old keys.
     ///
     /// # Errors
     /// If the directory is uninitialised, in use or damaged, belongs to another ledger or member,
@@ -422,8 +422,8 @@ impl DataDirectory {
     }
 
     /// Locks the log folder to show other processes that a node is running. Dropping the returned
-    /// file releases the lock. The directory's main lock cannot serve this purpose: a process that
-    /// tested the main lock would hold it briefly, and could keep a node from starting. Returns
+    /// file releases the lock. Other processes must not test the directory's main lock instead.
+    /// Testing a lock means holding it briefly, which could keep a node from starting. Returns
     /// `None` if the file system cannot lock folders.
     pub fn show_running(&self) -> Option<File> {
         File::open(self.log()).ok().filter(|log| log.lock_shared().is_ok())

@@ -81,8 +81,9 @@ pub trait Disk {
 
 /// Replaces a file atomically and durably.
 ///
-/// The content is synced under another name first, so the file `name` is never incomplete. After a
-/// crash, the next process only has to sync the directory, to make the name durable.
+/// The content is synced under another name first, so the file `name` is never incomplete. If the
+/// process is killed after the rename, the rename may not be durable yet. The next process can make
+/// it durable by syncing the directory.
 ///
 /// # Errors
 /// If the disk fails.

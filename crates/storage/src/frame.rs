@@ -4,7 +4,8 @@
 //! only in its own ledger and file, and at its own offset (D4). The mark is the position up to
 //! which the files were synced when the frame was written. Marks distinguish corruption from an
 //! interrupted write. If a later frame's mark points past a damaged frame, the damaged frame had
-//! been synced, so the file is corrupt. Without such a mark, the damage counts as a torn tail.
+//! been synced, so the file is corrupt. If no mark points past the damaged frame, the damage counts
+//! as a *torn tail*: the remains of an interrupted write.
 
 use quorate_crypto::sha256_of;
 use quorate_types::LedgerId;
@@ -109,8 +110,8 @@ impl FrameBinding {
         let head = bytes.get(..12)?;
         let length = u32::from_be_bytes(head[..4].try_into().ok()?) as usize;
         let mark = Position::unpack(u64::from_be_bytes(head[4..].try_into().ok()?));
-        // Recovery calls this function for every offset after the last intact frame. This check
-        // avoids computing a hash at each offset that was never written.
+        // Recovery calls this function for every offset after the last intact frame. Space that was
+        // never written holds zeros. Reject it here, before computing a checksum.
         let unwritten = length == 0 && mark == Position::default();
         if unwritten || mark < least || mark > (Position { file: self.file, offset }) {
             return None;

@@ -137,9 +137,10 @@ impl<D: Disk> SegmentedLog<D> {
 
     fn recover(&mut self) -> Result<RecoveredLog, LogError> {
         let (segments, mut obsolete, highest) = self.read_segments()?;
-        // Remove spare.log. When the log reuses this file, it renames the file to segment N. A
-        // crash can undo the rename but keep the new frames. If recovery kept spare.log, the log
-        // could later reuse it as segment N, and those stale frames would look valid.
+        // Remove spare.log, because it may hold stale frames. The log reuses spare.log by renaming
+        // it to segment N and writing frames into it. A crash can undo the rename but keep the
+        // frames. If the log later reused the file as segment N again, the stale frames would look
+        // valid.
         if self.disk.list()?.iter().any(|name| name == SPARE) {
             obsolete.push(SPARE.to_owned());
         }
@@ -253,10 +254,10 @@ impl<D: Disk> SegmentedLog<D> {
     /// Reads a segment; `None` if its header was never completely written.
     ///
     /// `alone` means that no earlier segment exists. The segment then begins either a new log or a
-    /// compacted one. Either way, the header was synced: a new log syncs the header before writing
-    /// any other frame, and a compaction syncs the header before removing the older log. So if the
-    /// header is damaged and intact frames follow it, the cause is corruption, not an interrupted
-    /// write.
+    /// compacted one. In both cases the header was synced. A new log syncs the header before
+    /// writing any other frame. A compaction syncs the header before removing the older log. So if
+    /// the header is damaged and intact frames follow it, the cause is corruption, not an
+    /// interrupted write.
     fn read_segment(&self, number: u64, alone: bool) -> Result<Option<Segment>, LogError> {
         let bytes = self.disk.read(&name_of(number))?;
         let binding = FrameBinding::new(self.ledger, number);
@@ -443,9 +444,8 @@ impl<D: Disk> Log for SegmentedLog<D> {
             let payload = encode_record(record);
             log.pending_bytes += payload.len();
             log.pending.push(payload);
-            // Some records trigger no sync, because no outgoing message depends on them (D7).
-            // Without this limit such records would accumulate, and the next sync would have to
-            // write all of them.
+            // Some records trigger no sync, because no outgoing message depends on them (D7). Limit
+            // how many bytes wait in memory, so that the next sync need not write a large backlog.
             if log.pending_bytes > MAX_PENDING_BYTES { log.write_pending() } else { Ok(()) }
         })
     }

@@ -195,7 +195,8 @@ fn export(directory: &DataDirectory, ledger: LedgerId) -> io::Result<()> {
             "the node has set blocks aside; before you downgrade, run it until it has caught up",
         ));
     }
-    // An older program would change the block files and leave the `*.places` files stale.
+    // Remove the `*.places` files. An older program would change the block files without updating
+    // the `*.places` files.
     remove_places(&mut blocks)?;
     std::fs::remove_dir_all(directory.transfer()?)?;
     let path = directory.path().join(state_file::NAME);

@@ -105,8 +105,8 @@ pub fn open_blocks<D: Disk>(
     let local = local_checkpoint_in(records);
     let position = store.position().unwrap_or(Seq::ZERO);
     // A crash can interrupt the installation of a fetched state (T3). The block store is then
-    // intact, but ends below the state's height. In that case, only the blocks up to the local
-    // checkpoint are required.
+    // intact, but ends below the state's height. So for a fetched state, require only the blocks up
+    // to the local checkpoint.
     let durable = if was_fetched(records, opening, position) { local } else { local.max(position) };
     let open = |durable| disk().and_then(|disk| BlockStore::open_with(disk, ledger, file_bytes, durable));
     let (mut blocks, aside) = match open(durable) {
@@ -131,10 +131,10 @@ pub fn open_blocks<D: Disk>(
 /// computed locally. When a replica computes a state itself, it logs the local checkpoint before it
 /// stores the state (K2). So a stored state above the local checkpoint was fetched.
 ///
-/// That test does not work if the replica has missed the end of an epoch. Its log then belongs to a
-/// later epoch and has no local checkpoint. In this case, the function compares `position` with
-/// `opening`, the last block before the log's epoch (G2). The replica has executed only blocks
-/// below `opening`, so a state at or above `opening` was fetched.
+/// A replica that has missed the end of an epoch has no local checkpoint to compare with, because
+/// its log belongs to a later epoch. In this case, the function compares `position` with `opening`,
+/// the last block before the log's epoch (G2). The replica has executed only blocks below
+/// `opening`, so a state at or above `opening` was fetched.
 fn was_fetched(records: &[Record], opening: Seq, position: Seq) -> bool {
     match local_checkpoint_in(records) {
         Seq::ZERO if opening > Seq::ZERO => position >= opening,
@@ -281,9 +281,9 @@ fn stored_machine<D: Disk>(
 ///
 /// # Errors
 /// If a record fails verification, or the blocks end below the local checkpoint. Also fails if a
-/// stored block is more than `window` blocks above the log's stable checkpoint. A replica executes
-/// such a block only after logging a later checkpoint. So that checkpoint's record is missing,
-/// which means that the end of the log has been lost (D4).
+/// stored block is more than `window` blocks above the log's stable checkpoint. The replica must
+/// have logged a later checkpoint before it executed that block. The log lacks the later
+/// checkpoint, so the end of the log has been lost (D4).
 pub fn recover<D: Disk>(
     members: &Members,
     window: u64,
@@ -312,8 +312,8 @@ pub fn recover<D: Disk>(
     let certified = blocks.certified().max(far_below).max(members.after()).min(machine.height());
     let first = settled.min(certified).next();
     let (mut batches, mut headers) = (Vec::new(), Vec::new());
-    // The header of the local checkpoint is included, since the core compares it with the
-    // certificate (K4).
+    // Start one block before `first`, so that `headers` includes the local checkpoint. The core
+    // compares that header with the checkpoint's certificate (K4).
     let mut height = if first > Seq::new(1) { first.previous() } else { first };
     while height <= machine.height() {
         if let Some(header) = blocks.header(height)? {

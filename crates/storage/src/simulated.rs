@@ -135,8 +135,8 @@ impl SimulatedDisk {
 
     /// Cuts the power. `choose` decides which unsynced changes survive. If there are unsynced
     /// directory operations, `choose` is first called with their count. It is then called with the
-    /// length of each unsynced write, and with 1 for each unsynced truncation. If it returns `n`,
-    /// the first `n` operations or bytes survive.
+    /// length of each unsynced write, and with 1 for each unsynced truncation. Whenever `choose`
+    /// returns `n`, the first `n` of those operations or bytes survive.
     pub fn crash(&self, mut choose: impl FnMut(usize) -> usize) {
         let mut files = self.files();
         let unsynced = std::mem::take(&mut files.unsynced_names);

@@ -222,7 +222,8 @@ pub(crate) fn set_aside(shared: &dyn SharedDisk) -> io::Result<()> {
     let mut disk = shared.by_name();
     let names = disk.list()?;
     // If the manifest is missing, an interrupted call may have renamed some files already. The
-    // existing `*.damaged` files may then belong to the current state, so keep them.
+    // existing `*.damaged` files may then be part of the state that this call sets aside, so keep
+    // them.
     let manifest = names.iter().find(|name| *name == manifest::NAME);
     for name in names.iter().filter(|name| manifest.is_some() && name.ends_with(SET_ASIDE_SUFFIX)) {
         disk.remove(name)?;

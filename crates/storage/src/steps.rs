@@ -43,9 +43,9 @@ pub fn proof_of_state<D: Disk>(
 }
 
 /// Takes the state for the local checkpoint `seq` out of `machine`, so that the caller can store
-/// it. While the replica catches up, `seq` need not be a multiple of `checkpoint-every`. The
-/// returned state may then belong to the last such multiple below `seq`. Returns `None` if `store`
-/// already has a proven state at or above `seq`.
+/// it. While the replica catches up, `seq` can lie between two regular checkpoints (multiples of
+/// `checkpoint-every`). The function may then return the state of the regular checkpoint just below
+/// `seq`. Returns `None` if `store` already has a proven state at or above `seq`.
 ///
 /// # Errors
 /// If the state cannot be written; the process must then stop (D3).
@@ -63,9 +63,9 @@ pub fn state_to_store(
 
 /// Removes or seals old block files, and returns whether any were removed. A restart needs the
 /// blocks above `durable_state`, and the blocks that the replica must still certify or vote on.
-/// These blocks are neither removed nor sealed. The store also keeps the last `retain` blocks
-/// before those needed blocks, and all blocks above the height `held`. If `retain` is `None`, no
-/// blocks are removed.
+/// These blocks are neither removed nor sealed. Of the older blocks, the store keeps the newest
+/// `retain`. It also keeps all blocks above the height `held`. If `retain` is `None`, no blocks are
+/// removed.
 ///
 /// # Errors
 /// If the disk fails; the process must then stop (D3).
@@ -139,7 +139,8 @@ impl BlockStoreRestart {
 ///
 /// # Errors
 /// If `replace_state` or `begin_blocks` fails, or the machine refuses the state. The process must
-/// then stop (D3). The caller should call [`Machine::check_rules_of`] first.
+/// then stop (D3). The machine refuses a state with unknown rules only after both stores have
+/// changed, so the caller should call [`Machine::check_rules_of`] first.
 pub fn install(
     fetched: Fetched,
     machine: &mut Machine,

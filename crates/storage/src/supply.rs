@@ -205,9 +205,9 @@ impl ServedState {
         }))
     }
 
-    /// Returns a slice of part `index`, starting at the key hash `from`. If no such slice exists,
-    /// the peer's list of parts is wrong. The answer is then an empty slice, which will not match
-    /// the peer's list.
+    /// Returns a slice of part `index`, starting at the key hash `from`. A peer with a wrong list
+    /// of parts may ask for a slice that does not exist. The peer then gets an empty slice, which
+    /// will not match its list.
     fn slice(&self, index: u32, from: Digest, max_bytes: usize) -> io::Result<Message> {
         let (height, depth) = (self.state.height(), self.state.depth());
         let in_part = part_of_key(&from, depth) == index as usize;

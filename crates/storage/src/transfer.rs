@@ -1,9 +1,9 @@
 //! The transfer file, which holds the state parts that a replica has fetched so far (T2). The
 //! replica keeps no other copy of them.
 //!
-//! The file is a sequence of entries. The first entry is a list of parts. If another such list
-//! follows, it switches the transfer to a later state. All other entries are parts, or slices of
-//! large parts.
+//! The file is a sequence of entries. The first entry is a list of parts. Each further list of
+//! parts switches the transfer to a later state. All other entries are parts, or slices of large
+//! parts.
 //!
 //! | bytes | field of an entry |
 //! |---|---|
@@ -168,7 +168,7 @@ impl<D: Disk> TransferFile<D> {
 
     /// Begins a state transfer. `parts` describes the state to fetch. Discards all earlier parts
     /// except those in `kept`. If the kept parts fill at most half of the file, rewrites the file
-    /// to free the rest.
+    /// to free the space of the discarded parts.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).

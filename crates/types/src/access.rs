@@ -77,9 +77,10 @@ pub enum AccessChange {
     SetMemberAddress {
         /// The member's name.
         member: String,
-        /// The `host:port` of the QUIC endpoint. This address is only a hint.
+        /// The `host:port` of the QUIC endpoint. Peers identify the member by its transport key,
+        /// not by this address.
         peer: Option<String>,
-        /// The URL of the client API. This address is only a hint.
+        /// The URL of the client API. Clients need not trust the server at this URL.
         api: Option<String>,
     },
     /// Sets how long replicas wait for a primary (V6); see [`ViewTimeouts`].
@@ -124,7 +125,7 @@ pub struct KeyRecord {
     /// Whether the client was removed.
     pub removed: bool,
     /// The client's name; empty if the client was never registered. The record has its own copy of
-    /// the name, because it is the only leaf that remains after the key expires.
+    /// the name, because the ledger removes the key's other leaves when the key expires.
     pub name: String,
 }
 

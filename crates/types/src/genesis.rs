@@ -16,8 +16,8 @@ use std::time::Duration;
 
 pub mod address;
 
-/// The initial configuration of a ledger. The members' addresses are only hints, and are not
-/// hashed.
+/// The initial configuration of a ledger. The ledger id does not cover the members' addresses,
+/// because keys, not addresses, identify the members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Genesis {
     /// The ledger's human-readable name.
@@ -53,11 +53,11 @@ pub struct GenesisMember {
     pub vote: PublicKey,
     /// The key that identifies the member's QUIC endpoint.
     pub transport: PublicKey,
-    /// The `host:port` of the member's QUIC endpoint. The address is only a hint, and does not
-    /// affect the ledger id.
+    /// The `host:port` of the member's QUIC endpoint. The address does not affect the ledger id.
+    /// Peers identify the member by its transport key.
     pub peer: String,
-    /// The URL of the member's client API. The URL is only a hint, and does not affect the ledger
-    /// id.
+    /// The URL of the member's client API. The URL does not affect the ledger id. Clients need not
+    /// trust the server at this URL.
     pub api: String,
 }
 
@@ -249,9 +249,11 @@ impl Parameters {
     }
 
     /// Suppose that a transaction with the given `valid_until` was executed. Returns whether the
-    /// state at `time` is sure to still show that execution (C3, F5). The transaction cannot have
-    /// been executed before `valid_until − max_validity_ms`. After an execution, the ledger keeps
-    /// the session for at least `evict_after_ms`.
+    /// state at `time` is sure to still show that execution (C3, F5).
+    ///
+    /// The earliest possible execution is at `valid_until − max_validity_ms`. The ledger then keeps
+    /// the session for at least `evict_after_ms`. So the result is `true` if `time` is before the
+    /// end of that period.
     pub fn remembers(&self, valid_until: LedgerTime, time: LedgerTime) -> bool {
         let forgotten =
             valid_until.0.saturating_sub(self.max_validity_ms).saturating_add(self.evict_after_ms);
@@ -259,8 +261,10 @@ impl Parameters {
     }
 
     /// Suppose that transactions A and B have the same session and number, A expires at
-    /// `valid_until`, and B executed at ledger time `used_at`. Returns whether this proves that A
-    /// has not executed and never will (C3).
+    /// `valid_until`, and B executed at ledger time `used_at`. Returns whether B's execution proves
+    /// that A has not executed and never will (C3). The proof holds only if the ledger cannot drop
+    /// the session between an execution of A and the execution of B, in either order. Dropping a
+    /// session makes its numbers usable again.
     pub fn excludes(&self, valid_until: LedgerTime, used_at: LedgerTime) -> bool {
         self.remembers(valid_until, used_at) && valid_until < used_at.plus_millis(self.evict_after_ms)
     }

@@ -25,8 +25,8 @@ pub enum Governance {
     Propose {
         /// The proposed change.
         change: Change,
-        /// The joining member's [`Ready`] message. Required if the change adds a member and no
-        /// further operator has to approve it.
+        /// The joining member's [`Ready`] message. Required to add a member if the proposer's own
+        /// approval is enough to make the change.
         ready: Option<Ready>,
     },
     /// An operator approves a proposed change. When enough operators have approved, the ledger
@@ -77,9 +77,10 @@ pub struct Joiner {
     /// The id of the member's data directory. The member may vote only while it uses that directory
     /// (L2).
     pub store: StoreId,
-    /// The `host:port` of the QUIC endpoint. This address is only a hint.
+    /// The `host:port` of the QUIC endpoint. Peers identify the member by its transport key, not by
+    /// this address.
     pub peer: String,
-    /// The URL of the client API. This address is only a hint.
+    /// The URL of the client API. Clients need not trust the server at this URL.
     pub api: String,
     /// The vote key's signature on [`Joiner::signed_bytes`].
     pub vote_proof: Signature,
@@ -459,9 +460,10 @@ impl Pending {
 pub struct Seat {
     /// The member.
     pub member: Member,
-    /// The `host:port` of the QUIC endpoint. This address is only a hint.
+    /// The `host:port` of the QUIC endpoint. Peers identify the member by its transport key, not by
+    /// this address.
     pub peer: String,
-    /// The URL of the client API. This address is only a hint.
+    /// The URL of the client API. Clients need not trust the server at this URL.
     pub api: String,
 }
 

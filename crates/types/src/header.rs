@@ -78,8 +78,7 @@ impl Header {
     }
 }
 
-/// The work that remains after a block. Pending work requires further blocks even if no client
-/// sends a transaction.
+/// The reasons why the ledger needs further blocks even if no client sends a transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct PendingWork {
     /// The earliest ledger time at which the state needs another block, for example to let a key

@@ -3,7 +3,7 @@
 //!
 //! A script is a sequence of partitions. A swap exchanges the two copies of a member in all
 //! partitions of a script. The copies are identical, so the swapped script describes the same
-//! scenario. To number each scenario once:
+//! scenario. The following rules give each scenario exactly one number:
 //! - Two partitions are equivalent if a swap turns one into the other. Only one representative of
 //!   each equivalence class may begin a script.
 //! - For the second position, only the swaps that leave the first partition unchanged still count.
@@ -23,8 +23,8 @@ const LENGTH: usize = VIEWS * PHASES;
 /// The maximum number of parts in a partition.
 const MAX_PARTS: u8 = 3;
 
-/// A set of swaps that is closed under composition. Bit `i` of a swap exchanges the two copies of
-/// the `i`-th twinned member.
+/// A set of swaps. Each swap is a bit mask: if bit `i` is set, the swap exchanges the two copies of
+/// the `i`-th twinned member. Combining two swaps of the set gives a swap that is also in the set.
 type Swaps = BTreeSet<u8>;
 
 /// One representative partition per equivalence class. Each representative is stored under the set
@@ -126,9 +126,9 @@ fn swapped(partition: &Partition, swap: u8, members: usize, twins: usize) -> Par
     chosen.fold(partition.clone(), |partition, twin| partition.swapped(twin, members + twin))
 }
 
-/// The numbering of partitions assumes that the twinned members come first. This function moves
-/// those members to their real positions, which `twinned` lists. The last twinned member moves
-/// first, so that no move undoes another.
+/// Moves the twinned members in `partition` to their real positions, which `twinned` lists. The
+/// partitions in a `Space` always have the twinned members in the first positions. The last twinned
+/// member moves first, so that no move undoes another.
 fn placed(partition: Partition, twinned: &[ReplicaId]) -> Partition {
     let places = twinned.iter().enumerate().rev();
     places.fold(partition, |partition, (at, member)| partition.swapped(at, member.index()))

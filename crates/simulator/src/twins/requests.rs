@@ -79,7 +79,7 @@ impl Requests {
                 return;
             }
             let gateway = cluster.random.pick(&up);
-            // The first submission may have crashed this gateway.
+            // Check again: the previous iteration's submission may have crashed this gateway.
             if cluster.is_up(gateway) {
                 let token = cluster.submit(gateway, waiting.transaction.clone());
                 self.tokens.insert(token, (gateway, number));

@@ -63,8 +63,9 @@ type Watcher<'w> = &'w mut dyn FnMut(&mut Cluster);
 
 /// Runs a scenario. The seed determines everything that is random during the run.
 ///
-/// With more than `f` twinned members, the ledger may fork. Then signed statements must prove that
-/// more than `f` members are faulty. Such a run has no healing phase.
+/// With more than `f` twinned members, the ledger may fork. After a fork, the run checks that
+/// signed statements prove more than `f` members faulty. The network never heals in a run with more
+/// than `f` twinned members.
 ///
 /// # Errors
 /// Returns the first property that the run violated.

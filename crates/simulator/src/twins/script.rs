@@ -71,11 +71,13 @@ impl Script {
         self.views.get(usize::try_from(view.get()).ok()?)?.get(phase)
     }
 
-    /// Whether the network delivers `message` if it is sent at `now`. Two kinds of message belong
-    /// to no phase, and use the partition of the proposal phase. A VIEW-CHANGE uses that partition
-    /// of its target view, and a message without a view uses that of the current view. Once the
-    /// current view has lasted for `view_limit`, these two kinds of message are always delivered.
-    /// Without this exception, most scripts would never leave their first view.
+    /// Whether the network delivers `message` if it is sent at `now`.
+    ///
+    /// VIEW-CHANGEs and messages without a view belong to no phase. A VIEW-CHANGE uses the proposal
+    /// partition of its target view. A message without a view uses the proposal partition of the
+    /// current view. Once the current view has lasted for `view_limit`, the network delivers both
+    /// kinds of message despite the partition. Without this exception, most scripts would never
+    /// leave their first view.
     pub(crate) fn delivers(&self, now: u64, (from, to): (ReplicaId, ReplicaId), message: &Message) -> bool {
         if self.is_over() {
             return true;

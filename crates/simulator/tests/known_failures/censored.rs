@@ -5,7 +5,7 @@ use quorate_types::{Message, Parameters};
 
 /// V10: the request timer tracks the oldest request. Executing other requests does not reset the
 /// timer. In this test the view timeout is so short that slow-primary detection (V12) does not
-/// apply, which leaves only the request timer to change the view.
+/// apply. So only the request timer can cause a view change.
 #[test]
 fn v10_a_request_that_the_primary_skips_changes_the_view() {
     a_skipped_request_changes_the_view();

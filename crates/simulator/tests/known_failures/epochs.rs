@@ -236,8 +236,8 @@ fn d1_power_cuts_around_the_end_of_an_epoch() {
     }
 }
 
-/// F8, F11: the replica has lost its votes, so it signs nothing until a later epoch admits its new
-/// store.
+/// F8, F11: a replica that has lost its disks no longer knows how it voted. So it signs nothing
+/// until a later epoch admits its new data directory.
 #[test]
 fn l2_a_member_that_lost_its_disks_votes_again_in_the_next_epoch() {
     let mut world = loaded(4);
@@ -257,8 +257,8 @@ fn l2_a_member_that_lost_its_disks_votes_again_in_the_next_epoch() {
     world.cluster.crash(id(3));
     let before = world.answered;
     busy_until(&mut world, "the replica votes", |world| world.answered > before + 10);
-    // The replica loses its disks again. It cannot vote with its new store, because the current
-    // epoch names the store that was just lost.
+    // The replica loses its disks again. It cannot vote with its new data directory, because the
+    // current epoch admits only the directory that was just lost.
     world.cluster.start(id(3));
     world.cluster.crash(id(2));
     world.cluster.replace_store(id(2));
@@ -271,8 +271,8 @@ fn l2_a_member_that_lost_its_disks_votes_again_in_the_next_epoch() {
     world.until("all clients are answered", TIME_LIMIT, |world| world.unanswered() == 0 && world.agreed());
 }
 
-/// When a peer sends a state, it must also send the proof of that state's checkpoint. The other
-/// peers might not have the proof.
+/// When a peer sends a state, it must also send the proof of that state's checkpoint. The receiver
+/// needs the proof to continue, and might not get it from any other peer.
 #[test]
 fn t1_a_state_brings_the_proof_of_its_checkpoint() {
     let mut world = loaded(5);

@@ -42,8 +42,8 @@ struct History {
     executed: BTreeSet<TransactionId>,
     /// Transactions that provably can never execute.
     ruled_out: BTreeSet<TransactionId>,
-    /// How many transactions were ruled out by expiry, and how many by a rival with the same
-    /// number.
+    /// How many transactions were ruled out because they expired, and how many because a rival
+    /// executed. A rival is another transaction with the same number.
     proofs: (usize, usize),
 }
 

@@ -5,7 +5,8 @@ use quorate_codec::{Caps, encode_message};
 use quorate_engine::Answer;
 use quorate_types::{ErrorCode, Message, Operation, Operations};
 
-/// Submits `count` transactions of 250 KB to member 2. Returns the token of the first answer.
+/// Submits `count` transactions of 250 KB to member 2. Returns the token that identifies the answer
+/// to the first transaction.
 fn submit(world: &mut World, count: u64) -> u64 {
     let put = Operations(vec![Operation::Put { key: b"large".to_vec(), value: vec![7; 250_000] }]);
     let signed = (0..count).map(|number| world.cluster.transaction(0, (9, number), 60_000, &put)).collect();
@@ -23,8 +24,9 @@ fn c5_each_request_beyond_the_quota_of_its_sender_gets_busy() {
     assert_eq!(busy.map(|(token, _)| token - first).collect::<Vec<_>>(), [16, 17]);
 }
 
-/// The primary is down, so the requests stay unordered. The backup therefore forwards them three
-/// times: at once, after a delay, and in the next view. Every message must fit into a frame.
+/// The primary is down, so nobody proposes the requests. The backup that received the requests
+/// therefore forwards them three times: at once, after a delay, and in the next view. Every message
+/// must fit into a frame.
 #[test]
 fn m4_forwarded_requests_fit_into_frames() {
     let mut world = World::new(4, small(), 1);

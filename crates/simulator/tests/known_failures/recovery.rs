@@ -64,8 +64,8 @@ fn restart_after(again: bool, count: usize, victims: &[ReplicaId], end: End) -> 
             End::At(point) => world.cluster.crash_at(*victim, point),
         }
     }
-    // A planned crash happens at the next log sync. If the next six deliveries trigger no sync, the
-    // crash is cancelled.
+    // With `End::At`, a victim crashes only at its next log sync. Deliver six more messages to
+    // trigger a sync, then cancel any crash that has not happened.
     deliver_some(&mut world, 6);
     world.cluster.cancel_crashes();
     for victim in victims {

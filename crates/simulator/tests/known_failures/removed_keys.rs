@@ -157,8 +157,8 @@ pub(crate) fn replaced_keys_end() {
     assert_eq!(cluster.checkers.height(), height, "an idle ledger makes no blocks");
     cluster.run_for(Duration::from_secs(20));
     assert_eq!(cluster.checkers.height(), height + 1, "the key's expiry must cause one block");
-    // Member 0 becomes a lying primary. As a gateway it refuses the old key's transactions, but as
-    // the primary it proposes them.
+    // Member 0 becomes a lying primary. It tells the client that the old key's transactions are
+    // refused, but proposes them anyway.
     cluster.corrupt(id(0), &[55, 58]);
     let write = |cluster: &Cluster, key: &TestSigner, number: u64| {
         let get = Operations(vec![Operation::Get { key: b"key".to_vec() }]).to_payload();

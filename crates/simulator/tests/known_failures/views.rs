@@ -152,8 +152,8 @@ fn v10_a_replica_that_was_cut_off_disturbs_no_other() {
 }
 
 /// Drops all NEW-VIEWs for 20 seconds, so that view numbers and timeouts grow. Then client traffic
-/// stops, and either q members or all members restart at once. V6 bounds how long they take to
-/// reach the same view.
+/// stops, and either q members or all members restart at once. All members must then reach the same
+/// view within the time that V6 allows.
 #[test]
 fn v6_restarted_replicas_meet_in_one_view_after_failed_ones() {
     for (n, all) in [(4, false), (4, true), (7, false), (7, true)] {

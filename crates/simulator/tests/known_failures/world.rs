@@ -210,8 +210,8 @@ impl World {
     }
 
     /// The number that [`Self::ask`] will give to its next call. Calls to `ask` are numbered
-    /// separately from the clients' transactions. With a shared counter, the clients' sessions
-    /// would skip transaction numbers.
+    /// separately from the clients' transactions. If both used one counter, each call would leave a
+    /// gap in a client's transaction numbers.
     pub(crate) fn next_call(&self) -> u64 {
         (1 << 40) + self.governance_calls + 1
     }
@@ -320,8 +320,8 @@ impl World {
             self.cluster.checkers.answered(&transaction, &answer);
             let done = match answer {
                 Answer::Outcome(_) | Answer::Superseded(_) => true,
-                // A restarted gateway searches its block store for the transaction with this
-                // number.
+                // The transaction may have executed despite the refusal, for example before the
+                // gateway restarted. Look for its outcome in the gateway's block store.
                 Answer::Refused(_) => match self.cluster.stored_outcome(gateway, &transaction) {
                     StoredOutcome::Proven => true,
                     StoredOutcome::Pending => false,

@@ -311,9 +311,9 @@ fn a_directory_with_other_files_is_refused() {
     Backup::open(place.path(), LEDGER).unwrap();
 }
 
-/// An interrupted first backup has no state, so there is no record of how many blocks it had. If
-/// the backup has lost blocks, the source may no longer have them either. So `Backup::open` refuses
-/// an interrupted backup that is also damaged.
+/// An interrupted first backup has no state, so there is no record of how many blocks it had.
+/// Cutting off damaged blocks could lose them for good, because the source may have pruned them. So
+/// `Backup::open` refuses an interrupted backup that is also damaged.
 #[test]
 fn a_first_backup_that_was_interrupted_is_continued_only_if_it_is_whole() {
     let place = tempfile::tempdir().unwrap();

@@ -18,9 +18,9 @@ impl<D: Disk> BlockStore<D> {
         self.read_heads(&files);
         let mut torn = self.scan_unsealed(&files, durable)?;
         if self.sealed.iter().any(|head| head.reach > self.end()) {
-            // A `*.places` file points to a lost certificate. New frames will reuse that position,
-            // and the file would then point to the wrong data. So ignore the `*.places` files and
-            // scan all block files.
+            // A `*.places` file points to a certificate that has been lost. The store will write
+            // new frames where the certificate was, so the file would point to the wrong data. So
+            // ignore the `*.places` files and scan all block files.
             self.sealed.clear();
             torn = self.scan_unsealed(&files, durable)?;
         }
@@ -104,9 +104,9 @@ impl<D: Disk> BlockStore<D> {
                 Ok(Entry::Block(stored)) if stored.block.header.height == self.tip().next() => {
                     self.blocks.push_back(BlockLocation { block: place, certificate: None });
                 }
-                // A certificate is always written after its block. A missing block therefore means
-                // that earlier frames are lost, perhaps at the end of the previous file. The
-                // remaining frames are then unusable.
+                // A certificate is always written after its block. So a certificate above the tip
+                // means that earlier frames are lost, perhaps at the end of the previous file. The
+                // scan then stops, because the remaining frames are unusable.
                 Ok(Entry::Certificate(certificate)) if certificate.height <= self.tip() => {
                     // The store keeps no location in memory for a removed or sealed block.
                     if let Some(at) = self.at(certificate.height) {
@@ -137,8 +137,8 @@ impl<D: Disk> BlockStore<D> {
         let mut reader = FrameReader::new(&self.disk, self.ledger, end.file, offset)?;
         let (name, mut bytes) = (name_of(end.file), Vec::new());
         while offset < end.offset {
-            // The reader checks each frame again, since the operating system may have dropped an
-            // unwritten page after the scan.
+            // The reader verifies each frame again. Since the scan, the operating system may have
+            // evicted a cached page that never reached the disk.
             let changed = || io::Error::other(format!("block file {name} changed while the store read it"));
             bytes.extend_from_slice(reader.next(&self.disk)?.ok_or_else(changed)?.bytes);
             if bytes.len() >= WINDOW_BYTES.min(end.offset - offset) {

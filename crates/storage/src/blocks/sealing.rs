@@ -10,8 +10,8 @@ use std::io;
 
 impl<D: Disk> BlockStore<D> {
     /// Seals closed files, oldest first, as long as all their blocks are below the height `below`.
-    /// Two more conditions apply to each file and to the certificates of its blocks: they must be
-    /// synced, and they must precede block `below` on disk. Sealed blocks count as certified, and
+    /// A file is sealed only if its frames and the stored certificates of its blocks are synced.
+    /// All of these must also precede block `below` on disk. Sealed blocks count as certified, and
     /// the store ignores further certificates for them. The store does not touch the disk if there
     /// is nothing to seal.
     ///

@@ -58,9 +58,11 @@ impl DataDirectory {
 
     /// Durably marks the directory with the rules version in `target`. `target` describes a
     /// *raise*, which is a proposed upgrade of the ledger to a newer rules version. As long as the
-    /// raise can take effect, only programs that know the new version can open the directory. If an
-    /// earlier raise has already marked that version, the member may have declared its support for
-    /// both raises. The mark then keeps the later of the two deadlines.
+    /// raise can take effect, only programs that know the new version can open the directory.
+    ///
+    /// If an earlier raise has already marked the same version, the mark keeps the later of the two
+    /// deadlines. The member may have declared its support for both raises, so either could still
+    /// take effect.
     ///
     /// # Errors
     /// If the disk fails.

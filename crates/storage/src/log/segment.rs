@@ -62,9 +62,8 @@ pub(super) struct Segment {
     pub(super) bytes: Vec<u8>,
 }
 
-/// Each frame has a mark: the position up to which the log was synced when the frame was written.
-/// Returns the lowest mark that a record in `segment` can have, which is the start of the previous
-/// segment.
+/// Returns the lowest mark that a record in `segment` can have: the start of the previous segment.
+/// A frame's mark is the position up to which the log was synced when the frame was written.
 pub(super) fn lowest_mark(segment: u64) -> Position {
     Position { file: segment.saturating_sub(1), offset: 0 }
 }

@@ -182,8 +182,9 @@ impl<D: Disk> LedgerSource<'_, D> {
         let opening = self.handovers.opening(records)?;
         let (mut blocks, opened) =
             open_blocks(self.blocks, (self.ledger, self.block_file_bytes), &state, (records, opening))?;
-        // The block at height `certified` is the only sealed block that the rest of recovery may
-        // read. Read it now, so that any damage shows up early.
+        // Opening the store does not check sealed blocks. The rest of recovery reads at most one
+        // sealed block, the one at height `certified`. Read that block now, so that any damage
+        // shows up early.
         blocks.header(blocks.certified())?;
         let certificate = self.local_certificate(records)?;
         let Replayed { machine, disputed } = replay(
@@ -197,8 +198,8 @@ impl<D: Disk> LedgerSource<'_, D> {
 }
 
 /// Removes the local checkpoint from `record`. The resulting log describes a replica that knows the
-/// stable checkpoint but has executed nothing. Votes are kept, so the replica cannot contradict
-/// them.
+/// stable checkpoint but has executed nothing. The log keeps the replica's votes, so that the
+/// replica does not contradict them later.
 fn without_local_checkpoint(mut record: Record, stable: Seq) -> Option<Record> {
     if let Record::Anchor { local_checkpoint, .. } = &mut record {
         *local_checkpoint = CheckpointProof::Genesis;

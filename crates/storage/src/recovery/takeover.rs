@@ -16,9 +16,10 @@ use quorate_types::Record;
 /// The caller must have made all blocks durable, and must not call this function after a disk has
 /// failed in this process (D3).
 ///
-/// The machine must be at the last block of its epoch, and the certificate in the log must name the
-/// header of that block. [`open_epoch`](super::open_epoch) verifies that a quorum has signed this
-/// certificate. So this function can leave out the other checks of a recovery:
+/// This function checks that the machine is at the last block of its epoch, and that the
+/// certificate in the log names the header of that block. [`open_epoch`](super::open_epoch)
+/// verifies that a quorum has signed this certificate. So this function can leave out the other
+/// checks of a recovery:
 ///
 /// - Recovery re-executes blocks to find wrong headers (K4). In a takeover, the certificate proves
 ///   the last header, and thereby all earlier ones.

@@ -107,7 +107,8 @@ impl PageFiles {
         tail.end - tail.synced
     }
 
-    /// Makes all readable pages durable, but not the names of their files.
+    /// Syncs all pages that have been written to a file. Does not sync the directory, so the names
+    /// of new files may not be durable yet.
     pub(super) fn sync(&self) -> io::Result<()> {
         let files = {
             let tail = &mut *self.tail();

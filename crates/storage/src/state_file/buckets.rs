@@ -50,8 +50,8 @@ impl Buckets {
         let mut bytes = Vec::with_capacity(self.pending_bytes);
         for bucket in self.buckets.iter_mut().filter(|bucket| !bucket.pending.is_empty()) {
             bucket.written.push((self.file_bytes + bytes.len() as u64, bucket.pending.len()));
-            // `take` frees the buffer. The next bytes may all go to other buckets, which then need
-            // the memory.
+            // Free the buffer with `take` instead of keeping its capacity. Later bytes may all go
+            // to other buckets, and a kept buffer would then waste memory.
             bytes.extend(std::mem::take(&mut bucket.pending));
         }
         let with_folder = |error: io::Error| {

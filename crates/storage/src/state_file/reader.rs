@@ -60,8 +60,8 @@ impl FileReader {
         Ok(std::iter::from_fn(move || caught(&mut next).transpose()))
     }
 
-    /// Computes the root of the state. Uses a temporary file in `folder` to sort the leaves' hashes
-    /// rather than the leaves themselves.
+    /// Computes the root of the state. Sorts the hashes of the keys and values in a temporary file
+    /// in `folder`. The keys and values themselves are not copied.
     pub(crate) fn root(&self, folder: &Path) -> Result<Digest, StateError> {
         let count = usize::try_from(self.counts()?.0).unwrap_or(usize::MAX);
         let depth = depth_for(count.saturating_mul(2 * size_of::<Digest>()));

@@ -45,8 +45,9 @@ fn chain_with(
     (blocks, states)
 }
 
-/// Stores `state` with the certificate of block 5. For a state at any other height, that
-/// certificate is wrong, so `StateSupply` must use the one in the block store.
+/// Stores `state` with the certificate of block 5. This certificate is deliberately wrong for a
+/// state at any other height. `StateSupply` must then take the right certificate from the block
+/// store.
 fn put(store: &StateStore, state: &StoredState, blocks: &BlockStore<SimulatedDisk>) {
     let header = blocks.header(state.height).unwrap().unwrap();
     let certificate = blocks.certificate(Seq::new(5)).unwrap().unwrap();
@@ -133,8 +134,8 @@ fn only_newer_certified_states_are_supplied() {
     assert_eq!(leaves_of(&mut supply, 4, 0, &blocks, &store), None);
 }
 
-/// A peer can still finish fetching a state one checkpoint later. Two checkpoints later, the state
-/// is gone.
+/// The supply keeps a snapshot when it takes the next one, so that a peer can finish fetching the
+/// older state. A third snapshot evicts the first.
 #[test]
 fn a_supplied_state_stays_after_the_next_checkpoint() {
     let (blocks, states) = chain(5, &[3, 4, 5]);
