@@ -22,7 +22,8 @@ async fn read(client: &mut LedgerClient<Channel>, query: Query) -> v1::ReadLocal
 fn a_generated_client_needs_no_settings() {
     let place = Place::beside_others(107);
     let net = place.testnet(&[]);
-    // The values written below total more than 4 MiB, which is the client's maximum message size.
+    // The values written below total more than 4 MiB, the client's maximum message size. So the
+    // replica must split a list of these values into several pages.
     let mut height = 0;
     for number in 10..28 {
         let value = "v".repeat(250_000);

@@ -32,8 +32,8 @@ impl Place {
         Self::with(Kind::Busy, number)
     }
 
-    /// Like [`Place::beside_others`], but for a test that mostly waits. Such a test runs
-    /// concurrently only with tests of the same kind.
+    /// Like [`Place::beside_others`], but for a test that mostly waits. Only other tests that
+    /// mostly wait run at the same time.
     pub(crate) fn waiting(number: u8) -> Self {
         Self::with(Kind::Waiting, number)
     }
@@ -138,7 +138,8 @@ impl Net<'_> {
 
     fn up_with(&self, options: &[&str]) {
         self.place.succeed(&[&["testnet", "up", "net", "--detach"], options].concat());
-        // The supervisor reports "ready" after it has committed a transaction itself.
+        // The supervisor logs "ready" once its own transaction has committed, so this word shows
+        // that the ledger works.
         let log = self.dir().join("supervisor.log");
         until("the testnet is ready", || {
             std::fs::read_to_string(&log).is_ok_and(|text| text.contains("ready in"))

@@ -143,8 +143,8 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
         let filled = values
             .iter()
             .fold(path.replace("{code}", "Q0506"), |path, (name, value)| path.replace(name, value))
-            // This route needs a client's public key. `txid` can stand in for one, because it has
-            // the same number of digits.
+            // In `/v1/clients/{key}`, the key is a client's public key. Use `txid` there, because a
+            // transaction id has as many digits as a public key.
             .replace("/v1/clients/page%2F1", &format!("/v1/clients/{txid}"));
         for (method, operation) in methods.as_object().unwrap() {
             // A valid request for the event stream would never end, so send an invalid one. A
@@ -171,9 +171,8 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
     assert!(asked >= 15, "{asked}");
 }
 
-/// Checks the HTTP responses of the replica at `address`. The caller must set up the replica so
-/// that it lacks block 1. Of the topic `log`, the replica must lack the first entry and have the
-/// second.
+/// Checks how the replica at `address` answers HTTP requests for missing blocks. The replica must
+/// lack block 1 and the first entry of the topic `log`, but have that topic's second entry.
 pub(crate) fn old_blocks_are_missing(address: &str) {
     for path in ["/v1/topics/log", "/v1/blocks/1", "/v1/events?from=1"] {
         let answer = ask(address, &format!("GET {path}"), "");

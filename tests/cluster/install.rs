@@ -17,8 +17,8 @@ fn the_commands_in_install_md_work() {
     for (part, block) in pages::blocks(include_str!("../../docs/install.md")).into_iter().enumerate() {
         let folder = place.path().join(part.to_string());
         std::fs::create_dir(&folder).unwrap();
-        // Without optimisation, the program builds in a quarter of the time. Port 0 selects a free
-        // port, which avoids conflicts with other programs.
+        // Add `--debug`, which builds the program in a quarter of the time. Add `--port 0` to
+        // select a free port, which avoids conflicts with other programs.
         let block = block.replace("--locked", "--locked --debug").replace("dev --", "dev --port 0 --");
         let status = Command::new("sh")
             .args(["-eux", "-c", &block])

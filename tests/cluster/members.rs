@@ -124,8 +124,8 @@ fn all_keys_rotate_under_load_and_receipts_verify_with_the_genesis() {
     for file in [&first, &last] {
         net.succeed(&["receipt", "verify", file.to_str().unwrap()]);
     }
-    // The stored ledgers verify through all epochs. After a restart, the replicas find their new
-    // keys.
+    // Verify the stored ledgers across all epochs. Then restart the replicas, which must load their
+    // new keys from disk.
     net.succeed(&["testnet", "down"]);
     let replayed = (0..4).filter(|node| net.verify(&format!("node{node}"))).count();
     assert!(replayed > 0, "no replica has the blocks of all epochs");
@@ -251,8 +251,8 @@ fn a_member_leaves_once_most_operators_agree() {
     let members = net.json(&["member", "list"])["members"].as_array().cloned().unwrap();
     let names: Vec<&str> = members.iter().filter_map(|member| member["name"].as_str()).collect();
     assert_eq!(names, ["node0", "node2", "node3", "node4"]);
-    // The removed replica logs that it is not a member. The ledger must still tolerate the failure
-    // of one remaining member.
+    // Wait until the removed replica logs that it is not a member. Then kill one of the four
+    // remaining members: the ledger must keep committing.
     until("the removed replica stops", || {
         let log = std::fs::read_to_string(net.dir().join("node1/node.log")).unwrap_or_default();
         log.contains("belongs to no member")
@@ -262,8 +262,8 @@ fn a_member_leaves_once_most_operators_agree() {
     load.stop();
 }
 
-/// While one replica is down, its three peers change their keys. They can do so because they form a
-/// quorum on their own. The replica must rejoin, although it knows none of the new keys.
+/// While one replica is down, its three peers still form a quorum, and change their keys. The
+/// stopped replica must then rejoin, although it knows none of the new keys.
 #[test]
 fn a_replica_that_was_down_while_the_others_changed_their_keys_comes_back() {
     let place = Place::beside_others(53);

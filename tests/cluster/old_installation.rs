@@ -49,6 +49,7 @@ fn files_and_scripts_of_an_old_installation_work_unchanged() {
         start(machine, name, "");
     }
     // The current unit file has `Type=notify`, so systemd waits for the node to report readiness.
+    // This socket stands in for systemd and receives the report.
     let systemd = UnixDatagram::bind(alice.home.join("notify")).unwrap();
     systemd.set_read_timeout(Some(TIME_LIMIT)).unwrap();
     alice.until(&format!("QUORATE_GENESIS=genesis.toml {ALL_VOTE}"));

@@ -65,8 +65,8 @@ fn copied(from: &Path, to: &Path, names: &[&str]) {
     }
 }
 
-/// This command succeeds only if the ledger can tolerate the failure of one more replica. With four
-/// members, that means that all four vote.
+/// A command that succeeds only if all four members vote. (`status` requires that the ledger can
+/// tolerate the failure of one more replica.)
 pub(crate) const ALL_VOTE: &str = "quorate -q status";
 
 /// Sets up four members with TLS, each on its own machine, as a single organisation would. Before

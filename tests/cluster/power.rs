@@ -83,8 +83,8 @@ fn d4_a_power_cut_soon_after_a_restart_loses_no_acknowledged_transaction() {
     assert!(lost > 20, "only {lost} writes were lost, too few for this test");
     load.progress(CLIENTS as u64);
     stop_and_verify(&net, load);
-    // Check that no replica has given up on a block file and renamed it. A renamed file would not
-    // end in `.blk`.
+    // A replica renames the block files that it finds damaged. Check that this has not happened:
+    // every name must still end in `.blk`.
     for node in 0..4 {
         let blocks = std::fs::read_dir(net.dir().join(format!("node{node}/data/blocks"))).unwrap();
         let names: Vec<String> =
@@ -113,8 +113,8 @@ fn d3_a_full_or_failing_disk_ends_a_replica_until_it_is_mended() {
         load.progress(50);
         disks.inject(fault, path);
         if (fault, path) == ("full", "node2/data/wal/") {
-            // The log allocates a whole segment at once, so only a new segment needs space. Restart
-            // the replica to make it begin a new segment.
+            // The log allocates a whole segment at once, so it notices a full disk only when it
+            // begins a new segment. A restart makes the replica begin a new segment.
             net.succeed(&["testnet", "kill", "2"]);
             net.run(&["testnet", "start", "2"]);
         }

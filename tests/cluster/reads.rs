@@ -25,8 +25,8 @@ fn a_proven_read_needs_no_transaction() {
     let forged = std::fs::read_to_string(net.dir().join("state.json")).unwrap();
     std::fs::write(net.dir().join("state.json"), forged.replacen("\"key\": \"", "\"key\": \"00", 1)).unwrap();
     assert_eq!(net.run(&["receipt", "verify", "state.json"]).status.code(), Some(6));
-    // The key in `posing` is crafted so that its proof could look like the proof of a lease.
-    // `receipt verify` prevents that confusion by quoting and escaping the key.
+    // If `receipt verify` printed the key `posing` unchanged, the output would look like the proof
+    // of a lease. So the command must quote and escape the key.
     let posing = r#"job" fence 99"#;
     net.succeed(&["kv", "put", posing, "x"]);
     net.succeed(&["kv", "get", posing, "--consistency", "current", "--receipt", "posing.json"]);
@@ -38,8 +38,8 @@ fn a_proven_read_needs_no_transaction() {
     let next = (height + 1).to_string();
     let refused = net.command(&[&read[..], &["--at-least", &next]].concat()).output().unwrap();
     assert_eq!(refused.status.code(), Some(75), "{}", String::from_utf8_lossy(&refused.stderr));
-    // Soon the last block is older than `--max-age`. Then the members confirm that they have
-    // committed nothing newer, and the value counts as current.
+    // Once the last block is older than `--max-age`, the client falls back to a `current` read
+    // (X2). That read returns the same value from the same block.
     let block = put["block_time"].as_str().unwrap();
     until("the read needs a confirmation by the members", || {
         let young = net.json(&[&read[..], &["--max-age", "300ms"]].concat());

@@ -72,8 +72,9 @@ fn recordings_under_load_and_a_kill_replay_byte_for_byte() {
     // Replay detects a recording with a missing or changed input.
     let bytes = std::fs::read(&recorded[0]).unwrap();
     let starts = frames(&bytes);
-    // Frames come in pairs: an event, then its outcome. The first event is the startup of the
-    // protocol core, and each later event is an input. The last frame may be truncated.
+    // The offsets below rely on this layout: frames come in pairs, an event and then its outcome.
+    // The first event is the startup of the protocol core, and each later event is an input. Replay
+    // accepts a recording whose last frame is truncated.
     let refused = |name: &str, damaged: &[u8]| {
         let path = place.path(name);
         std::fs::write(&path, damaged).unwrap();

@@ -41,8 +41,8 @@ fn a_raise_needs_every_member_and_outlives_restarts_and_lost_disks() {
     assert_eq!(refused["code"], "Q0702");
     assert!(refused["what"].as_str().unwrap().contains("node3"), "{refused}");
     assert_eq!(versions(&net)[..3], [(1, 3); 3]);
-    // A member that has declared itself ready for the new rules records this in its data directory.
-    // That member can no longer go back to an older program.
+    // Node0 has declared itself ready for the new rules, and its data directory records the
+    // declaration. Node3 made no declaration, so it can still go back to an older program.
     assert!(meta(&net, 0).contains("[[rules]]") && !meta(&net, 3).contains("[[rules]]"));
     net.succeed(&["node", "downgrade", "--dir", "node3"]);
     assert!(meta(&net, 3).contains("format = 1") && meta(&net, 0).contains("format = 3"));

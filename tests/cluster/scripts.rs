@@ -43,8 +43,8 @@ quorate tx submit --file - < order.json | grep -x 'get a = "x\\ny"'
 "#;
 
 /// The file `big` has 200,000 random bytes, too many for an environment variable. With `--stdin`,
-/// `kv watch` passes the bytes to its command on standard input. Without this option, the command
-/// does not run.
+/// `kv watch` passes the bytes to its command on standard input. Without `--stdin`, `kv watch` must
+/// skip the command and say why.
 const WATCH: &str = r#"
 quorate kv put large --file big
 quorate kv watch large --from 1 --once --stdin -- sh -c 'cat > got'
@@ -54,7 +54,8 @@ test ! -e ran
 grep 'does not run for large: its value' note
 "#;
 
-/// A full disk is an error. A reader that closes the pipe early, as `head` does, is not an error.
+/// A command must fail if its output goes to a full disk. It must not fail if the reader of its
+/// output closes the pipe early, as `head` does.
 const LOST_OUTPUT: &str = r#"
 quorate kv put a 1 --receipt receipt.json
 for command in 'kv get a' 'kv list' '-o json status' 'receipt show receipt.json' 'completions bash' man \

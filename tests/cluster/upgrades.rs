@@ -189,9 +189,9 @@ async fn an_early_raise_does_not_fork_the_ledger() {
 }
 
 /// Before, during and after the upgrade, a client sends an operation and a key that only the next
-/// rules version allows. These transactions get into blocks while some replicas do not yet know the
-/// operation. A Byzantine primary could also put such transactions into a block. All versions must
-/// compute the same results for the transactions.
+/// rules version allows. These transactions get into blocks while some replicas still run the older
+/// program. (A Byzantine primary could always put them there.) Both programs must compute the same
+/// result: the transactions fail until the rules version is raised.
 #[test]
 #[ignore = "needs the program of a newer version: see the top of this file"]
 fn operations_of_the_next_rules_fail_until_the_raise() {
@@ -230,7 +230,7 @@ fn operations_of_the_next_rules_fail_until_the_raise() {
 }
 
 /// A member can go back to the old program until it declares itself ready for the new rules. If the
-/// attempt to raise the rules version then expires, the member can go back again.
+/// raise of the rules version fails and expires, the member can go back despite its declaration.
 #[test]
 #[ignore = "needs the program of an older version: see the top of this file"]
 fn a_member_can_downgrade_until_it_has_declared_itself_ready() {

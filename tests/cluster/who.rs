@@ -36,7 +36,7 @@ fn keys_have_histories(net: &Net<'_>) {
     assert!(each(&all, "sender_name").iter().all(|name| **name == "client"), "{all:#}");
     assert_eq!((&all["complete_from"], &all["next"]), (&json!(1), &json!(null)));
     for receipt in each(&all, "receipt") {
-        // Checking a receipt needs no replica.
+        // Checking a receipt must work offline, so name an endpoint at which no replica listens.
         let receipt = receipt.as_str().unwrap();
         net.succeed(&[
             "--endpoint",

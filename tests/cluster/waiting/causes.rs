@@ -91,7 +91,8 @@ fn a_frozen_replica_and_one_that_may_not_vote_yet_are_named() {
     net.succeed(&["testnet", "kill", "2"]);
     net.succeed(&["testnet", "kill", "3"]);
     net.succeed(&["testnet", "start", "3"]);
-    // Node3 needs two answers to its HELLO, but receives only one.
+    // Node3 stays in the phase `starting`: it needs two answers to its HELLO, and only node0 can
+    // answer.
     until_found(&net, &[("node1", "down"), ("node2", "down"), ("node3", "starting")]);
     let (_, document) = why(&net);
     let cause = document["findings"][2]["cause"].as_str().unwrap();
@@ -146,7 +147,8 @@ fn links_that_fail_are_named() {
 }
 
 /// A testnet fault, with the steps that cause and undo it. `why` must report the replicas and
-/// phases in `found`. Its explanation and advice must contain the given words.
+/// phases in `found`. The first finding's explanation must contain `cause`, and its advice must
+/// contain `action`.
 struct Fault {
     what: &'static str,
     done: fn(&Net<'_>),
@@ -346,7 +348,7 @@ fn a_replica_that_forgot_its_votes_is_named() {
     copy(&data, &old);
     net.succeed(&["testnet", "start", "1"]);
     until("node1 votes again", || net.run(&["-q", "status"]).status.success());
-    // With another replica down, every commit needs the votes of node1.
+    // Make node1 cast votes that the old copy lacks: with node2 down, every commit needs node1.
     net.succeed(&["testnet", "kill", "2"]);
     for number in 0..3 {
         net.json(&["kv", "put", "a", &number.to_string()]);

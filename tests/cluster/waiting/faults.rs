@@ -153,7 +153,8 @@ impl Operator<'_> {
                 (self.table.remove(fault).unwrap_or_else(|| panic!("no row {fault:?}")), *member)
             })
             .collect();
-        // An exit code of 7 is worse than 10, which is worse than 0.
+        // With several faults, a tool must return the worst of their exit codes: 7 is worse than
+        // 10, and 10 is worse than 0.
         let worst = |tool: usize| {
             rows.iter()
                 .map(|(row, _)| row.exits[tool].clone())
@@ -299,8 +300,8 @@ fn all_tools_say_the_same_about_each_fault() {
         operator.expect(&[(fault, "dave")]);
     }
 
-    // A second machine has Bob's keys. Its data directory is new, so it never votes. Bob is
-    // therefore never caught equivocating, and his real node can carry on afterwards.
+    // A second machine has Bob's keys. This twin has a new data directory, so it never votes. It
+    // therefore cannot contradict the votes of Bob's real node, which can carry on afterwards.
     let twin = network.machine("twin", "10.0.0.6");
     std::fs::create_dir(twin.home.join("bob")).unwrap();
     for file in std::fs::read_dir(bob.home.join("bob")).unwrap() {

@@ -44,8 +44,8 @@ fn a_signal_ends_the_command_and_what_it_started() {
     assert_eq!(holder.wait().unwrap().code(), Some(7), "the command handles the signal itself");
 }
 
-/// `timeout` starts its command in a new process group, and `setsid` starts its command in a new
-/// session. Both commands must still end when the lock holder exits.
+/// All processes of the command must end when the lock holder exits, even those in a new process
+/// group (started by `timeout`) or a new session (started by `setsid`).
 #[test]
 fn what_the_command_started_in_other_groups_ends_with_the_lock() {
     let place = Place::waiting(105);

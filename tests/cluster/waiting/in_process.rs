@@ -215,9 +215,9 @@ async fn a_node_starts_with_an_address_for_a_member_that_has_yet_to_join() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peers_notice_that_two_nodes_use_the_keys_of_one_member() {
     let mut cluster = Cluster::new(3).await;
-    // Duplicate both a node that opens connections and a node that only accepts them: node0 dials
-    // all other members, whereas node3 dials none. No member dials the duplicate of node3, because
-    // the members know only the original's address.
+    // Start copies of node0 and node3, to cover two cases. Node0 dials all other members. Node3
+    // only accepts connections, and no member dials its copy, because the members know only the
+    // original's address.
     for member in [0, 3] {
         let mut copy = cluster.config(member);
         copy.node.dir = cluster.directory.path().join(format!("copy{member}"));

@@ -159,8 +159,8 @@ impl Image {
     /// How many records the log must recover if it opens at all. The count follows from the
     /// undamaged frames:
     /// - The log must find every record that lies before the sync mark of an undamaged frame.
-    /// - If a segment continues an existing log, the log must find all records in the earlier
-    ///   segments.
+    /// - If an undamaged segment header continues an existing log, the log must find all records in
+    ///   the earlier segments.
     /// - If a segment begins a compacted log, the log must find all records that the compaction
     ///   kept, because the earlier log is gone.
     fn claimed(&self, files: &Files) -> usize {

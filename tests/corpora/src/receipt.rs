@@ -233,7 +233,8 @@ fn edit(receipt: &mut Receipt, cursor: &mut Cursor<'_>) {
         13 => siblings(cursor, &mut receipt.result_path.siblings),
         14 => receipt.result = result(cursor),
         which @ 15..=25 => edit_header(&mut receipt.header, which - 15, cursor),
-        // The certificate now names the changed header, but keeps its old signatures.
+        // Point the certificate at the receipt's last header, which an earlier edit may have
+        // changed. The old signatures stay.
         26 => receipt.certificate.header = header_hash(receipt.links.last().unwrap_or(&receipt.header)),
         36 => drop(receipt.links.pop()),
         37 => receipt.links.push(receipt.links.last().unwrap_or(&receipt.header).clone()),

@@ -182,8 +182,8 @@ fn network_inputs(seeds: &mut Vec<Seed>) {
     seeds.push(("config", "environment".to_owned(), environment.into_bytes()));
 }
 
-/// Adds the seeds that describe steps: random edits to files and receipts, and sequences of inputs
-/// to a member. Also adds seeds that leave the files unedited.
+/// Adds the seeds for targets that read their input as a list of steps. A step is an edit to a file
+/// or a receipt, or an input to a member. Also adds seeds that leave the files unedited.
 fn sequences(seeds: &mut Vec<Seed>) {
     let mut random = Random::new(1);
     let mut some = |first: u8, count: usize| -> Vec<u8> {

@@ -122,8 +122,7 @@ impl Image {
         Self { me, disks, records, blocks, certificates }
     }
 
-    /// Checks that opening the damaged files gives a prefix of the written records and blocks, and
-    /// nothing else.
+    /// Checks that opening the damaged files gives only a prefix of the written records and blocks.
     fn compare(&self, disks: &SimulatedDisks) {
         if let Ok(found) = records(&disks.fork()) {
             let names: Vec<String> = files_of(&disks.log).into_keys().collect();

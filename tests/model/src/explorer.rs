@@ -5,17 +5,17 @@
 //! cluster state consists of four state ids, one per replica.
 //!
 //! A stimulus is silent if it changes nothing that other replicas can notice. Otherwise it is
-//! visible. A sent message stays deliverable forever, so nothing is lost if a replica defers its
-//! silent stimuli until just before its next visible stimulus. The explorer therefore does not
-//! interleave silent stimuli with the steps of other replicas. Instead, it explores *moves*: a move
-//! is a sequence of silent stimuli followed by one visible stimulus.
+//! visible. A sent message stays deliverable forever. So a replica can defer its silent stimuli
+//! until just before its next visible stimulus, and the search still misses no behaviour. The
+//! explorer therefore does not interleave silent stimuli with the steps of other replicas. Instead,
+//! it explores *moves*: a move is a sequence of silent stimuli followed by one visible stimulus.
 //!
 //! If several moves lead to the same state, the explorer needs only the short ones. To test a move,
 //! it takes each silent stimulus in turn, and either omits it or postpones it until after the
 //! visible stimulus. If such a variant reaches the same state, the move is redundant. The explorer
-//! does not assume that stimuli commute: it runs each variant on the core. Every state that follows
-//! a visible stimulus stays reachable without the redundant moves. The proof is by induction on the
-//! length of a move.
+//! does not assume that stimuli commute: it runs each variant on the core. Dropping the redundant
+//! moves loses no state that follows a visible stimulus: by induction on the length of a move,
+//! shorter moves reach the same state.
 
 use crate::envelopes::EnvelopeId;
 use crate::fixtures::N;
@@ -71,8 +71,7 @@ pub(crate) struct Expansion {
 struct NodeEntry {
     node: Arc<Node>,
     steps: HashMap<Stimulus, Option<Step>>,
-    /// Envelopes that have no effect in this state, but do have one after the replica has handled
-    /// some silent stimuli.
+    /// Envelopes that affect the replica only after it has handled some silent stimuli.
     late: BTreeSet<EnvelopeId>,
 }
 

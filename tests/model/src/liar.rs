@@ -44,8 +44,8 @@ fn digests(slot: u64) -> [Digest; 2] {
     batches(slot).map(|batch| HashedBatch::new(batch).digest())
 }
 
-/// Returns a message for every possible batch, two per slot. These messages stand in for fetching,
-/// by which a real replica gets a missing batch from any peer that holds it (V9).
+/// Returns a message for every possible batch, two per slot. A real replica fetches a missing batch
+/// from its peers (V9). The model has no FETCH, so it offers these messages instead.
 pub(crate) fn batch_messages(context: &mut Context) -> Vec<EnvelopeId> {
     let liar = context.row.liar.unwrap_or_default();
     let slots = 1..=context.row.slots;

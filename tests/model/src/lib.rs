@@ -19,14 +19,14 @@
 //!   sets `batches`, replicas can obtain any batch at any time.
 //! - A NEW-VIEW travels with its VIEW-CHANGEs. If the receiver has not entered a view yet, that
 //!   view's votes and proposals wait in the network rather than in the receiver's buffer (R2).
-//! - A turn and the sync of its records are one step, unless a crash comes between them. Treating
-//!   them as one step hides no behaviour, because other replicas never see a turn that a crash
-//!   undoes before its sync.
+//! - A turn and the sync of its records are one step, unless a crash comes between them. This
+//!   simplification hides no behaviour: if a crash undoes a turn before the sync, other replicas
+//!   never see that turn.
 //! - In rows whose name contains `no decisions`, COMMITs are never delivered. The model then checks
 //!   the properties S1 and S9 against the COMMITs that were sent. It does not explore what a
 //!   replica does after committing a slot.
-//! - All replicas start with one proof that the liar has equivocated. This reduces the number of
-//!   states, because a replica keeps only its first proof. Replicas still suspect the liar if it
+//! - All replicas start with one proof that the liar has equivocated. A replica keeps only its
+//!   first proof, so later proofs add no states to explore. Replicas still suspect the liar if it
 //!   equivocates again as primary.
 //! - For each prepared certificate in its VIEW-CHANGEs, the liar uses the PREPAREs of only one set
 //!   of q−1 backups, even if other sets are possible.

@@ -9,7 +9,7 @@ fn main() -> ExitCode {
     let mut names: Vec<String> = std::env::args().skip(1).collect();
     let seconds = option(&mut names, "--seconds")
         .map_or(480, |text| text.parse().expect("--seconds must be followed by a number"));
-    // The model needs a `'static` name.
+    // Leak the mutant's name, because `check` takes a `&'static str`.
     let mutant: &'static str = option(&mut names, "--mutant").unwrap_or_default().leak();
     let all = names.iter().any(|name| name == "all");
     let chosen: Vec<Row> =

@@ -255,8 +255,8 @@ impl Node {
         }
         self.recorded_new_view = None;
         if turn == Turn::Expire && self.replica.status().view == before.replica.status().view {
-            // The timer that expired was not the new-view timer. Undo the turn, because the model
-            // does not explore other timers.
+            // The view is unchanged, so the new-view timer did not expire. Undo the turn, because
+            // the model explores no other timer.
             *self = before;
             return 0;
         }

@@ -31,8 +31,8 @@ pub struct Row {
     /// other replicas cannot see. A move is a sequence of such events followed by one visible
     /// event.
     pub max_silent_stimuli: usize,
-    /// Whether to search depth-first. A depth-first search needs less memory. But it does not find
-    /// shortest paths, so it may overstate the depth.
+    /// Whether to search depth-first. A depth-first search needs less memory. But it may reach a
+    /// state by a longer path than necessary, and so report too great a depth.
     pub depth_first: bool,
     /// The maximum depth. Without a maximum, the exploration is complete unless time runs out.
     pub depth: Option<usize>,

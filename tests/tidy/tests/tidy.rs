@@ -64,8 +64,8 @@ fn crates_have_only_allowed_dependencies() {
 }
 
 /// The Byzantine member (`quorate-byz`) is only for tests. No released crate may depend on it, and
-/// only `quorate-node` may contain the code that replaces outgoing messages. Released crates have
-/// no default features either, because some features are only for tests.
+/// only `quorate-node` may contain the hook with which that member replaces its outgoing messages.
+/// Released crates have no default features either, because some features are only for tests.
 #[test]
 fn released_crates_have_no_byzantine_code() {
     let metadata = metadata();

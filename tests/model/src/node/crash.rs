@@ -124,8 +124,8 @@ impl Node {
 
     /// Delivers evidence against the liar before the first vote. A replica keeps only the first
     /// evidence against each member. Without this step, the model would explore many states that
-    /// differ only in which evidence came first. Replicas still suspect a primary that contradicts
-    /// itself (V1).
+    /// differ only in which evidence came first. The step hides no view change: replicas still
+    /// suspect the liar if it later contradicts itself as primary (V1).
     pub(super) fn deliver_evidence(&mut self, context: &mut Context) {
         let Some(liar) = context.row.liar.map(ReplicaId::new) else { return };
         let commit = |digest| Statement::Commit { view: DISTANT_VIEW, seq: Seq::new(1), digest };
@@ -134,10 +134,10 @@ impl Node {
         self.turn(context, Input::Message { from: liar, message });
     }
 
-    /// A replica keeps a table of its peers' highest statements. It uses the table only to answer
-    /// HELLOs, which the model leaves out. If the table could vary, the model would needlessly
-    /// distinguish states that behave alike. So this function fills the table with votes and
-    /// NEW-VIEWs from a distant view, which no later message can replace.
+    /// Fills the replica's table of its peers' highest statements with votes and NEW-VIEWs from a
+    /// distant view. No later message can replace these entries, so the table stays constant. The
+    /// replica uses the table only to answer HELLOs, and the model delivers no HELLOs. A changing
+    /// table would only add states that behave alike.
     pub(super) fn fill_peer_table(&mut self, context: &mut Context) {
         let me = self.me;
         for from in ReplicaId::all(N).filter(|other| *other != me) {
