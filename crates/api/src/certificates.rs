@@ -92,8 +92,8 @@ pub fn identity(file: &[u8]) -> Result<String, String> {
 }
 
 /// Checks the first certificate in `chain` as a client connecting to `host` would. Returns the
-/// reason if the client would refuse the certificate. An unknown issuer or an expired certificate
-/// does not count as a reason.
+/// reason if the client would refuse the certificate. The check ignores two errors: an unknown
+/// issuer and an expired certificate.
 pub fn refusal(chain: &[CertificateDer<'_>], host: Option<&str>, now: UnixTime) -> Option<String> {
     use CertificateError::{Expired, ExpiredContext, UnknownIssuer};
     let own = chain.first()?;

@@ -116,8 +116,8 @@ impl Context {
     /// Returns a context for the ledger to which the node in `config` belongs. Inside a testnet's
     /// directory, returns a copy of `self`, because commands already default to the testnet.
     /// Elsewhere, `config` supplies the genesis and the gateways, unless options override them. If
-    /// `is_member` is true, the node itself is added to the gateways. The other gateways are still
-    /// needed, because the node accepts no transactions while it is not voting.
+    /// `is_member` is true, the node itself is added to the gateways. The other members stay on the
+    /// list, because the node refuses transactions whenever it is not voting.
     pub(crate) fn near(&self, config: &FileConfig, is_member: bool) -> Result<Self> {
         let mut context = self.clone();
         if nearest_testnet().is_some() {
@@ -142,9 +142,9 @@ impl Context {
         let node_tls = &global.node_tls;
         let trusts_some =
             global.tls_trust.is_some() || node_tls.trust.is_some() || node_tls.certificate.is_some();
-        // If no certificate is trusted, a single https:// URL makes the client reject the whole
-        // list of gateways. In that case, leave out the https:// gateways, provided that the node
-        // itself is on the list.
+        // A client that trusts no certificate rejects the whole list of gateways if even one URL
+        // uses https://. So for such a client, leave out the https:// gateways. Do so only if the
+        // local node is on the list, so that a gateway remains.
         let usable = |api: &String| own.is_empty() || trusts_some || !api.starts_with("https://");
         global.endpoint.extend(others.into_iter().filter(|api| usable(api) && !own.contains(api)));
         Ok(context)
@@ -188,7 +188,7 @@ impl Context {
     fn with_tls(&self, mut builder: Builder) -> Result<Builder> {
         let node = &self.global.node_tls;
         let refused = |path: &Path, error, needed| match error {
-            // A permission error has its own error code.
+            // Use `Failure::io`, which reports a permission error under its own error code.
             ClientError::Io(_, error) => Failure::io(path, &error),
             error => {
                 Failure::from(error).why(needed).fix("name another file, or create one: quorate tls new")
@@ -208,8 +208,8 @@ impl Context {
             && let (Ok(certificate), Ok(key)) = (std::fs::read(certificate), std::fs::read(key))
         {
             // If the user may not read the node's key, this branch is skipped and the client
-            // connects without a certificate. That often works, because only some gateways ask for
-            // one.
+            // connects without a certificate. Connecting often still works, because only some
+            // gateways ask for a client certificate.
             builder = builder.tls_identity([certificate, b"\n".to_vec(), key].concat());
         }
         Ok(builder)

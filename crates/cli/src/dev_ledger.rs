@@ -199,9 +199,9 @@ impl DevLedger {
     }
 }
 
-/// Runs the replicas on a dedicated runtime until `stopped` is true. Using the caller's runtime
-/// could deadlock: `drop` blocks the caller's thread until the replicas stop, and they might need
-/// that thread to stop.
+/// Runs the replicas on a dedicated runtime until `stopped` is true. `drop` blocks the caller's
+/// thread until the replicas have stopped. If the replicas ran on the caller's runtime, they might
+/// need the blocked thread to shut down, and would deadlock.
 fn run(
     configs: Vec<FileConfig>,
     directory: &Path,

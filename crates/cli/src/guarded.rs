@@ -47,8 +47,8 @@ pub(crate) enum Rest {
 
 /// Prepares a guard that will run `command`. The guard exits with the command's exit code, as
 /// [`code`] computes it. The exit code is 126 if the program cannot be run, and 127 if the program
-/// does not exist. Start the guard from a thread that lives as long as this process, because Linux
-/// sends the guard its parent-death signal when that thread exits.
+/// does not exist. Start the guard from a thread that lives as long as this process. Linux sends
+/// the parent-death signal as soon as the starting thread exits, even if the process lives on.
 pub(crate) fn guarded(command: &[String], rest: Rest) -> tokio::process::Command {
     let mut guard = tokio::process::Command::new(SELF);
     guard.arg("guard").arg(std::process::id().to_string());
@@ -88,7 +88,7 @@ pub(crate) fn changes_user(program: &str) -> bool {
 fn leaves_user(program: &str, mode: u32, owner: u32, user: u32) -> bool {
     let name = Path::new(program).file_name().unwrap_or_default();
     let known = ["sudo", "su", "doas", "pkexec"].iter().any(|known| name == *known);
-    // The superuser may end all processes.
+    // Return `false` for the superuser (user 0), who may end any process.
     known && mode & 0o4000 != 0 && owner != user && user != 0
 }
 
@@ -137,9 +137,9 @@ async fn watch_over(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
     // so any signal that the guard catches would do.
     set_pdeathsig(Signal::SIGTERM).map_err(io)?;
     // The parent may ignore some signals, for example under `nohup`. A command in the parent's
-    // process group must ignore the same signals, but installing handlers would keep it from
-    // inheriting that setting. So for such a command, install the handlers only after it has
-    // started.
+    // process group must ignore the same signals. The command inherits the ignored signals from the
+    // guard, but only if the guard has not installed handlers for them yet. So if the group is
+    // shared, start the command first and install the handlers afterwards.
     let caught = own_group.then(catch_signals).transpose()?;
     let mut below = std::process::Command::new(SELF);
     below.arg("below").arg(std::process::id().to_string()).arg("--").args(command);
@@ -185,7 +185,7 @@ fn pass_on(what: Signal, command: Pid, own_group: bool) {
                 );
             }
         }
-        // If the signal cannot be sent, the command has just ended.
+        // Ignore a failure to send the signal: it only means that the command has just ended.
         _ => {
             let _ = if own_group { killpg(command, what) } else { kill(command, what) };
         }

@@ -205,8 +205,8 @@ pub(crate) fn bytes(bytes: &[u8]) -> Value {
 }
 
 /// Formats `bytes` as one readable line. Plain text is unchanged. Invalid UTF-8 becomes hex with
-/// the prefix `0x`. Text with control characters, such as newlines, becomes a JSON string. So does
-/// text that could be mistaken for the hex or JSON encoding.
+/// the prefix `0x`. Text with control characters, such as newlines, becomes a JSON string. Text
+/// that already looks like such hex or like a JSON string is also encoded as a JSON string.
 pub(crate) fn shown(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if text.chars().any(is_control) || looks_encoded(text) => escaped(&json!(text).to_string()),

@@ -48,7 +48,8 @@ impl Liar {
         let liar = Arc::new(Self { honest, lie, lies: AtomicUsize::new(0), mute });
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        // Nagle's algorithm would delay answers by 40 ms, and clients would prefer other gateways.
+        // Turn off Nagle's algorithm. It would delay the liar's answers by 40 ms, so clients would
+        // prefer other gateways and never see the lies.
         let listener = listener.tap_io(|tcp| tcp.set_nodelay(true).unwrap());
         let app = axum::Router::new().fallback(pass_on).with_state(liar.clone());
         tokio::spawn(async move { axum::serve(listener, app).await.unwrap() });
@@ -132,8 +133,9 @@ fn forge(path: &str, encoded: &[u8], _: &[u8]) -> Option<Vec<u8>> {
             }
         }),
         "GetMark" => changed(encoded, |mark: &mut v1::Mark| mark.executed = 0),
-        // A local read has no proof, so a client cannot detect a forged value. It can only detect
-        // that the answer belongs to a different request.
+        // A local read has no proof, so a client cannot detect a forged value. So the liar changes
+        // `asked_ms` instead, and the client notices that the answer belongs to a different
+        // request.
         "ReadLocal" => changed(encoded, |read: &mut v1::ReadLocalResponse| read.asked_ms -= 1),
         "GetBlock" => changed(encoded, |block: &mut v1::Block| drop(block.txs.pop())),
         _ => None,
@@ -283,13 +285,13 @@ async fn x2_a_gateway_with_a_false_clock_cannot_make_an_old_block_look_new() {
     let valid_until =
         |client: &Client| client.sign(&Operations::default()).unwrap().transaction.valid_until.0;
     assert!(valid_until(&alone) + 110_000 < valid_until(&among));
-    // The write still commits. Its first transaction expires, but the client learns the ledger's
-    // time from the expiry proof and tries again.
+    // A write commits despite the liar's slow clock. The first transaction expires, but the client
+    // learns the ledger's time from the expiry proof and tries again.
     assert!(alone.kv().put("a", "2").await.unwrap().committed().is_ok());
 }
 
-/// The liar holds a member's key. With it, the liar signs claims that it has executed blocks that
-/// do not exist yet. The other three members are a quorum, so current reads do not need the liar.
+/// The liar holds a member's key. It signs false claims to have executed blocks that do not exist
+/// yet. The other three members are a quorum, so current reads do not need the liar.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn x1_a_member_that_claims_future_blocks_does_not_delay_current_reads_for_long() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
@@ -309,7 +311,8 @@ async fn x1_a_member_that_claims_future_blocks_does_not_delay_current_reads_for_
     let (liar, address) = Liar::start(&ledger.endpoints()[0], Box::new(claim), "nothing").await;
     let (among, _) = among_others_and_alone(&ledger, address).await;
     let start = Instant::now();
-    // Together, the 100 concurrent reads ask for more keys than one request can carry.
+    // The client combines concurrent reads into shared requests. These 100 reads have too many keys
+    // for one request, so the client must split them.
     for read in futures_util::future::join_all((0..100).map(|_| among.read_current(&KEY))).await {
         assert_eq!(read.unwrap().kv(0).unwrap().value, b"1");
     }
@@ -326,9 +329,9 @@ async fn a_silent_gateway_does_not_delay_reads() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
     let honest = ledger.client().await.unwrap();
     assert!(honest.kv().put("a", "1").await.unwrap().done().is_some());
-    // The test needs the client to try the silent gateway first. That gateway stands in for the
-    // primary, which a client normally prefers. But on a busy machine, the client may prefer a
-    // gateway that answered much sooner, so allow several attempts.
+    // The test needs the client to try the silent gateway first. A client normally prefers the
+    // primary, so the silent gateway takes the primary's place in the list. But on a busy machine,
+    // the client may prefer a gateway that answered much sooner, so allow several attempts.
     for _ in 0..20 {
         let status = honest.status().await.into_iter().find_map(|(_, status)| status.ok()).unwrap();
         let primary = usize::try_from(status.primary).unwrap();

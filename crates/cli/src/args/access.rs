@@ -40,8 +40,8 @@ pub(crate) enum Access {
     },
     /// Accept the transactions of a frozen client again
     ///
-    /// Transactions that were signed during the freeze can then take effect too, unless they have
-    /// expired. So if the client's key may have been stolen, remove the client instead.
+    /// The ledger then also accepts unexpired transactions that were signed during the freeze. So
+    /// if a thief may have signed with the client's key, remove the client instead.
     Unfreeze {
         /// Name or key of the client
         client: String,

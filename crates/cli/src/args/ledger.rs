@@ -351,8 +351,8 @@ pub(crate) enum Block {
 pub(crate) enum Lease {
     /// Revoke a lock, whichever client holds it. Requires an operator's key
     ///
-    /// The holder can keep working until it notices that it has lost the lock. To reject such late
-    /// writes, the resource that the lock protects must check the fencing token.
+    /// The former holder may keep writing to the protected resource until it notices that it has
+    /// lost the lock. The resource must check the fencing token to reject those writes.
     End {
         /// Name of the lock
         name: String,

@@ -178,7 +178,8 @@ pub(crate) enum Member {
     },
     /// Print a new member's signed confirmation that its node follows the ledger
     ///
-    /// Send the output to the last operator to approve, who passes it to `member approve --ready`.
+    /// Send the output to the operator who gives the last approval. That operator passes the output
+    /// to `member approve --ready`.
     Ready {
         #[command(flatten)]
         file: NodeFile,

@@ -22,8 +22,8 @@ use state::{ProvenState, Unproven};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How long to wait for the node to catch up. The node must store every block that was certified
-/// before the command started, along with the certificates.
+/// How long to wait for the node to store the newest blocks and their certificates. The backup
+/// should include every block that was certified before the command started.
 const CONFIRMED_LIMIT: Duration = Duration::from_secs(10);
 /// How long to wait for the node to store all blocks up to the backup's checkpoint. The node may
 /// lack some of these blocks, because the checkpoint state can come from another node that is
@@ -85,7 +85,8 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
     let mut backup = Backup::open(out, trust.ledger())?;
     let had = backup.tip();
     let source = Source::open(context, &files, &trust)?;
-    // Aim for the node's newest block or the ledger's newest certified block, whichever is higher.
+    // The backup should reach the node's newest block or the ledger's newest certified block,
+    // whichever is higher.
     let newest = source.newest()?.max(state::confirmed(context, &config, trust.ledger()).await);
     source.copy(&mut backup, (Seq::ZERO, newest), CONFIRMED_LIMIT).await?;
     let checkpoint = loop {
@@ -104,8 +105,8 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
     };
     let header = newest_header(&backup, &trust).map_err(|failure| failure.in_files(&files))?;
     let height = backup.tip();
-    // If the node had already pruned old blocks, the backup lacks those blocks. Do not count them
-    // as new.
+    // Count the blocks that this run copied. Leave out heights below the backup's first block: the
+    // node had pruned them, so they were never copied.
     let new = height.get().saturating_sub(had.get().max(backup.first().get().saturating_sub(1)));
     let missing = newest.get().saturating_sub(height.get());
     let document = json!({

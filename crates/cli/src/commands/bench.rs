@@ -22,7 +22,8 @@ use std::time::{Duration, Instant};
 /// The maximum number of transactions in flight with `--rate`. With more in flight, the benchmark
 /// process itself would become the bottleneck.
 const OPEN_LOOP_IN_FLIGHT: usize = 1_000;
-/// How many clients share one session. A session has room for 1,024 transactions in flight.
+/// How many clients share one session. The number must stay below 1,024, a session's limit of
+/// transactions in flight.
 const CLIENTS_PER_SESSION: usize = 64;
 /// With `--reads`, the number of keys that the clients read.
 const READ_KEYS: u64 = 64;

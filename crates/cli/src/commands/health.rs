@@ -35,9 +35,9 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     let (mut commit, mut agreement) = (None, None);
     if deep {
         let statuses = || answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
-        // Send no transaction while replicas disagree on a result. The transaction would get no
-        // outcome, but its block would use up a slot of the window. The window cannot advance
-        // during the disagreement, and resolving the disagreement needs a free slot.
+        // Send no transaction while replicas disagree on a result, because it would get no outcome.
+        // Worse, its block would use up a slot of the window, and the window cannot advance during
+        // the disagreement. The replicas need a free slot to resolve the disagreement.
         if let Some(results) = TwoResults::found(client.trust().members(), statuses()) {
             return Err(Failure::new(ErrorCode::NoQuorum)
                 .what(format!("not healthy: {}", results.text()))
@@ -89,9 +89,9 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     Ok(if healthy { 0 } else { NO_QUORUM_EXIT })
 }
 
-/// Returns an explanation if too few replicas are voting to form a quorum. A replica's own
-/// readiness does not show this: the replica cannot tell whether its connected peers are voting, so
-/// it may accept transactions even without a quorum.
+/// Returns an explanation if too few replicas are voting to form a quorum. Checking that each
+/// replica accepts transactions is not enough. A replica cannot tell whether its connected peers
+/// are voting, so it may accept transactions even without a quorum.
 fn no_quorum(
     answers: &[(String, Result<v1::Status, String>)],
     local: &BTreeSet<String>,
@@ -177,7 +177,7 @@ async fn compare_blocks(
 ) -> Result<Option<Agreement>> {
     let certified = answers.iter().filter_map(|(_, answer)| Some(answer.as_ref().ok()?.certified));
     let Some(height) = certified.filter(|height| *height > 0).min() else { return Ok(None) };
-    // The client checks this block against the genesis.
+    // Use this block as the reference, because the client verifies it against the genesis.
     let block = client.block(height).await?;
     let hashes = client.hashes_at(height).await;
     let mut found = Agreement { height, replicas: 0, of: 0 };

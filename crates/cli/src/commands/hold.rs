@@ -79,8 +79,8 @@ async fn terms(context: &Context, hold: &Hold, restart: bool) -> Result<u8> {
     let mut signals = catch_signals()?;
     let mut restarts = Restarts::default();
     loop {
-        // Create a new candidate for each run of the command. The ledger treats it as a new holder,
-        // so each run gets a new fencing token.
+        // Create a new candidate for each run of the command. The ledger treats each candidate as a
+        // new holder of the lease, so each run gets a new fencing token.
         let candidate = client.candidate(hold.name.as_str(), hold.ttl, &about).map_err(failure)?;
         let grace = grace(hold, &candidate)?;
         let held = tokio::select! {
@@ -156,8 +156,9 @@ fn note(context: &Context, text: String) {
     let _ = written.recv_timeout(NOTE_LIMIT);
 }
 
-/// How long the command has between SIGTERM and SIGKILL. A longer grace period means an earlier
-/// SIGTERM. Fails if SIGTERM would come before two attempts to renew the lease.
+/// How long the command has between SIGTERM and SIGKILL. SIGKILL comes when the lease ends, so a
+/// longer grace period moves SIGTERM earlier. Fails unless there is time for two attempts to renew
+/// the lease before SIGTERM.
 fn grace(hold: &Hold, candidate: &Candidate) -> Result<Duration> {
     let grace = hold.grace.unwrap_or(hold.ttl / 4);
     let most = candidate.holds_for().saturating_sub(hold.ttl / RENEWALS * 2);

@@ -51,8 +51,9 @@ pub(crate) fn downgrade(context: &Context, file: &NodeFile) -> Result {
     Ok(())
 }
 
-/// Replaces a lost disk in two steps (L2). The first run creates a data directory, but the node
-/// must not vote yet. The second run asks the members to admit the new directory.
+/// Replaces a lost disk in two steps (L2). The user runs the command twice. The first run creates a
+/// data directory, with which the node follows the ledger without voting. The second run asks the
+/// members to admit the new directory, so that the node can vote again.
 pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
     let config = load_config(file)?;
     let dir = config.node.dir.display().to_string();
@@ -74,11 +75,11 @@ pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
     member::recover(&context.near(&config, true)?, &config).await
 }
 
-/// Turns transparent huge pages off for this process. They speed up access to a large cache, but
-/// they add up to 40 MiB of resident memory, and that amount varies. An operator who shrinks the
-/// cache wants a small and steady process instead.
+/// Turns transparent huge pages off for this process. Huge pages speed up access to a large cache,
+/// but cost a varying amount of resident memory, up to 40 MiB. The node calls this function if the
+/// operator has shrunk the cache, since low and steady memory use then matters more than speed.
 fn avoid_huge_pages() {
-    // If the kernel refuses, the node only takes more memory.
+    // Ignore an error: the node still works with huge pages, and only uses more memory.
     let _ = nix::sys::prctl::set_thp_disable(true);
 }
 

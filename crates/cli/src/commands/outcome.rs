@@ -46,8 +46,8 @@ pub(crate) async fn write(context: &Context, write: &Write, operations: Operatio
     }
 }
 
-/// Adds the sender's key and name to a failure about an unregistered sender. Even an unregistered
-/// key has a name if the key was registered in the past. Returns other failures unchanged.
+/// If `failure` says that the sender is not registered, adds the sender's key to the message. Also
+/// adds the sender's name if the key was registered in the past. Returns other failures unchanged.
 pub(crate) async fn with_sender(client: &Client, failure: Failure) -> Failure {
     let Some(sender) = client.public_key().filter(|_| failure.code == ErrorCode::Unregistered) else {
         return failure;

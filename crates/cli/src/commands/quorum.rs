@@ -37,11 +37,10 @@ pub(crate) struct Voters<'s> {
 }
 
 impl<'s> Voters<'s> {
-    /// Finds the largest group of replicas that vote in the same view. At least one replica in the
-    /// group must be connected to the rest of the group. Replicas in different views, or on
-    /// different sides of a network partition, cannot form a quorum together. The callback `runs`
-    /// takes the name of a member that did not answer, and returns whether that member might still
-    /// be running.
+    /// Finds the largest group of replicas that vote in the same view. Replicas on different sides
+    /// of a network partition cannot form a quorum together. A group therefore counts only if one
+    /// of its replicas is connected to all the others. The callback `runs` takes the name of a
+    /// member that did not answer, and returns whether that member might still be running.
     pub(crate) fn count(answered: &[Answered<'s>], runs: impl Fn(&str) -> bool) -> Self {
         let mut views: BTreeMap<(u64, u64), BTreeSet<&str>> = BTreeMap::new();
         for one in answered.iter().filter(|one| one.status.state == "normal") {
@@ -61,16 +60,16 @@ impl<'s> Voters<'s> {
             let votes = usize::from(voting.contains(one.name));
             votes + others.filter(|peer| voting.contains(*peer) || heard.contains(*peer)).count()
         };
-        // If no voting replica answered, use the connections of the non-voting replicas. Their
-        // peers may be voting.
+        // If no voting replica answered, count the peers of the non-voting replicas instead. Those
+        // peers may be voting even though they did not answer.
         let groups = answered.iter().filter(|one| voting.is_empty() || voting.contains(one.name)).map(group);
         let present = groups.max().unwrap_or(0);
         Self { view, heard, present }
     }
 
-    /// Like [`Voters::count`], but uses the connections that the replicas themselves report.
-    /// `local` lists the replicas on this machine. They are always reachable while they run, so a
-    /// local replica that did not answer counts as down.
+    /// Like [`Voters::count`], but takes each replica's connections from its status. `local` lists
+    /// the replicas on this machine. They are always reachable while they run, so a local replica
+    /// that did not answer counts as down.
     pub(crate) fn connected(
         statuses: impl Iterator<Item = &'s v1::Status>,
         local: &BTreeSet<String>,

@@ -42,8 +42,8 @@ enum Proof {
     Key(KeyProof),
 }
 
-/// The largest size of a proof file in bytes. Each epoch of the ledger makes a proof at most 70 KiB
-/// larger.
+/// The largest size of a proof file in bytes. The limit is high because a proof grows by up to 70
+/// KiB with each epoch of the ledger.
 const MAX_PROOF_BYTES: u64 = 128 * 1024 * 1024;
 
 /// The fields that distinguish the kinds of JSON proof files.
@@ -166,7 +166,8 @@ impl Signed {
     ) -> Self {
         let mut trust = trust.clone();
         for handover in handovers {
-            // Verifying the proof has already checked the handovers, so the result can be ignored.
+            // Ignore the result of `follow`: the handovers were already checked when the proof was
+            // verified.
             let _ = trust.follow(handover);
         }
         let members = trust.members_of(certificate.epoch).unwrap_or_else(|| trust.members());

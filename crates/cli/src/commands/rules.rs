@@ -134,9 +134,9 @@ async fn target(client: &Client, raising: &Raising) -> Result<RaiseTarget> {
                 .fix("name this application, or leave --application out to raise the ledger's own rules")
         }
     })?;
-    // Ledger time stands still while the ledger is idle, so it may be far in the past. For each
-    // replica, take the later of ledger time and the replica's clock. Ignore the clock of this
-    // machine, since it may be wrong.
+    // Estimate the current time from the replicas, since this machine's clock may be wrong. Ledger
+    // time alone is not enough, because it stands still while the ledger is idle. So for each
+    // replica, take the later of ledger time and the replica's clock.
     let now = statuses.iter().map(|status| status.ledger_time_ms.max(status.wall_ms)).min().unwrap_or(0);
     let lasts = millis(raising.valid_for);
     if lasts > raise::LONGEST_MS {

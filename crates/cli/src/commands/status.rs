@@ -127,7 +127,7 @@ fn document(endpoint: &str, answer: &Result<v1::Status, String>) -> Value {
             "stable_checkpoint": status.base,
             "local_checkpoint": status.stable,
             "pool_requests": status.custody,
-            // The old names of the three fields above.
+            // Repeat the three fields above under their old names, for existing scripts.
             "base": status.base,
             "stable": status.stable,
             "custody": status.custody,

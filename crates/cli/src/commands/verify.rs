@@ -157,8 +157,9 @@ fn check(trust: &TrustRoot, entries: &[AtByte<Entry>]) -> Vec<Result<Checked, Ch
 }
 
 /// Cycles through `workers`, yielding each worker twice in a row. Blocks and certificates usually
-/// alternate in the files, so each worker gets one block and one certificate per turn. With one
-/// entry per turn, half of the workers could get all the blocks, which are most of the work.
+/// alternate in the files, so each worker gets one block and one certificate per turn. If each
+/// worker got only one entry per turn, half of the workers could get all the blocks. The load would
+/// then be uneven, because checking blocks is most of the work.
 fn turns<T>(workers: &[T]) -> impl Iterator<Item = &T> {
     workers.iter().flat_map(|worker| [worker, worker]).cycle()
 }

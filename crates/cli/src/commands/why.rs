@@ -25,8 +25,9 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(800);
 /// code, since the ledger works.
 const APPLICATION: &str = "application";
 
-/// The step that a replica reports while it waits for a slot's batch. It is also the `phase` of the
-/// matching finding. The JSON output shows this name unchanged, but the text output says "batch".
+/// The name of the step in which a replica waits for a slot's batch. Replicas report this name, and
+/// the finding about a missing batch uses it as its `phase`. The JSON output says "body", but the
+/// text output says "batch".
 const BATCH: &str = "body";
 
 /// A diagnosed problem, with its cause and a suggested fix.

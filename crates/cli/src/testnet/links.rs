@@ -263,8 +263,8 @@ impl Line {
     /// forgotten that address to make room for a newer one.
     async fn carry_back(self, onward: Arc<UdpSocket>, socket: Arc<UdpSocket>, dialler: SocketAddr) {
         let mut buffer = vec![0; PACKET_BYTES];
-        // `carry` holds a clone of `onward` for as long as it remembers `dialler`. Dropping that
-        // clone ends the loop.
+        // `carry` holds a clone of `onward` for as long as it remembers `dialler`. When `carry`
+        // drops the clone, the reference count falls to 1 and this loop ends.
         while Arc::strong_count(&onward) > 1 {
             let wait = tokio::time::timeout(IDLE_CHECK_INTERVAL, onward.recv(&mut buffer));
             if let Ok(Ok(bytes)) = wait.await {

@@ -1,6 +1,6 @@
 //! The supervisor of a testnet runs the replicas as child processes. The replicas stop when the
-//! supervisor ends. This holds even if the supervisor is killed, because the kernel kills a child
-//! when the child's parent thread exits.
+//! supervisor ends, even if it is killed. To ensure this, each replica asks the kernel for a
+//! SIGKILL when its parent thread exits.
 //!
 //! Each child has its own process group, so Ctrl-C reaches only the supervisor. The supervisor
 //! restarts a replica only when a command asks for a restart. The supervisor never signals a child

@@ -9,7 +9,7 @@ from .layout import tag, u64
 
 # How long a token is valid. The client signs a new token halfway through this lifetime. The
 # lifetime is short because every gateway sees the token, and could use it to read from other
-# gateways. The token would keep working even if that gateway were removed from the membership.
+# gateways. Even a gateway that is removed from the membership can use the token until it expires.
 _TOKEN_LIFETIME_S = 180.0
 # Methods that a private ledger answers without a token.
 PUBLIC_METHODS = ("GetStatus", "GetHandovers", "GetMark", "SubmitAndWait")
@@ -20,7 +20,8 @@ class Access:
 
     def __init__(self, key: Key, ledger: bytes, is_needed: bool) -> None:
         self._key, self._ledger = key, ledger
-        # Whether the ledger is private. Operators can change that.
+        # Whether the ledger is private. The value can change, because operators can make a running
+        # ledger private or public.
         self.is_needed = is_needed
         self._until, self._header = 0.0, ""
         # How far the gateways' clocks are ahead of the local clock, in seconds. The offset matters
@@ -33,8 +34,8 @@ class Access:
         Anyone who sees this value can read the ledger until the token expires.
         """
         now = time.time() + self.clock_ahead
-        # Sign a new token when half of the lifetime has passed, or when the local clock was set
-        # back. In the second case, gateways might refuse the old token for expiring too far in the
+        # Sign a new token when half of the lifetime has passed. Also sign one when the local clock
+        # was set back, because gateways might then refuse the old token for expiring too far in the
         # future.
         if not now + _TOKEN_LIFETIME_S / 2 <= self._until <= now + _TOKEN_LIFETIME_S:
             self._until = now + _TOKEN_LIFETIME_S

@@ -58,9 +58,9 @@ _KV = "kv"
 # How long the client waits for an outcome before it also sends the transaction to another gateway.
 # The delay doubles with each attempt, up to `_MAX_RETRY_DELAY_S`.
 _RETRY_DELAY_S, _MAX_RETRY_DELAY_S = 1.0, 8.0
-# How long the client keeps retrying when gateways say that a number is outside the session's
-# window. A lagging gateway may refuse a valid number because it has not executed the lower numbers
-# yet.
+# How long the client keeps retrying when gateways refuse a transaction number as outside the range
+# that the session accepts. A lagging gateway may refuse a valid number because it has not executed
+# the lower numbers yet.
 _WINDOW_DOUBT_S = 2.0
 # The longest pause that a gateway can request when it refuses a transaction.
 _MAX_REFUSAL_PAUSE_S = 1.0
@@ -243,13 +243,14 @@ class AsyncClient(Registry):
         return session, number
 
     async def _is_blocked(self, session: int, number: int) -> bool:
-        # The ledger forgets an idle session. It would then expect the numbers to start at 0 again,
-        # and refuse this high number.
+        # Treat a session as blocked once it has been idle for half of `evict_after_ms`. The ledger
+        # forgets idle sessions. It would then expect the numbers to start at 0 again, and would
+        # refuse a high `number`.
         if time.monotonic() > self._last_used + self._trust.genesis.evict_after_ms / 2_000:
             return True
         # Other processes may share a stored session. They may have left a number unused, or the
-        # ledger may have forgotten the session before this process started. Only the ledger can
-        # tell, so ask it.
+        # ledger may have forgotten the session before this process started. This process cannot
+        # detect either case locally, so ask the ledger.
         return isinstance(self.session, StoredSession) and await self._window.is_blocked(
             self._own_key().public, session, number, lambda: self._lowest_unused(self._own_key().public, session, number)
         )
@@ -323,8 +324,9 @@ class AsyncClient(Registry):
         if isinstance(outcome, FINAL):
             self.session.forget(submission.txid)
         elif isinstance(outcome, Refused) and outcome.code == _OUTSIDE_WINDOW:
-            # A number that was taken but never used blocks the session: the ledger refuses numbers
-            # that are far above it. Later transactions need a new session.
+            # Start a new session for later transactions. The old session is blocked by a number
+            # that was taken but never used: the ledger refuses numbers that are far above an unused
+            # one.
             self.session.renew(signed.transaction.session)
         return outcome
 
@@ -455,7 +457,7 @@ class AsyncClient(Registry):
         submission.refused[gateway.address] = refused.code
         agreeing = tuple(address for address, code in submission.refused.items() if code == refused.code)
         # `_PRUNED` means that this gateway has removed the transaction's block. Another gateway may
-        # still have the block, so f + 1 such refusals are not enough.
+        # still have the block, so all gateways must refuse, rather than the usual f + 1.
         enough = len(self.gateways) if refused.code == _PRUNED else self._trust.members.faults + 1
         if len(agreeing) >= enough or len(submission.refused) == len(self.gateways):
             return Refused(submission.txid, refused.code, agreeing)

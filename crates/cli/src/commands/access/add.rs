@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 const TRANSACTION_OVERHEAD: usize = 256;
 /// How many bytes each new client adds to a transaction, excluding the client's name.
 const CHANGE_OVERHEAD: usize = 35;
-/// The maximum number of keys to look up one by one. If there are more new clients, the command
-/// fetches the full key lists instead.
+/// Up to this many new clients, the command looks up each key separately. With more new clients, it
+/// fetches all current and former clients instead.
 const FEW: usize = 8;
 
 /// What the ledger knows about the key of a new client.
@@ -152,8 +152,9 @@ async fn known(council: &Council, clients: &[NamedKey]) -> Result<BTreeMap<Publi
         return Ok(known);
     }
     for former in access.former_clients("").await? {
-        // On an open ledger, operators can freeze a key that no client has registered. Such a key
-        // has a record without a name, and can still be registered for a client.
+        // A record without a name does not always block registration. On an open ledger, operators
+        // can freeze a key that never belonged to a client. The frozen key gets a nameless record,
+        // but a new client may still use it.
         if !former.name.is_empty() || former.record.as_ref().is_some_and(|record| record.removed) {
             known.insert(former.key, Known::Never(format!("client {} had it", word(&former.name))));
         }

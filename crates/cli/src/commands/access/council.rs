@@ -82,8 +82,8 @@ impl Council {
         self.report(&[done.verified.id], &done, &words, json!({})).await
     }
 
-    /// Returns the proposals that still need approvals. There are none if a single approval is
-    /// enough.
+    /// Returns the proposals that still need approvals. If one approval is enough, every proposal
+    /// takes effect at once, so the list is empty.
     pub(super) async fn waiting(&self) -> Result<Vec<(TransactionId, Vec<AccessChange>)>> {
         if self.settings.approvals <= 1 {
             return Ok(Vec::new());

@@ -99,8 +99,8 @@ fn standing(state: &'static str, text: impl Into<String>) -> Standing {
     Standing { state, text: text.into() }
 }
 
-/// The state of a key according to `record`; `None` if the state has not changed since the key was
-/// registered.
+/// Says whether `record` marks its key as removed, frozen or replaced. Returns `None` if none of
+/// the three applies.
 fn of_record(record: &KeyRecord, now: LedgerTime) -> Option<Standing> {
     let block = record.changed;
     if record.removed {

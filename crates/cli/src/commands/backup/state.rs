@@ -72,9 +72,9 @@ pub(super) async fn confirmed(context: &Context, config: &FileConfig, ledger: Le
 }
 
 impl ProvenState {
-    /// Finds the state of the last checkpoint. The state comes from gateways if the node has locked
-    /// its state file, as a running node does with store format 1 or 2. `folder` is for temporary
-    /// files.
+    /// Finds the state of the last checkpoint. With store format 1 or 2, a running node locks its
+    /// state file. If the file is locked, this function asks gateways for the state. `folder` is
+    /// for temporary files.
     pub(super) async fn find(
         context: &Context,
         config: &FileConfig,

@@ -33,7 +33,8 @@ pub(super) struct Process {
 
 impl Process {
     pub(super) fn start(hold: &Hold, held: &HeldLease) -> std::io::Result<Self> {
-        // If someone kills the guard, this process adopts the command's descendants.
+        // Become a subreaper, so that this process adopts the command's descendants if someone
+        // kills the guard.
         set_child_subreaper(true)?;
         let others = children();
         let own_group = !std::io::stdin().is_terminal();
@@ -62,7 +63,8 @@ impl Process {
             never = reap_orphans(pid) => match never {},
         };
         if status.signal().is_some() {
-            // Someone killed the guard, so this process terminates the command's descendants.
+            // Someone killed the guard before it could clean up. Kill the command's descendants
+            // from this process instead.
             end_rest(Duration::ZERO, &self.others).await;
         }
         Ok(status)
@@ -71,7 +73,7 @@ impl Process {
     /// Sends the signal `what` to the command. A termination signal also goes to the command's
     /// descendants.
     pub(super) fn send(&self, what: Signal) {
-        // An error means that the command has just ended.
+        // Ignore an error: it only means that the command has just ended.
         let _ = self.pid().map(|guard| kill(guard, what));
     }
 
@@ -119,7 +121,8 @@ fn lists(holders: &str, lease: &Lease) -> bool {
 }
 
 /// Whether this process was started by a command that runs under `lease`. If so, waiting for
-/// `lease` to end would deadlock.
+/// `lease` to end would deadlock, because that command keeps the lease while it waits for this
+/// process.
 pub(super) fn runs_under(lease: &Lease) -> bool {
     lists(&holders(), lease)
 }

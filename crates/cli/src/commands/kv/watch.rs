@@ -164,7 +164,8 @@ async fn run_for(context: &Context, form: Form<'_>, height: u64, change: &Change
         Ok(status) => {
             context.output.note(format!("{program} ended with {status} for {}", shown(&change.key)))
         }
-        // The kernel also limits the total size of all variables and arguments.
+        // Even if each variable fits, all variables and arguments together can exceed the kernel's
+        // limit.
         Err(error) if error.kind() == ErrorKind::ArgumentListTooLong => {
             skip("the combined size of the command's environment variables and arguments is too large")
         }
@@ -179,7 +180,7 @@ async fn with_input(command: &mut tokio::process::Command, input: &[u8]) -> std:
     let pipe = child.stdin.take();
     let write = async {
         if let Some(mut pipe) = pipe {
-            // An error means that the command has closed its input.
+            // Ignore an error: it only means that the command has closed its input.
             let _ = pipe.write_all(input).await;
         }
         std::future::pending::<Infallible>().await

@@ -56,7 +56,7 @@ async fn height_of_node(client: &Client, store: StoreId) -> Result<Seq> {
             .fix("start the node, and name its client API as well: --endpoint HOST:PORT,...")
     })?;
     let height = Seq::new(height).min(known);
-    // G3: a READY may be at most two checkpoints old.
+    // G3: the ledger refuses a READY whose height is more than two checkpoint intervals behind.
     if known.above(height) > 2 * client.trust().genesis().parameters.checkpoint_every {
         return Err(Failure::new(ErrorCode::NotReady)
             .what("the node of this directory has not caught up yet")

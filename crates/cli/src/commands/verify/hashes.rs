@@ -1,6 +1,6 @@
 //! Keeps old header hashes in a temporary file, so that memory use does not grow with the ledger.
-//! No hash can be discarded: a certificate is checked against its block's hash, and can appear
-//! arbitrarily far after that block.
+//! Every hash must be kept, because checking a certificate needs the hash of its block. In the
+//! block files, a certificate can come arbitrarily far after its block.
 
 use quorate_proof::chain::Chain;
 use quorate_types::{Digest, Seq};

@@ -8,8 +8,8 @@ use quorate_types::Members;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// How long peers may need to connect to a replica that has just started. The longer the replica
-/// was down, the less often its peers try to connect.
+/// How long peers may need to connect to a replica that has just started. Peers do not connect at
+/// once, because they retry less and less often while a replica is down.
 const CONNECT_LIMIT: Duration = Duration::from_secs(4);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -43,8 +43,8 @@ impl Snapshot<'_> {
     /// isolated member or a single broken link.
     pub(super) fn of_links(&self) -> Vec<Finding> {
         let running: Vec<usize> = self.answered().map(|(member, _)| member).collect();
-        // If two nodes use the same member's keys, they keep losing their connections even on a
-        // healthy network. Do not blame a link for that member's silence.
+        // Skip members whose keys are in use on two nodes. The two nodes keep losing their
+        // connections even on a healthy network, so the links are not to blame.
         let has_rivals = |a: usize| self.rivals().any(|(_, peer)| index(peer.member) == a);
         let contested: Vec<usize> = running.iter().copied().filter(|a| has_rivals(*a)).collect();
         let broken =

@@ -51,8 +51,8 @@ impl Snapshot<'_> {
     }
 
     /// Reports that too many members have lost their stored votes. Returns `None` if the remaining
-    /// members form a quorum, because a quorum can restore the affected members by admitting their
-    /// new data directories (L2).
+    /// members form a quorum. That quorum can admit the new data directories of the affected
+    /// members, who can then vote again (L2).
     pub(super) fn of_lost_votes(&self) -> Option<Finding> {
         let has_lost = |status: &&v1::Status| {
             status.state == "learner" && !status.why.starts_with(quorate_node::VOTES_FROM)

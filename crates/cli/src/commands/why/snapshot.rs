@@ -132,9 +132,9 @@ impl<'n> Snapshot<'n> {
         }
     }
 
-    /// Returns the lowest uncertified block if certification is stuck. It is stuck if that block
-    /// was already executed in the earlier snapshot `before`, and no block has been certified
-    /// since.
+    /// Returns the height of the lowest uncertified block if certification is stuck. Certification
+    /// is stuck if the earlier snapshot `before` already had an executed but uncertified block, and
+    /// no block has been certified since.
     pub(super) fn uncertified_since(&self, before: &Self) -> Option<u64> {
         let certified = |snapshot: &Self| snapshot.statuses().map(|status| status.certified).max();
         let last = certified(self).filter(|last| Some(*last) == certified(before))?;

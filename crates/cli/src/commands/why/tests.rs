@@ -158,8 +158,9 @@ fn a_silent_primary_is_named_with_the_replicas_that_suspect_it() {
     assert!(finding.action.contains("in 300 ms"), "{}", finding.action);
 }
 
-/// A replica can ask for a view change even though the primary is correct. For example, the replica
-/// has restarted and may not vote in this view, or another member has left the view.
+/// A replica can ask for a view change even though the primary is correct. One reason is that the
+/// replica has restarted and is not allowed to vote in this view. Another reason is that some other
+/// member has left the view.
 #[test]
 fn a_suspicion_of_the_view_does_not_blame_the_primary() {
     let mut snapshot = healthy();

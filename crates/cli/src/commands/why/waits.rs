@@ -52,7 +52,8 @@ impl Snapshot<'_> {
         let open = self.answered().filter(|(_, waits)| waits.view_change.is_none());
         let open = open.filter_map(|(member, waits)| Some((member, waits, waits.slot.as_ref()?)));
         let step = |slot: &v1::SlotWait| STEPS.iter().position(|step| *step == slot.step).unwrap_or(0);
-        // The replica with the most progress shows which votes are still missing.
+        // Use the report of the replica that has got furthest. Its report shows which votes are
+        // still missing.
         let (member, waits, slot) = open.max_by_key(|(_, _, slot)| (slot.seq, step(slot)))?;
         let primary = waits.status.as_ref().map_or(0, |status| index(status.primary));
         let (name, seq) = (self.names[member], slot.seq);

@@ -140,8 +140,8 @@ impl Reader {
         }
         let keys = [StateKey::Kv(key)];
         let (promise, read) = if self.only.is_some() {
-            // In half of the proven reads, the minimum height is the highest height that any reader
-            // has seen so far.
+            // For half of the proven reads, demand a state at least as new as the newest one that
+            // any reader has seen.
             let seen = {
                 let reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
                 reads.iter().map(|read| read.height).max().filter(|_| self.random.bool()).unwrap_or_default()

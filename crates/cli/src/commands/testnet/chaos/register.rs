@@ -31,7 +31,8 @@ pub(super) struct Seen {
 /// A possible state of a key during the search.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
-    /// Operations that have taken effect in this state, although their clients have no answer yet.
+    /// The operations that have already taken effect in this state, but whose answers have not
+    /// reached their clients yet.
     done: BTreeSet<usize>,
     /// The value of the key. `None` means that the value is unknown, because no operation has
     /// accessed the key yet.
