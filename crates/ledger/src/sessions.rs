@@ -6,6 +6,9 @@
 //! due. The first block at or after that time runs the check. If the session has been idle for
 //! `evict-after`, the block evicts it. If not, the block reschedules the review for
 //! `last_activity + evict-after`. Transactions therefore never have to update the review.
+//!
+//! Eviction allows no replay. `evict-after` is more than twice `max-validity`, so all executed
+//! transactions of an evicted session have expired.
 
 use crate::leaves::{Leaves, Lookup, prefixed};
 use crate::namespace::BlockState;

@@ -61,7 +61,8 @@
 //!   leaves it. [`consider_view_change`](Replica::consider_view_change) decides after every input.
 //!   A replica also leaves a view on its own if no NEW-VIEW arrives in time
 //!   ([`on_new_view_timeout`](Replica::on_new_view_timeout)). A primary leaves its view after a
-//!   restart ([`complete_handshake`](Replica::complete_handshake)).
+//!   restart ([`complete_handshake`](Replica::complete_handshake)). A valid NEW-VIEW for a higher
+//!   view also ends the current one ([`on_new_view`](Replica::on_new_view)).
 //! - **Who signs votes:** only [`SafetyRules::sign`](safety_rules::SafetyRules::sign). It panics
 //!   rather than sign a statement that contradicts an earlier one.
 //! - **Who admits a transaction:** the host in `quorate-engine`, which checks the transaction

@@ -70,8 +70,8 @@ impl Total {
         for (name, count) in [
             ("with a view change", u64::from(report.view_changes > 0)),
             ("with a Byzantine member", u64::from(report.liars > 0)),
-            ("with disks that betray a member", u64::from(report.faulty_hardware > 0)),
-            ("with more liars than may fail", u64::from(report.too_many_liars)),
+            ("with faulty disks or memory", u64::from(report.faulty_hardware > 0)),
+            ("with more than f Byzantine members", u64::from(report.too_many_liars)),
             ("with a crash", u64::from(report.crashes > 0)),
             ("with a crash inside a view change", u64::from(report.crashes_in_view_changes > 0)),
             (POWER_CUT_AFTER_KILL, u64::from(report.lost_power_after_kill > 0)),

@@ -146,7 +146,7 @@ impl Cluster {
         ready
     }
 
-    /// Gives `member` empty disks. The member must be down. It loses its log and the votes in it.
+    /// Gives the stopped `member` empty disks. The member loses its log and the votes in it.
     pub fn replace_store(&mut self, member: ReplicaId) {
         self.damage(member, DiskFault::Lost);
         self.nodes[member.index()].stores_before += 1;

@@ -69,12 +69,14 @@ impl Cluster {
         }
     }
 
-    /// Sets the speed of a member's monotonic clock, in permille. The member must be down.
+    /// Sets the speed of a member's monotonic clock, in permille. Call this while the member is
+    /// down.
     pub fn set_clock_rate(&mut self, member: ReplicaId, permille: u64) {
         self.nodes[member.index()].clock.rate = permille.max(1);
     }
 
-    /// Sets how many bytes a replica may send in answer to one STATUS. All members must be down.
+    /// Sets how many bytes a replica may send in answer to one STATUS. Call this while all members
+    /// are down, because a member reads the setting only when it starts.
     pub fn set_repair_bytes(&mut self, bytes: usize) {
         for node in &mut self.nodes {
             node.tuning.repair_bytes = bytes;
@@ -119,7 +121,8 @@ impl Cluster {
     }
 
     /// Sets the batching threshold (N1). While a block is in flight, the primary proposes a further
-    /// block only if at least `requests` requests are waiting. All members must be down.
+    /// block only if at least `requests` requests are waiting. Call this while all members are
+    /// down, because a member reads the setting only when it starts.
     pub fn set_gather_requests(&mut self, requests: usize) {
         for node in &mut self.nodes {
             node.tuning.gather_requests = requests;

@@ -104,7 +104,7 @@ impl Difference {
     ) -> Failure {
         let ([a, b], height) = (names, self.height);
         let found = names.iter().zip(faults).filter_map(|(name, fault)| {
-            fault.map(|fault| format!("; in {name}, this is wrong with the block: {fault}"))
+            fault.map(|fault| format!("; in {name}, the block is invalid: {fault}"))
         });
         let fix = |bad: &str, good: &str| {
             format!(

@@ -151,7 +151,7 @@ fn equal_headers_with_other_contents_mean_a_changed_file() {
             "a and b have different contents of block 2",
             "the first difference is the result of transaction 0 (",
             ", key flag)",
-            "in b, this is wrong with the block: the root of its results does not match its header",
+            "in b, the block is invalid: the root of its results does not match its header",
             "b is damaged or was changed: keep a, ",
         ],
     );
