@@ -24,10 +24,21 @@ pub struct CertifiedOutcome {
     pub certificate: BlockCertificate,
 }
 
+/// The most bytes of batches that a host keeps for receipts. The node reads older receipts from
+/// its disk.
+const MAX_BYTES: usize = 32 << 20;
+
+fn batch_bytes(block: &SealedBlock) -> usize {
+    block.batch.as_ref().map_or(0, |batch| batch.batch().size())
+}
+
 /// The last [`limits::RECENT_BLOCKS`] blocks, with an index of the outcomes that they contain.
+/// Keeps fewer blocks if they exceed [`MAX_BYTES`].
 #[derive(Debug, Default)]
 pub(crate) struct RecentBlocks {
     blocks: BTreeMap<Seq, Arc<SealedBlock>>,
+    /// The total size of the batches in `blocks`.
+    bytes: usize,
     certificates: BTreeMap<Seq, BlockCertificate>,
     by_id: ById,
     by_nonce: BTreeMap<TransactionNonce, (Seq, u32, TransactionId)>,
@@ -43,10 +54,18 @@ impl RecentBlocks {
                 self.by_nonce.insert(signed.transaction.nonce(), (height, index, id));
             }
         }
-        self.blocks.insert(height, block);
+        self.bytes += batch_bytes(&block);
+        self.bytes -= self.blocks.insert(height, block).map_or(0, |replaced| batch_bytes(&replaced));
         let oldest = height.minus(limits::RECENT_BLOCKS as u64);
-        while let Some(entry) = self.blocks.first_entry().filter(|entry| *entry.key() <= oldest) {
+        while let Some(entry) = self.blocks.first_entry() {
+            // Clients may still wait for a block that has no certificate, so size alone does not
+            // evict such a block.
+            let makes_room = self.bytes > MAX_BYTES && self.certificates.contains_key(entry.key());
+            if *entry.key() > oldest && !makes_room {
+                break;
+            }
             let old = entry.remove();
+            self.bytes -= batch_bytes(&old);
             self.certificates.remove(&old.header.height);
             for (id, signed, result) in old.transactions() {
                 // Skip void transactions, which this block never added to the index. A later block

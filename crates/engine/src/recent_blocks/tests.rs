@@ -141,3 +141,22 @@ fn m8_a_later_certificate_proves_a_block_without_one() {
     );
     assert_eq!(recent.uncertified_below(Seq::new(4)), [3, 2].map(Seq::new));
 }
+
+#[test]
+fn large_blocks_leave_early_but_not_before_their_certificate() {
+    const BLOCKS: u64 = 200;
+    let (mut chain, mut recent) = (Chain::new(), RecentBlocks::default());
+    for number in 0..BLOCKS {
+        let mut large = chain.put(1, number);
+        let put = Operation::Put { key: vec![1], value: vec![0; 200_000] };
+        large.transaction.payload = Operations(vec![put]).to_payload();
+        recent.add(chain.block(vec![large]));
+    }
+    assert!(recent.bytes > MAX_BYTES && recent.blocks.len() as u64 == BLOCKS, "no block is certified");
+    (1..=BLOCKS).for_each(|height| recent.certify(certificate(Seq::new(height))));
+    recent.add(chain.block(Vec::new()));
+    let kept: usize = recent.blocks.values().map(|block| batch_bytes(block)).sum();
+    assert_eq!(recent.bytes, kept);
+    assert!((MAX_BYTES - 201_000..=MAX_BYTES).contains(&kept), "{kept} bytes");
+    assert_eq!(recent.by_id.len() + 1, recent.blocks.len(), "only the last block has no outcome");
+}
