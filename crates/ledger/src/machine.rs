@@ -290,7 +290,8 @@ impl Machine {
         let hash_results = |results: &[TransactionResult]| {
             MerkleTree::new(transactions().zip(results).map(|((id, _), result)| result.leaf_bytes(&id)))
         };
-        // Without blind puts, the results are already final. Hash them now, so that the write lock
+        // The results are already final, unless the block has blind puts (see
+        // `kv/blind_puts.rs`). Hash them now, so that the write lock
         // blocks readers for less time.
         let results_tree = blind_puts.is_empty().then(|| hash_results(&results));
         let own_changes = own_changes(&changes);

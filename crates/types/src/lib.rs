@@ -53,6 +53,16 @@
 //! - **void**: a transaction is void in a block if the block includes it but does not execute it,
 //!   for example because it has expired.
 //!
+//! On disk:
+//! - **log**: the file of a replica's votes and certificates. A replica syncs it before it votes.
+//! - **store**: a replica's data directory. The members *admit* a store, and the replica votes only
+//!   with that store. The *block store* and the *state store* are parts of it.
+//! - **prune**: to remove old blocks.
+//!
+//! Tests:
+//! - **seed**: one run of the simulator. A single number determines all its random faults.
+//! - **mutant**: a deliberate bug, which a test switches on to show that the tests detect it.
+//!
 //! Clients:
 //! - **gateway**: the replica to which a client talks. The client need not trust its gateway.
 //! - **session**: a numbered sequence of transactions from one client. The ledger executes at most

@@ -1,4 +1,4 @@
-//! `quorate tls`: creates a certificate authority, and the certificates of client APIs.
+//! `quorate tls`: creates a certificate authority, and issues a TLS certificate to each node.
 
 use crate::args::{NodeCertificate, Tls};
 use crate::clock::{millis, wall_ms};

@@ -147,7 +147,8 @@ pub(super) fn remove<D: Disk>(disk: &mut D, unwanted: impl Fn(u64) -> bool) -> i
 /// # Errors
 /// If the disk fails.
 pub fn remove_places<D: Disk>(disk: &mut D) -> io::Result<()> {
-    // An earlier process may have removed the files but exited before syncing the directory.
+    // `remove` syncs only if it finds files. So sync here, in case an earlier process removed all
+    // files and exited before its sync.
     disk.sync_directory()?;
     remove(disk, |_| true)
 }
