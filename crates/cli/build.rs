@@ -1,6 +1,6 @@
 //! Sets `QUORATE_COMMIT`, which `quorate version` prints. The value is the current git commit in
-//! release builds and "unknown" in other builds. The script also warns if `RUSTFLAGS` slows down
-//! signature verification.
+//! release builds and "unknown" in other builds. The script also warns if `RUSTFLAGS` omits the
+//! flag that speeds up signature verification.
 
 use std::path::Path;
 use std::process::Command;
@@ -17,8 +17,8 @@ fn git(arguments: &[&str]) -> Option<String> {
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
-    // Only release builds embed the commit id, so that committing does not trigger a rebuild during
-    // development.
+    // Only release builds embed the commit id, because otherwise every git commit would trigger a
+    // rebuild during development.
     let is_release = std::env::var("PROFILE").is_ok_and(|profile| profile == "release");
     let commit = if is_release { head() } else { None };
     println!("cargo:rustc-env=QUORATE_COMMIT={}", commit.as_deref().unwrap_or("unknown"));

@@ -17,7 +17,7 @@ use std::sync::Arc;
 /// # Errors
 /// If `file` contains no certificate. The message gives the reason but not the file name.
 pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    // Every DER certificate begins with these bytes, and no text file does.
+    // Detect DER by its first two bytes. No text file begins with the same bytes.
     if let [0x30, 0x81 | 0x82, ..] = file {
         let certificate = CertificateDer::from(file.to_vec());
         return match RootCertStore::empty().add(certificate.clone()) {
@@ -91,9 +91,9 @@ pub fn identity(file: &[u8]) -> Result<String, String> {
     pem(file)
 }
 
-/// Checks the first certificate in `chain` as a client connecting to `host` would. Returns the
-/// reason if the client would refuse the certificate. The check ignores two errors: an unknown
-/// issuer and an expired certificate.
+/// Checks whether a client that connects to `host` would accept the first certificate in `chain`.
+/// Returns the reason if the client would refuse the certificate. The check ignores two errors: an
+/// unknown issuer and an expired certificate.
 pub fn refusal(chain: &[CertificateDer<'_>], host: Option<&str>, now: UnixTime) -> Option<String> {
     use CertificateError::{Expired, ExpiredContext, UnknownIssuer};
     let own = chain.first()?;
@@ -112,8 +112,8 @@ pub fn refusal(chain: &[CertificateDer<'_>], host: Option<&str>, now: UnixTime) 
         algorithms.all,
     );
     match signed {
-        // An unknown issuer is not an error, because `chain` need not include the issuer's
-        // certificate.
+        // Accept an unknown issuer. The client may trust an issuer whose certificate is not in
+        // `chain`.
         Ok(()) | Err(Error::InvalidCertificate(UnknownIssuer | Expired | ExpiredContext { .. })) => {}
         Err(error) => return Some(reason(&error)),
     }

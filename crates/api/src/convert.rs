@@ -210,8 +210,8 @@ fn leaf_from(wire: v1::ProvenLeaf) -> Result<ProvenLeaf, Malformed> {
     Ok(ProvenLeaf { value: wire.value, path: SparsePath { siblings, terminal } })
 }
 
-/// Converts `state` to its gRPC message. `silent_ms` and `asked_ms` are not part of the proof. They
-/// stay zero here, and the node fills them in.
+/// Converts `state` to its gRPC message. The message's fields `silent_ms` and `asked_ms` are not
+/// part of the proof. This function sets both to zero, and the node fills them in later.
 pub fn proven_state_to(state: &ProvenState) -> v1::ProvenState {
     v1::ProvenState {
         header: Some(header_to(&state.header)),

@@ -116,8 +116,8 @@ impl Context {
     /// Returns a context for the ledger to which the node in `config` belongs. Inside a testnet's
     /// directory, returns a copy of `self`, because commands already default to the testnet.
     /// Elsewhere, `config` supplies the genesis and the gateways, unless options override them. If
-    /// `is_member` is true, the node itself is added to the gateways. The other members stay on the
-    /// list, because the node refuses transactions whenever it is not voting.
+    /// `is_member` is true, the node itself is added to the gateways. The other members remain
+    /// gateways too, because the node refuses transactions whenever it is not voting.
     pub(crate) fn near(&self, config: &FileConfig, is_member: bool) -> Result<Self> {
         let mut context = self.clone();
         if nearest_testnet().is_some() {
@@ -143,8 +143,8 @@ impl Context {
         let trusts_some =
             global.tls_trust.is_some() || node_tls.trust.is_some() || node_tls.certificate.is_some();
         // A client that trusts no certificate rejects the whole list of gateways if even one URL
-        // uses https://. So for such a client, leave out the https:// gateways. Do so only if the
-        // local node is on the list, so that a gateway remains.
+        // uses https://. So leave out the https:// gateways for that client. Exception: if the
+        // local node is not a gateway, keep them, or the list could end up empty.
         let usable = |api: &String| own.is_empty() || trusts_some || !api.starts_with("https://");
         global.endpoint.extend(others.into_iter().filter(|api| usable(api) && !own.contains(api)));
         Ok(context)

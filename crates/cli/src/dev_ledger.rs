@@ -87,8 +87,8 @@ impl DevLedger {
     /// belong to one of `applications`. Returns once the ledger can commit transactions. By then,
     /// the ledger and the application both use their newest rules.
     ///
-    /// Applications are registered by name for the whole process, and the first registration wins.
-    /// If tests share a process, each distinct application therefore needs its own name.
+    /// Give each distinct application its own name, even in different tests. The whole process
+    /// shares one registry of applications, which keeps only the first application of each name.
     ///
     /// # Errors
     /// Fails if files or sockets cannot be created, or if `application` is unknown.
@@ -200,8 +200,8 @@ impl DevLedger {
 }
 
 /// Runs the replicas on a dedicated runtime until `stopped` is true. `drop` blocks the caller's
-/// thread until the replicas have stopped. If the replicas ran on the caller's runtime, they might
-/// need the blocked thread to shut down, and would deadlock.
+/// thread until the replicas have stopped. On the caller's runtime, the replicas might need that
+/// blocked thread for their shutdown, which would deadlock.
 fn run(
     configs: Vec<FileConfig>,
     directory: &Path,

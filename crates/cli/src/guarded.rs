@@ -2,9 +2,10 @@
 //! process.
 //!
 //! This process starts a second process, the guard, which starts the command. The guard adopts all
-//! orphaned descendants. So a process stays in the guard's tree even if it becomes a daemon or runs
-//! under `setsid` or `timeout`. When this process ends, even by SIGKILL, the guard terminates the
-//! whole tree. If the guard is killed, the kernel kills the command.
+//! orphaned descendants of the command. So no descendant can leave the guard's process tree, even
+//! by becoming a daemon or by running under `setsid` or `timeout`. When this process ends, even by
+//! SIGKILL, the guard terminates the whole tree. If the guard is killed, the kernel kills the
+//! command.
 
 mod tree;
 
@@ -130,11 +131,12 @@ pub(crate) fn guard(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
 }
 
 async fn watch_over(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
-    // `quorate lock` gives its guard a process group of its own, except on a terminal.
+    // Find out whether the guard and its parent are in different process groups. `quorate lock`
+    // separates the groups unless it runs on a terminal.
     let own_group = i32::try_from(parent).is_ok_and(|pid| getpgid(Some(Pid::from_raw(pid))) != Ok(getpgrp()));
     set_child_subreaper(true).map_err(io)?;
-    // Ask the kernel for a signal when the parent ends. The signal only has to wake the loop below,
-    // so any signal that the guard catches would do.
+    // Ask the kernel for a signal when the parent ends. SIGTERM is an arbitrary choice among the
+    // signals that the guard catches: it only has to wake the loop below.
     set_pdeathsig(Signal::SIGTERM).map_err(io)?;
     // The parent may ignore some signals, for example under `nohup`. A command in the parent's
     // process group must ignore the same signals. The command inherits the ignored signals from the

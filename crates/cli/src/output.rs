@@ -189,8 +189,8 @@ pub(crate) fn end_with(message: &clap::Error) -> ! {
     }
 }
 
-/// Writes a line to stderr, ignoring errors. If errors were fatal, a full disk could abort a
-/// command that holds a lock.
+/// Writes a line to stderr, ignoring errors. A full disk must not abort a command, because the
+/// command may be holding a lock.
 pub(crate) fn to_stderr(text: impl std::fmt::Display) {
     let _ = std::io::stderr().write_all(format!("{text}\n").as_bytes());
 }
@@ -205,8 +205,9 @@ pub(crate) fn bytes(bytes: &[u8]) -> Value {
 }
 
 /// Formats `bytes` as one readable line. Plain text is unchanged. Invalid UTF-8 becomes hex with
-/// the prefix `0x`. Text with control characters, such as newlines, becomes a JSON string. Text
-/// that already looks like such hex or like a JSON string is also encoded as a JSON string.
+/// the prefix `0x`. Text with control characters, such as newlines, becomes a JSON string. To avoid
+/// ambiguity, text that merely looks like `0x` hex or like a JSON string also becomes a JSON
+/// string.
 pub(crate) fn shown(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if text.chars().any(is_control) || looks_encoded(text) => escaped(&json!(text).to_string()),
@@ -255,8 +256,8 @@ fn for_terminal(value: &[u8]) -> String {
     }
 }
 
-/// Escapes terminal control characters in `json`. The JSON keeps its meaning: such characters can
-/// occur only inside strings, where a parser turns each escape back into the character.
+/// Escapes terminal control characters in `json`. The JSON keeps its meaning. These characters can
+/// occur only inside JSON strings, and there a parser decodes the escapes again.
 pub(crate) fn escaped(json: &str) -> String {
     text_file::escaped_json(json)
 }

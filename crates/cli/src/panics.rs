@@ -10,8 +10,9 @@ use std::sync::OnceLock;
 /// The data directory of the node that this process runs.
 static DATA: OnceLock<PathBuf> = OnceLock::new();
 
-/// Sends panic reports to `data`, the data directory of the node. By default, reports go to the
-/// temporary directory, which may be deleted when a service or container stops.
+/// Sends panic reports to `data`, the data directory of the node. The default, the temporary
+/// directory, is a poor place for a node's reports: it may be deleted when a service or container
+/// stops.
 pub(crate) fn report_to(data: &Path) {
     DATA.get_or_init(|| data.to_owned());
 }

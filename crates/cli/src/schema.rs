@@ -104,8 +104,8 @@ const LOCAL: Fields = &[("height", "integer"), ("consistency", "string")];
 const LIST: Fields =
     &[("height", "integer"), ("consistency", "string"), ("more", "boolean"), ("next", "any")];
 
-/// The name and fields of each document. The fields are split into two lists, so that several
-/// documents can share one of the lists.
+/// The name and fields of each document. Each document has two lists of fields, so that it can
+/// combine a shared list, such as `LIST`, with its own fields.
 const DOCUMENTS: &[(&str, Fields, Fields)] = &[
     (
         "access.change",

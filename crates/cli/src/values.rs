@@ -32,9 +32,9 @@ pub(crate) fn given(argument: Option<OsString>, file: Option<&Path>) -> Result<V
     }
 }
 
-/// Whether `value` is probably a misspelled option rather than a value. A leading hyphen is not
-/// enough evidence, because `-5` and `-----BEGIN` are legitimate values. Arguments after `--` never
-/// count as options.
+/// Whether `value` is probably a misspelled option rather than a value. A leading hyphen alone does
+/// not make `value` an option, because `-5` and `-----BEGIN` are legitimate values. Arguments after
+/// `--` never count as options.
 fn is_stray_option(value: &OsStr, mut arguments: impl Iterator<Item = OsString>) -> bool {
     let text = value.as_bytes();
     let name = text.strip_prefix(b"--").or_else(|| text.strip_prefix(b"-")).unwrap_or_default();

@@ -71,7 +71,7 @@ async fn a_watcher_learns_that_a_key_expired() {
     let both = Operations([put("w/1", 1_000), put("w/2", 3_000)].concat());
     let height = client.execute(&both).await.unwrap().committed().unwrap().verified.height.get();
 
-    // This watcher begins after both keys were set.
+    // This watcher starts after the block that set both keys, so it sees only their expiry.
     let mut later = kv.watch("w/", height + 1);
     assert_eq!(next(&mut later).await, ("w/1".to_owned(), true));
     assert_eq!(next(&mut later).await, ("w/2".to_owned(), true));
@@ -89,7 +89,7 @@ async fn a_watcher_learns_that_a_key_expired() {
 
 /// A process reserves 1,024 transaction numbers in a session but never uses them. The gap blocks
 /// the session: the next number is too far ahead, so the ledger would refuse it. The client must
-/// notice that the session is blocked before it sends the write.
+/// notice the gap before it sends the next write, instead of waiting for a refusal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_in_a_blocked_session_takes_effect_at_once() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();

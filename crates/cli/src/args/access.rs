@@ -68,7 +68,7 @@ pub(crate) enum Access {
         #[arg(long)]
         former: bool,
     },
-    /// Show the access rights of a key. For a removed client, show the block of the removal. The
+    /// Show the access rights of a key. For a removed client, show which block removed it. The
     /// answer has a proof signed by a quorum of members
     Show {
         /// Name or key of the client, or a file with the key

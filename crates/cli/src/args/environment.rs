@@ -92,7 +92,7 @@ fn of_options(command: &Command, found: &mut Vec<String>) {
 }
 
 /// Returns a warning for each environment variable that looks misspelt. A variable looks misspelt
-/// if this program does not read it, but reads a variable with a similar name.
+/// if its name is unknown to this program but resembles a known name.
 pub(crate) fn misspelt_variables() -> Vec<String> {
     // Do not decode the values: another program's variable may not be valid UTF-8.
     let set = std::env::vars_os().filter(|(_, value)| !value.is_empty());
@@ -130,7 +130,7 @@ mod tests {
         meant("QUORATE_ENDPOINT", "QUORATE_ENDPOINTS");
         meant("QUORATE_TLSTRUST", "QUORATE_TLS_TRUST");
         // For a service named `quorate`, Kubernetes sets QUORATE_SERVICE_HOST and
-        // QUORATE_PORT_7238_TCP_ADDR. These variables must cause no warning.
+        // QUORATE_PORT_7238_TCP_ADDR. These variables must not be reported as misspelt.
         for other in [
             "QUORATE_KEY",
             "QUORATE_CONFIG",

@@ -66,8 +66,8 @@ pub(crate) enum Tx {
     /// Prevent a transaction from taking effect
     ///
     /// The command submits an empty transaction with the same session and number as the original.
-    /// The ledger executes whichever of the two it orders first. If the original wins, the command
-    /// fails and reports the block that contains the original.
+    /// The ledger executes whichever of the two it orders first. If the original comes first, the
+    /// command fails and reports the original's block.
     Cancel {
         /// The transaction to cancel: its SESSION and NUMBER, or its id if this machine submitted
         /// it

@@ -35,8 +35,8 @@ pub(crate) enum Rules {
                             itself ready. A member that has done so cannot go back to an older program. If \
                             the raise fails, this restriction ends when --valid-for expires.")]
     Raise {
-        /// Approvals printed by `rules approve`, or files that contain them. The command signs one
-        /// more approval with --key
+        /// Approvals printed by `rules approve`, or files that contain them. The command adds your
+        /// own approval, signed with --key
         approvals: Vec<String>,
         #[command(flatten)]
         raising: Raising,

@@ -154,8 +154,9 @@ impl<'a> Source<'a> {
     }
 
     /// Copies the node's blocks into `backup`. Stops at the newest certified block or at height
-    /// `proven`, whichever is higher. The caller must have a proof for the blocks up to `proven`.
-    /// If the node is running, waits up to `limit` for the backup to reach height `wanted`.
+    /// `proven`, whichever is higher. Blocks up to `proven` are copied even without a certificate,
+    /// so the caller must have its own proof for them. If the node is running, waits up to `limit`
+    /// for the backup to reach height `wanted`.
     async fn copy(&self, backup: &mut Backup, (proven, wanted): (Seq, Seq), limit: Duration) -> Result {
         let begun = Instant::now();
         let progress = Progress::bytes(self.context.output, self.files.bytes());
@@ -202,8 +203,8 @@ pub(crate) fn verify(context: &Context, backup: PathBuf, replay: bool) -> Result
 }
 
 /// Checks that `backup` contains either a certified checkpoint state or the genesis state.
-/// Restoring a node requires one of the two. `quorate verify` does not check this: it accepts a
-/// directory that has no state.
+/// Restoring a node requires one of the two. `quorate verify` alone is not enough, because it
+/// accepts a directory that has no state.
 fn check_state(backup: &Path, trust: TrustRoot) -> Result<(LedgerFiles, TrustRoot)> {
     let invalid = |what: &str, why: String| {
         Failure::new(ErrorCode::LedgerInvalid)

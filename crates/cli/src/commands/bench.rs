@@ -22,8 +22,8 @@ use std::time::{Duration, Instant};
 /// The maximum number of transactions in flight with `--rate`. With more in flight, the benchmark
 /// process itself would become the bottleneck.
 const OPEN_LOOP_IN_FLIGHT: usize = 1_000;
-/// How many clients share one session. The number must stay below 1,024, a session's limit of
-/// transactions in flight.
+/// How many clients share one session. The number must stay below 1,024, because a session allows
+/// only that many transactions in flight.
 const CLIENTS_PER_SESSION: usize = 64;
 /// With `--reads`, the number of keys that the clients read.
 const READ_KEYS: u64 = 64;
@@ -208,8 +208,8 @@ async fn closed_loop(loads: Vec<Load>, measured: &Arc<Measured>) {
     join_all(clients).await;
 }
 
-/// Sends transactions at a fixed rate, whether or not earlier ones have ended. If too many are in
-/// flight, the next transaction waits, and its latency includes that wait.
+/// Sends transactions at a fixed rate, whether or not earlier ones have ended. If too many
+/// transactions are in flight, the next one waits, and its latency includes that wait.
 async fn open_loop(loads: Vec<Load>, rate: u64, measured: &Arc<Measured>) -> Result {
     let interval = 1_000_000_000u64
         .checked_div(rate)

@@ -90,8 +90,8 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
 }
 
 /// Returns the first height of the next page, or `None` if there are no more blocks. `begins_there`
-/// is true if the user gave `--from`. With `--from`, the next page holds newer blocks. Without it,
-/// the next page holds older blocks.
+/// is true if the user gave `--from`. The next page holds newer blocks if `begins_there` is true,
+/// and older blocks otherwise.
 fn further(from: u64, begins_there: bool, limit: u64, newest: u64) -> Option<u64> {
     if begins_there {
         Some(from.saturating_add(limit)).filter(|next| *next <= newest)

@@ -72,9 +72,8 @@ impl Clocks {
     }
 }
 
-/// The replicas whose clocks differ from the median by more than `tolerance_ms`. If half or more of
-/// the clocks differ that much, the median is unreliable. In that case, the function reports no
-/// replica.
+/// The replicas whose clocks differ from the median by more than `tolerance_ms`. Returns an empty
+/// list if half or more of the clocks differ that much, because the median is then unreliable.
 fn wrong_clocks(statuses: &[&v1::Status], tolerance_ms: u64) -> Vec<WrongClock> {
     let Some(right) = median(statuses.iter().map(|status| status.wall_ms).collect()) else {
         return Vec::new();

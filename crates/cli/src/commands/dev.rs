@@ -17,8 +17,8 @@ use std::time::{Duration, Instant};
 
 /// How long the new network may take to commit its first transaction.
 const READY_LIMIT: Duration = Duration::from_secs(30);
-/// The age at which a directory without a supervisor counts as stale and is removed. A younger
-/// directory may belong to a network that is still starting.
+/// A network's directory is removed as stale if it has no running supervisor and is at least this
+/// old. A younger directory may belong to a network that is still starting.
 const START_LIMIT: Duration = Duration::from_secs(2);
 
 /// Runs until Ctrl-C, or until `options.command` ends. Returns the exit code.

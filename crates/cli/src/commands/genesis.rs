@@ -83,8 +83,9 @@ fn new(context: &Context, options: NewGenesis) -> Result {
 /// clients.
 fn refuse_slips(genesis: &Genesis) -> Result {
     genesis.names().try_for_each(|name| check_new(name))?;
-    // If there is only one member, a bad address only causes a warning. Such a ledger can still
-    // work: the member has no peers, and clients can give the right address with `--endpoint`.
+    // Do not reject a bad address if the ledger has a single member; a warning is enough. The
+    // ledger can still work: the member has no peers, and clients can give the right address with
+    // `--endpoint`.
     match addresses(genesis).into_iter().next().filter(|_| genesis.members.len() > 1) {
         Some(fault) => Err(Failure::input(fault, "nodes and clients find the members by these addresses")
             .fix("correct the address after the @ of --member")),
@@ -299,8 +300,8 @@ mod tests {
         genesis
     }
 
-    /// Members compare their printouts of the genesis. A crafted name must not inject extra lines
-    /// into the printout.
+    /// Members check that they agree on a genesis by comparing their printouts of it. A crafted
+    /// name must not inject extra lines into the printout.
     #[test]
     fn the_text_shows_what_members_agree_on() {
         let trust = TrustRoot::from_genesis(example()).unwrap();

@@ -35,9 +35,10 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     let (mut commit, mut agreement) = (None, None);
     if deep {
         let statuses = || answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
-        // Send no transaction while replicas disagree on a result, because it would get no outcome.
-        // Worse, its block would use up a slot of the window, and the window cannot advance during
-        // the disagreement. The replicas need a free slot to resolve the disagreement.
+        // Send no transaction while replicas disagree on a block's result. The transaction would
+        // get no outcome. Worse, it would use up a slot of the window, and the window cannot
+        // advance during the disagreement. The replicas need a free slot to resolve the
+        // disagreement.
         if let Some(results) = TwoResults::found(client.trust().members(), statuses()) {
             return Err(Failure::new(ErrorCode::NoQuorum)
                 .what(format!("not healthy: {}", results.text()))
@@ -103,7 +104,8 @@ fn no_quorum(
 }
 
 /// Whether the replica that sent `answer` accepts transactions. The `/readyz` endpoint applies the
-/// same rule. Older node versions never set `not_ready`, so only their `state` field matters.
+/// same rule. Older nodes never set the status field `not_ready`, so for them the field `state`
+/// decides.
 fn is_ready(answer: &Result<v1::Status, String>) -> bool {
     answer.as_ref().is_ok_and(|status| status.state == "normal" && status.not_ready.is_empty())
 }
@@ -138,8 +140,8 @@ fn lines(answers: &[(String, Result<v1::Status, String>)], no_quorum: Option<&st
 }
 
 /// Commits an empty transaction. It changes nothing, but is ordered, executed and signed like any
-/// other. If the replicas' statuses show that there is no quorum, `no_quorum` holds the
-/// explanation. If the commit fails, the error gives that explanation as the reason.
+/// other. `no_quorum` explains why the replicas lack a quorum, or is `None` if they have one. If
+/// the commit fails, the error includes that explanation.
 async fn commit_empty(client: &Client, no_quorum: Option<&str>) -> Result<Commit> {
     let begin = Instant::now();
     let outcome = client.execute(&Operations::default()).await?;
@@ -177,7 +179,8 @@ async fn compare_blocks(
 ) -> Result<Option<Agreement>> {
     let certified = answers.iter().filter_map(|(_, answer)| Some(answer.as_ref().ok()?.certified));
     let Some(height) = certified.filter(|height| *height > 0).min() else { return Ok(None) };
-    // Use this block as the reference, because the client verifies it against the genesis.
+    // `client.block` verifies the block against the genesis, so compare each replica's hash with
+    // the hash of this block.
     let block = client.block(height).await?;
     let hashes = client.hashes_at(height).await;
     let mut found = Agreement { height, replicas: 0, of: 0 };

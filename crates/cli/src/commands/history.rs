@@ -33,7 +33,8 @@ impl Source {
         }
     }
 
-    /// The first block or entry that the answer covers.
+    /// The point from which the history is complete: a block height for a key, or an entry index
+    /// for a topic.
     fn complete_from(&self) -> u64 {
         match self {
             Self::Key(history) => history.complete_from(),
@@ -196,8 +197,8 @@ async fn save_receipt(client: &Client, write: &PastWrite, directory: &Path) -> R
     Ok(path.display().to_string())
 }
 
-/// Builds the error for a command that stopped early. `last` is the last write that the command has
-/// shown.
+/// Builds the error for a history listing that stopped early. The error tells the user how to
+/// continue from `last`, the last write shown.
 fn stopped(error: ClientError, last: Option<&PastWrite>, subject: &[u8]) -> Failure {
     let failure = Failure::from(error);
     match last {

@@ -34,8 +34,8 @@ const NOT_STARTED_EXIT: u8 = 125;
 const GIVE_BACK_LIMIT: Duration = Duration::from_secs(1);
 /// The delay before retrying a lock request that failed or got no outcome.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The delay before renewing a lease that was granted too late. Such a lease has almost expired
-/// when the answer arrives, which leaves no time to start the command.
+/// The delay before renewing a lease that was granted too late. A grant is too late if the lease
+/// has almost expired when the answer arrives, leaving no time to start the command.
 const LATE_GRANT_PAUSE: Duration = Duration::from_millis(100);
 /// The interval at which SIGKILL is resent while the command keeps running.
 const KILL_INTERVAL: Duration = Duration::from_secs(1);
@@ -157,8 +157,8 @@ fn note(context: &Context, text: String) {
 }
 
 /// How long the command has between SIGTERM and SIGKILL. SIGKILL comes when the lease ends, so a
-/// longer grace period moves SIGTERM earlier. Fails unless there is time for two attempts to renew
-/// the lease before SIGTERM.
+/// longer grace period moves SIGTERM earlier. Fails if SIGTERM would come so early that two
+/// attempts to renew the lease do not fit before it.
 fn grace(hold: &Hold, candidate: &Candidate) -> Result<Duration> {
     let grace = hold.grace.unwrap_or(hold.ttl / 4);
     let most = candidate.holds_for().saturating_sub(hold.ttl / RENEWALS * 2);
@@ -232,8 +232,8 @@ async fn acquire(
                 if hold.no_wait || !is_temporary(failure.code) {
                     return Err(failure);
                 }
-                // Wait and retry. If the ledger has no quorum, waiting costs nothing: no other
-                // process can take the lock either.
+                // Wait and retry. While the ledger has no quorum, no other process can take the
+                // lock, so this process loses nothing by waiting.
                 note(context, format!("waiting  {}", failure.sentence()));
                 tokio::time::sleep(RETRY_PAUSE).await;
             }

@@ -198,7 +198,7 @@ async fn get_local(context: &Context, name: &[u8]) -> Result {
 }
 
 /// Prints the value in `found`. The JSON output also includes `consistency`, `proof`, `height` and
-/// `block_time`. The last two describe the block at which the value was read.
+/// `block_time`. `height` and `block_time` describe the block at which the value was read.
 fn print_value(
     context: &Context,
     name: &[u8],

@@ -76,8 +76,9 @@ pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
 }
 
 /// Turns transparent huge pages off for this process. Huge pages speed up access to a large cache,
-/// but cost a varying amount of resident memory, up to 40 MiB. The node calls this function if the
-/// operator has shrunk the cache, since low and steady memory use then matters more than speed.
+/// but add up to 40 MiB of resident memory, and the amount varies. The node calls this function if
+/// the operator has shrunk the cache. A small cache suggests that low and steady memory use matters
+/// more than speed.
 fn avoid_huge_pages() {
     // Ignore an error: the node still works with huge pages, and only uses more memory.
     let _ = nix::sys::prctl::set_thp_disable(true);

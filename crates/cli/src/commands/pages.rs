@@ -10,8 +10,8 @@ use quorate_types::ErrorCode;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-/// How long to wait for a lagging gateway to reach the height of the first page. Later pages can
-/// come from a different gateway than the first.
+/// How long to wait for a lagging gateway to reach the height of the first page. The wait is needed
+/// because a later page can come from another gateway.
 const BEHIND_LIMIT: Duration = Duration::from_secs(5);
 /// The delay before a request is retried because the gateway was behind.
 const BEHIND_PAUSE: Duration = Duration::from_millis(50);
@@ -97,8 +97,8 @@ where
     }
 }
 
-/// Returns how many entries to request, at most `PAGE`. Requesting one more than `left` reveals
-/// whether the list continues.
+/// Returns how many entries to request, at most `PAGE`. Asks for one entry more than the `left`
+/// entries still wanted. If the extra entry arrives, the list continues.
 fn page_size(left: usize) -> u32 {
     u32::try_from(left.saturating_add(1).min(PAGE)).unwrap_or(u32::MAX)
 }

@@ -38,9 +38,9 @@ pub(crate) struct Voters<'s> {
 
 impl<'s> Voters<'s> {
     /// Finds the largest group of replicas that vote in the same view. Replicas on different sides
-    /// of a network partition cannot form a quorum together. A group therefore counts only if one
-    /// of its replicas is connected to all the others. The callback `runs` takes the name of a
-    /// member that did not answer, and returns whether that member might still be running.
+    /// of a network partition cannot form a quorum together. So a group consists of one replica and
+    /// the voters that are connected to it. The callback `runs` takes the name of a member that did
+    /// not answer, and returns whether that member might still be running.
     pub(crate) fn count(answered: &[Answered<'s>], runs: impl Fn(&str) -> bool) -> Self {
         let mut views: BTreeMap<(u64, u64), BTreeSet<&str>> = BTreeMap::new();
         for one in answered.iter().filter(|one| one.status.state == "normal") {
@@ -68,8 +68,8 @@ impl<'s> Voters<'s> {
     }
 
     /// Like [`Voters::count`], but takes each replica's connections from its status. `local` lists
-    /// the replicas on this machine. They are always reachable while they run, so a local replica
-    /// that did not answer counts as down.
+    /// the replicas on this machine. A local replica that did not answer counts as down, because it
+    /// would be reachable if it were running.
     pub(crate) fn connected(
         statuses: impl Iterator<Item = &'s v1::Status>,
         local: &BTreeSet<String>,

@@ -244,8 +244,8 @@ fn verify_key(context: &Context, path: &Path, trust: &TrustRoot, proof: &KeyProo
 }
 
 /// Prints the access rights in `proof`. The rights depend on the registry mode. The proof contains
-/// the mode only if the operators have changed it. Otherwise, the mode comes from the genesis, or
-/// defaults to `Closed` if no genesis is available.
+/// the mode only if the operators have changed it. If the proof has no mode, this function uses the
+/// mode in the genesis. Without a genesis, it assumes `Closed`.
 fn show_key(context: &Context, path: &Path, proof: &KeyProof) -> Result {
     let registry = context.trust().map_or(RegistryMode::Closed, |trust| trust.genesis().registry);
     let rights = KeyRights::read(proof.key, &proof.state, registry);
@@ -374,7 +374,7 @@ fn show(context: &Context, path: &Path) -> Result {
     found["links"] = json!(receipt.links.len());
     found["certificate_height"] = json!(receipt.certificate.height.get());
     found["operations"] = crate::commands::tx::operations_document(transaction);
-    // Without a genesis, the file is shown without the sender's name.
+    // The sender's name comes from the genesis. If no genesis is available, omit the name.
     let names = context.trust().map(|trust| KeyNames::in_genesis(&trust, [transaction.sender]));
     let names = names.unwrap_or_default();
     names.add_sender(&mut found, &transaction.sender);

@@ -247,8 +247,8 @@ async fn raise(context: &Context, approvals: &[String], raising: &Raising) -> Re
     Ok(())
 }
 
-/// Connects a client to all members. If `client` does not reach every member, the new client also
-/// uses the addresses in the ledger's state and in the genesis.
+/// Returns a new client that tries to reach all members. If the existing `client` misses a member,
+/// the new client gets extra addresses from the ledger's state and from the genesis.
 async fn client_of_all_members(context: &Context, client: &Client) -> Result<Client> {
     if statuses(client).await.len() >= usize::from(client.trust().members().count()) {
         return context.client(None).await;

@@ -9,7 +9,8 @@ use quorate_node::certificate_warning;
 use serde_json::{Value, json};
 use std::time::Instant;
 
-/// The warning for a ledger on which all operators must approve each change.
+/// The warning that one lost operator key would block all changes, because every operator must
+/// approve each change.
 const NO_SPARE_KEY: &str = "warning: every operator must approve each change, so if one key is lost, the \
                             members, clients and operators can never change again; add a spare key: \
                             quorate operator add NAME KEY --spare-of OPERATOR; or require fewer approvals: \
@@ -75,8 +76,8 @@ pub(crate) async fn run(context: &Context) -> Result<u8> {
     for text in clocks.wrong.iter().map(WrongClock::text).chain(clocks.ledger_text()) {
         context.output.note(text);
     }
-    // A local testnet with one operator gets no warning. The testnet keeps all keys in one
-    // directory, so a spare key would be lost together with the operator's key.
+    // Do not suggest a spare key for a local testnet with one operator. The testnet keeps all keys
+    // in one directory, so a spare key would be lost together with the operator's key.
     let is_local = context.global.endpoint.is_empty() && Context::local_network().is_some();
     if spare == Some(0) && !(is_local && trust.genesis().operators.len() == 1) {
         context.output.note(NO_SPARE_KEY);

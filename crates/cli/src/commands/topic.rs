@@ -75,7 +75,7 @@ async fn follow(context: &Context, topic: &[u8], watch: Watch, raw: bool) -> Res
     .await
 }
 
-/// Builds the error for a failed read of `topic`.
+/// Builds the error for a failed read of `topic`. Reports `NotFound` as pruned entries.
 fn incomplete(topic: &[u8], error: ClientError) -> Failure {
     match error {
         ClientError::NotFound(why) => Failure::new(ErrorCode::Pruned)
@@ -145,8 +145,8 @@ fn entry_row(entry: &v1::TopicEntry, names: Option<&KeyNames>) -> Vec<String> {
     row
 }
 
-/// Reads a page of topics from an older node version, which lists only the first `FIRST_TOPICS`
-/// topics.
+/// Reads a page of topics from a node that runs an older release. That node can list only the first
+/// `FIRST_TOPICS` topics.
 async fn first_topics(client: &Client, asked: TopicPage) -> Result<LocalRead> {
     let TopicPage { prefix, after, .. } = asked;
     let list = TopicList { prefix, limit: FIRST_TOPICS };

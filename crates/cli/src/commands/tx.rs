@@ -277,8 +277,8 @@ pub(crate) fn operation_text(operation: &Operation) -> String {
 }
 
 /// Cancels a transaction by its session and number. If `target` is a transaction id, reads the
-/// session and number from this machine's copy of the transaction. Cancelling by id therefore fails
-/// if that copy is gone.
+/// session and number from this machine's copy of the transaction. Cancelling by id fails if this
+/// machine has no copy.
 async fn cancel(context: &Context, target: &[String]) -> Result {
     let client = context.client(None).await?;
     let (session, number) = match target {

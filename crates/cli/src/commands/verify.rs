@@ -85,7 +85,7 @@ enum Invalid {
     /// A block was executed under a rules version that this program does not support.
     Rules(UnknownRules),
     /// The blocks are valid up to the given height, but they disagree with the stored state or with
-    /// the replayed results. The string describes the mismatch.
+    /// the results of `--replay`. The string describes the mismatch.
     Beside(Seq, String),
 }
 
@@ -157,9 +157,9 @@ fn check(trust: &TrustRoot, entries: &[AtByte<Entry>]) -> Vec<Result<Checked, Ch
 }
 
 /// Cycles through `workers`, yielding each worker twice in a row. Blocks and certificates usually
-/// alternate in the files, so each worker gets one block and one certificate per turn. If each
-/// worker got only one entry per turn, half of the workers could get all the blocks. The load would
-/// then be uneven, because checking blocks is most of the work.
+/// alternate in the files, so each worker gets one block and one certificate per turn. The aim is
+/// an even load, since checking blocks is most of the work. With only one entry per turn, half of
+/// the workers could get all the blocks.
 fn turns<T>(workers: &[T]) -> impl Iterator<Item = &T> {
     workers.iter().flat_map(|worker| [worker, worker]).cycle()
 }
@@ -271,7 +271,7 @@ impl<'t> Verification<'t> {
         Ok(())
     }
 
-    /// Checks `state` against the state root in the header of the block that produced `state`.
+    /// Checks that `state` has the state root that its block's header records.
     fn check_state(&self, state: &FoundState) -> Result<(), Invalid> {
         let Some(state) = &state.summary else { return Ok(()) };
         let height = self.chain.height();

@@ -28,8 +28,9 @@ pub(crate) fn senders(block: &VerifiedBlock) -> impl Iterator<Item = PublicKey> 
 }
 
 /// Follows the ledger block by block. The callback `of` extracts items from each block. `show` then
-/// receives each item in order, along with the names of the block's senders. With `--once`, returns
-/// after the first item. Without `--once`, runs until an error occurs.
+/// receives each item in order, along with the names of the clients that sent the block's
+/// transactions. With `--once`, returns after the first item. Without `--once`, runs until an error
+/// occurs.
 pub(crate) async fn blocks<T>(
     context: &Context,
     client: &Client,

@@ -21,13 +21,13 @@ use std::time::{Duration, Instant};
 /// transactions are pending but no block is executed between the snapshots.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(800);
 
-/// The `phase` value for findings about the application. Such a finding does not change the exit
-/// code, since the ledger works.
+/// The `phase` value for findings about the application. These findings do not change the exit
+/// code, because the ledger itself still works.
 const APPLICATION: &str = "application";
 
-/// The name of the step in which a replica waits for a slot's batch. Replicas report this name, and
-/// the finding about a missing batch uses it as its `phase`. The JSON output says "body", but the
-/// text output says "batch".
+/// The name that a replica reports while it waits for a slot's batch. A finding about a missing
+/// batch has the same name in its `phase` field. The JSON output keeps the name "body", but the
+/// text output translates it to "batch".
 const BATCH: &str = "body";
 
 /// A diagnosed problem, with its cause and a suggested fix.
@@ -90,8 +90,8 @@ fn verdict(commits: Commits, present: usize, quorum: usize) -> String {
 }
 
 impl Snapshot<'_> {
-    /// Collects all findings. Checks for missing votes, stalled view changes and unsigned
-    /// checkpoints only if nothing commits.
+    /// Collects all findings. If the ledger is blocked, also looks for missing votes, stalled view
+    /// changes and unsigned checkpoints.
     fn findings(&self, commits: Commits) -> Vec<Finding> {
         let mut findings: Vec<Finding> =
             (0..self.names.len()).filter_map(|member| self.of_member(member)).collect();

@@ -2,7 +2,7 @@
 //! UDP socket that the supervisor owns. The supervisor can delay, drop, duplicate and throttle
 //! packets in each direction.
 //!
-//! The supervisor never changes the content of a packet, since QUIC encrypts packets. One socket
+//! The supervisor does not simulate altered content, because QUIC encrypts the packets. One socket
 //! per pair is enough, because a pair has only one connection, which the replica with the lower
 //! index opens.
 

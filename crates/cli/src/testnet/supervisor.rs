@@ -1,6 +1,6 @@
 //! The supervisor of a testnet runs the replicas as child processes. The replicas stop when the
-//! supervisor ends, even if it is killed. To ensure this, each replica asks the kernel for a
-//! SIGKILL when its parent thread exits.
+//! supervisor ends, even if it is killed. Each replica arranges that at startup: it asks the kernel
+//! to send it SIGKILL when its parent thread exits.
 //!
 //! Each child has its own process group, so Ctrl-C reaches only the supervisor. The supervisor
 //! restarts a replica only when a command asks for a restart. The supervisor never signals a child
@@ -60,8 +60,8 @@ pub(crate) struct Supervisor {
 
 impl Supervisor {
     /// Locks the directory and starts the replicas in `only`, or all if `only` is empty. If `links`
-    /// is true, the replicas reach each other over simulated links. Call this on the main thread,
-    /// since the kernel kills the replicas when the thread that started them ends.
+    /// is true, the replicas reach each other over simulated links. Call this function on the main
+    /// thread, since the kernel kills the replicas when the thread that started them ends.
     pub(crate) async fn start(dir: &Path, testnet: &Testnet, only: &[usize], links: bool) -> Result<Self> {
         if let Some(none) = only.iter().find(|index| **index >= testnet.node.len()) {
             return Err(Failure::new(ErrorCode::Usage)

@@ -16,8 +16,9 @@ use std::collections::BTreeMap;
 const TRANSACTION_OVERHEAD: usize = 256;
 /// How many bytes each new client adds to a transaction, excluding the client's name.
 const CHANGE_OVERHEAD: usize = 35;
-/// Up to this many new clients, the command looks up each key separately. With more new clients, it
-/// fetches all current and former clients instead.
+/// The command must check whether the ledger already knows the new clients' keys. It looks up at
+/// most this many keys one by one. For more keys, it fetches all current and former clients
+/// instead.
 const FEW: usize = 8;
 
 /// What the ledger knows about the key of a new client.
@@ -78,9 +79,9 @@ fn unfinished(failure: Failure, done: usize, total: usize) -> Failure {
     }
 }
 
-/// Returns those `clients` that still need adding: they are not registered, and not part of a
-/// pending proposal. If some clients are already proposed, also returns the id of one such
-/// proposal.
+/// Returns the `clients` that still need adding. Skips each client that is already registered or
+/// that a pending proposal would add. Also returns the id of one of those pending proposals, if
+/// any.
 fn sort(
     clients: Vec<NamedKey>,
     known: &BTreeMap<PublicKey, Known>,
@@ -152,9 +153,9 @@ async fn known(council: &Council, clients: &[NamedKey]) -> Result<BTreeMap<Publi
         return Ok(known);
     }
     for former in access.former_clients("").await? {
-        // A record without a name does not always block registration. On an open ledger, operators
-        // can freeze a key that never belonged to a client. The frozen key gets a nameless record,
-        // but a new client may still use it.
+        // Block only keys that really belonged to a client. On an open ledger, operators can also
+        // freeze a key that never had a client. That key appears in this list without a name, and a
+        // new client may still register it.
         if !former.name.is_empty() || former.record.as_ref().is_some_and(|record| record.removed) {
             known.insert(former.key, Known::Never(format!("client {} had it", word(&former.name))));
         }

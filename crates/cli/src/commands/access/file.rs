@@ -79,8 +79,8 @@ fn client(line: &str) -> Result<NamedKey, String> {
     Ok(NamedKey { name: name.clone(), key })
 }
 
-/// Checks the name of a new client or operator. The ledger also checks names, but it refuses the
-/// whole proposal without saying which name is bad.
+/// Checks the name of a new client or operator. Checking here gives a better error: the ledger
+/// would refuse the whole proposal without saying which name is bad.
 pub(super) fn check_name(name: &str) -> Result<(), String> {
     if name.is_empty() {
         Err("the name is empty".to_owned())

@@ -11,7 +11,7 @@ use quorate_types::{AccessChange, KeyRecord, LedgerTime, NamedKey, PublicKey, Re
 /// changes.
 const MAX_TOLD: usize = 3;
 
-/// Returns the keys that appear in `changes` without a name. The caller must look up their names.
+/// Returns the keys whose names the caller must look up, because `changes` does not name them.
 pub(super) fn keys_in(changes: &[AccessChange]) -> impl Iterator<Item = PublicKey> {
     changes.iter().filter_map(|change| match change {
         AccessChange::RemoveClient(key)

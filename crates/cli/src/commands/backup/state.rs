@@ -72,9 +72,9 @@ pub(super) async fn confirmed(context: &Context, config: &FileConfig, ledger: Le
 }
 
 impl ProvenState {
-    /// Finds the state of the last checkpoint. With store format 1 or 2, a running node locks its
-    /// state file. If the file is locked, this function asks gateways for the state. `folder` is
-    /// for temporary files.
+    /// Finds the state of the last checkpoint in the node's files. If the state file is locked,
+    /// asks gateways for the state instead. A running node locks the file if it uses store format 1
+    /// or 2. `folder` is for temporary files.
     pub(super) async fn find(
         context: &Context,
         config: &FileConfig,
@@ -195,7 +195,7 @@ fn repaired(files: &LedgerFiles, trust: &TrustRoot, folder: &Path) -> Result<Ope
         return Ok(OpenedState::InUse);
     }
     drop(StateFile::open(&copy).map_err(BackupError::from)?);
-    // The copy is deleted at the end of this function, but stays readable while it is open.
+    // Dropping `folder` deletes the copy, but the caller can still read it through the open file.
     open_state(folder.path(), trust.ledger()).map_err(|error| files.unreadable_state(&error))
 }
 
@@ -242,8 +242,8 @@ fn copy(
     Ok(())
 }
 
-/// Fetches the state from gateways, part by part. Returns `false` if the gateways have removed this
-/// state.
+/// Fetches the state from gateways, part by part. Returns `false` if the gateways no longer keep
+/// the requested state.
 async fn fetch(
     client: &Client,
     StateParts { header, certificate, parts }: StateParts,

@@ -30,7 +30,7 @@ impl Replicas {
             let start = self.before.iter().find(|start| start.pid == end.pid)?;
             Some(end.cpu_seconds - start.cpu_seconds)
         };
-        // Use `fold`, because `sum` returns -0 for an empty iterator.
+        // Use `fold`, so that the report never shows -0. `sum` returns -0 for an empty iterator.
         self.after.iter().filter_map(used).fold(0.0, |sum, more| sum + f64::max(more, 0.0))
     }
 

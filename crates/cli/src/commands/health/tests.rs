@@ -30,8 +30,8 @@ fn replicas_that_reach_all_others_are_not_healthy_if_too_few_vote() {
     assert!(lines.lines().all(|line| line.starts_with("not healthy: ")), "{lines}");
     answers[2] = answer(2, "normal");
     assert_eq!(why(&answers), None);
-    // One answer can be enough, as when an orchestrator asks a single replica. The check assumes
-    // that the replica's connected peers are voting.
+    // An orchestrator may ask just one replica, so one answer can be enough to show a quorum. The
+    // check assumes that the replica's connected peers are voting.
     assert_eq!(why(&answers[..1]), None);
 }
 

@@ -84,8 +84,8 @@ impl Process {
         }
     }
 
-    /// Forwards the signal `what` to the command. Skips terminal signals such as Ctrl-C if the
-    /// command shares this process's group, because the terminal signals the whole group.
+    /// Forwards the signal `what` to the command. If the command shares this process's group, skips
+    /// terminal signals such as Ctrl-C. The terminal has already sent them to the whole group.
     pub(super) fn pass_on(&self, what: Signal) {
         let of_terminal = [Signal::SIGINT, Signal::SIGQUIT, Signal::SIGHUP, Signal::SIGWINCH].contains(&what);
         if self.own_group || !of_terminal {
@@ -94,7 +94,8 @@ impl Process {
     }
 }
 
-/// Fails if this process would be unable to stop `command` after losing the lease.
+/// Fails if `command` would run as another user, as with `sudo`. This process could not stop the
+/// command after losing the lease.
 pub(super) fn check(command: &[String]) -> Result {
     match command.first() {
         Some(program) if changes_user(program) => Err(Failure::input(

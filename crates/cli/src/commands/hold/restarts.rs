@@ -1,6 +1,6 @@
 //! Computes how long `quorate elect --restart` waits before it rejoins the election. Without a
-//! delay, a command that fails at once would restart in a tight loop, and every election would
-//! write to the ledger.
+//! delay, a command that fails at once would restart in a tight loop, and each restart would add an
+//! election's writes to the ledger.
 
 use std::time::Duration;
 

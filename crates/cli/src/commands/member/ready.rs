@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 /// The pause before a node is asked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
 
-/// Signs a READY for a node that is not a member yet. Such a node fetches the state only after
-/// joining, so it has no height of its own to report. Instead, the READY contains the height of the
-/// newest certified block that this command has verified.
+/// Signs a READY for a node that is not a member yet. The node fetches the ledger's state only
+/// after joining, so it has no height of its own to report. Instead, the READY contains the height
+/// of the newest certified block that this command has verified.
 pub(super) async fn at_newest_block(client: &Client, vote: &Ed25519Signer, store: StoreId) -> Result<Ready> {
     let block = client.block(0).await?;
     let height = match &block.certificate {
@@ -56,7 +56,8 @@ async fn height_of_node(client: &Client, store: StoreId) -> Result<Seq> {
             .fix("start the node, and name its client API as well: --endpoint HOST:PORT,...")
     })?;
     let height = Seq::new(height).min(known);
-    // G3: the ledger refuses a READY whose height is more than two checkpoint intervals behind.
+    // G3: the ledger refuses a READY whose height is more than two checkpoint intervals below the
+    // ledger's height.
     if known.above(height) > 2 * client.trust().genesis().parameters.checkpoint_every {
         return Err(Failure::new(ErrorCode::NotReady)
             .what("the node of this directory has not caught up yet")

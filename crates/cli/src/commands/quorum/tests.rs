@@ -32,7 +32,8 @@ fn two_results_count_if_more_replicas_report_them_than_may_be_faulty() {
     assert_eq!(found(&[fine.clone(), fine.clone(), bad.clone(), bad.clone()]), text);
     assert_eq!(found(std::slice::from_ref(&bad)), text, "no other replica was asked");
     assert_eq!(found(&[]), None);
-    // The report on the lowest block wins. Ties go to the report that names the most members.
+    // `found` picks the report on the lowest block. Among reports on the same block, it picks the
+    // one that names the most members.
     let (later, fewer) = (status(9, &[&[0, 1], &[2, 3]]), status(7, &[&[0], &[2, 3]]));
     assert_eq!(found(&[later, fewer, bad]), text);
 }

@@ -53,7 +53,7 @@ pub(crate) async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
     }
 }
 
-/// Waits until every replica answers `client`. A first commit does not guarantee this, because a
+/// Waits until every replica answers `client`. Waiting for a first commit is not enough, because a
 /// quorum can commit before the last replica has started. Fails at once if a replica is down.
 pub(crate) async fn all_answer(dir: &Path, client: &Client, limit: Duration) -> Result {
     let deadline = Instant::now() + limit;

@@ -1,6 +1,6 @@
 //! Keeps old header hashes in a temporary file, so that memory use does not grow with the ledger.
-//! Every hash must be kept, because checking a certificate needs the hash of its block. In the
-//! block files, a certificate can come arbitrarily far after its block.
+//! Checking a certificate needs the hash of its block. In the block files, a certificate can come
+//! arbitrarily far after its block, so no hash may be discarded.
 
 use quorate_proof::chain::Chain;
 use quorate_types::{Digest, Seq};

@@ -47,7 +47,8 @@ impl Summary {
         Ok(Self { height, header_hash, root, removed: removed::in_file(state)? })
     }
 
-    /// Whether this state matches the hash and the state root of `header`.
+    /// Whether this state belongs to the block with `header`. Compares the header hash and the
+    /// state root.
     pub(super) fn matches(&self, header: &Header) -> bool {
         (self.header_hash, self.root) == (header_hash(header), header.state_root)
     }

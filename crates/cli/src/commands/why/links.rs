@@ -108,8 +108,9 @@ impl Snapshot<'_> {
         finding(a, "link", cause, action)
     }
 
-    /// Explains the first failed connection for which `concerns(from, to)` is true. Returns a
-    /// clause to append to a message, or an empty string if no connection matches.
+    /// Explains why one member cannot connect to another. Picks the first failed connection for
+    /// which `concerns(from, to)` is true. Returns a clause to append to a message, or an empty
+    /// string if no connection matches.
     pub(super) fn why_unreachable(&self, concerns: impl Fn(usize, usize) -> bool) -> String {
         for status in self.statuses() {
             let from = index(status.member);

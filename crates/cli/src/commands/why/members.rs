@@ -50,9 +50,9 @@ impl Snapshot<'_> {
         }
     }
 
-    /// Reports that too many members have lost their stored votes. Returns `None` if the remaining
-    /// members form a quorum. That quorum can admit the new data directories of the affected
-    /// members, who can then vote again (L2).
+    /// Reports that too many members have lost their stored votes. A member that lost its votes can
+    /// vote again only after a quorum admits its new data directory (L2). Returns `None` if the
+    /// remaining members still form a quorum.
     pub(super) fn of_lost_votes(&self) -> Option<Finding> {
         let has_lost = |status: &&v1::Status| {
             status.state == "learner" && !status.why.starts_with(quorate_node::VOTES_FROM)

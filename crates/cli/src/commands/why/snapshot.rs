@@ -59,8 +59,8 @@ impl<'n> Snapshot<'n> {
                 Err(why) => failed.push(format!("{endpoint}: {why}")),
             }
         }
-        // This command cannot tell which member runs a gateway that did not answer. Therefore, each
-        // silent member gets the combined errors of all failed gateways.
+        // This command cannot tell which member runs a gateway that did not answer. So for each
+        // member without an answer, record the errors of all failed gateways.
         if all_asked {
             let why = failed.join("; ");
             for answer in answers.iter_mut().filter(|answer| answer.is_none()) {

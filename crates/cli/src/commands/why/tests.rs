@@ -387,8 +387,8 @@ fn a_block_with_two_results_is_the_first_finding_and_names_the_versions() {
 }
 
 /// One of four replicas is down, and another computes different results. The remaining two agree,
-/// but are too few for a certificate. No replica reports conflicting results, because a single
-/// dissenting replica is not enough for such a report (K5).
+/// but are too few for a certificate. No replica reports the conflict, because a report needs more
+/// than one dissenting replica (K5).
 #[test]
 fn a_block_that_stays_uncertified_is_found_though_blocks_are_executed() {
     let stands = |executed: u64, by: &[u32]| {
@@ -424,7 +424,7 @@ fn a_block_that_stays_uncertified_is_found_though_blocks_are_executed() {
 fn a_certificate_that_expires_soon_is_a_finding() {
     const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
     let mut snapshot = healthy();
-    // Every replica's clock is at zero, so the expiry time equals the time that is left.
+    // Every replica's clock is at zero, so a certificate that expires on day 31 has 31 days left.
     snapshot.of(2).status.as_mut().unwrap().certificate_expires_ms = Some(31 * DAY_MS);
     assert_eq!(snapshot.findings(Commits::Flow), []);
     snapshot.of(2).status.as_mut().unwrap().certificate_expires_ms = Some(30 * DAY_MS);

@@ -76,7 +76,8 @@ impl Run<'_> {
     fn check_ledgers(&self, pruned: bool) -> Result<String> {
         let node = |index: usize| Testnet::node_dir(self.dir, index).display().to_string();
         for index in 0..self.testnet.node.len() {
-            // Replay only the first replica's ledger. The other ledgers are compared with it.
+            // Replaying the first replica's ledger is enough, because the other ledgers must equal
+            // it.
             let replay: &[&str] = if index == 0 && !pruned { &["--replay"] } else { &[] };
             self.verify(&[&[node(index).as_str()], replay].concat())?;
             if index > 0 {

@@ -140,8 +140,8 @@ impl Reader {
         }
         let keys = [StateKey::Kv(key)];
         let (promise, read) = if self.only.is_some() {
-            // For half of the proven reads, demand a state at least as new as the newest one that
-            // any reader has seen.
+            // Half of these reads demand a minimum height: the greatest height that any reader has
+            // seen so far.
             let seen = {
                 let reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
                 reads.iter().map(|read| read.height).max().filter(|_| self.random.bool()).unwrap_or_default()
@@ -208,8 +208,8 @@ pub(super) fn current(reads: &[Read]) -> impl Iterator<Item = Seen> {
     })
 }
 
-/// Checks that the primary, replica `node`, answered reads while it was cut off. If it answered
-/// none, the run has not tested the answers of a cut-off primary.
+/// Checks that the primary, replica `node`, answered reads while it was cut off. Without those
+/// answers, the run cannot show that a cut-off primary answers correctly.
 pub(super) fn cut_off_answered(
     reads: &[Read],
     node: usize,

@@ -1,7 +1,7 @@
 //! Checks that the reads and writes of each key are linearizable (Herlihy and Wing, 1990). The
 //! algorithm is from Lowe, "Testing for linearizability", 2017. The check uses only the times and
-//! values that the clients observed. It therefore finds a wrong answer even if the receipts or
-//! blocks are also wrong.
+//! values that the clients observed. So the check finds a wrong answer even if faulty receipts or
+//! blocks confirm that answer.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
@@ -60,7 +60,7 @@ fn key_is_linearizable<'h>(history: &[&'h Seen]) -> Result<(), &'h Seen> {
         .filter_map(|one| if let Access::Read(found) = &one.access { Some(found) } else { None })
         .collect();
     // Ignore an unanswered write if no client read its value: nothing shows that the write took
-    // effect. Each value is written only once, so a read identifies the write that it saw.
+    // effect. Comparing values is enough, because no two writes use the same value.
     let counts = |one: &Seen| match &one.access {
         Access::Write(value) => one.answered.is_some() || read.contains(value),
         Access::Read(_) => one.answered.is_some(),

@@ -108,7 +108,7 @@ impl Chaos<'_> {
         tokio::time::sleep(lasts).await;
         if first {
             // This round tests the answers of the cut-off primary, so wait until the primary has
-            // answered a read. That can take a while, because the primary refuses reads that need a
+            // answered a read. The wait can be long, because the primary refuses reads that need a
             // newer state than its own.
             self.readers.answered(disturbances[0].node, at).await;
         }

@@ -126,7 +126,8 @@ impl Side {
     }
 
     /// Says where this ledger begins or ends, to explain why the two ledgers have no common block.
-    /// The argument `next` is this ledger's block that was read but not compared, if any.
+    /// `next` is the block at which the comparison stopped, or `None` if this ledger has no more
+    /// blocks.
     fn extent(&self, next: Option<&Known>) -> String {
         match next {
             Some(Known::Header(header)) => format!("begins after block {}", header.height),

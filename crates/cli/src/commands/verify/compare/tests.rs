@@ -135,7 +135,7 @@ fn assert_has(text: &str, parts: &[&str]) {
     }
 }
 
-/// Both ledgers have the same signed header, so the report must not accuse any member.
+/// Both ledgers have the same signed header, so the report must blame a changed file, not a member.
 #[test]
 fn equal_headers_with_other_contents_mean_a_changed_file() {
     let ledgers = Ledgers::new();

@@ -26,8 +26,8 @@ fn a_later_transaction_may_not_have_an_earlier_position() {
     assert_eq!(history(vec![one(0, 10, 6, 0), one(5, 15, 5, 0)]).real_time_is_kept(), Ok(()));
     assert_eq!(history(vec![one(0, 10, 5, 0), one(11, 15, 5, 1)]).real_time_is_kept(), Ok(()));
     assert!(history(vec![one(0, 10, 6, 0), one(11, 15, 5, 0)]).real_time_is_kept().is_err());
-    // The check must compare against the highest position acknowledged so far, not the most
-    // recently acknowledged position.
+    // The third transaction lands in block 7, although block 9 was acknowledged before it was sent.
+    // The check must notice this, even though the most recent acknowledgement was for block 3.
     let three = vec![one(0, 10, 9, 0), one(1, 20, 3, 0), one(21, 30, 7, 0)];
     assert!(history(three).real_time_is_kept().is_err());
 }
