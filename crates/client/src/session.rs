@@ -1,9 +1,9 @@
 //! Client sessions. A session gives each transaction a number that no other transaction uses.
 //!
-//! A session can be kept in a file. The client then syncs each number to disk before using it.
-//! Transactions without an outcome are stored beside the file, so that the same bytes can be
-//! submitted again. Several processes may share the file, since each process locks the file while
-//! taking a number.
+//! A session can be kept in a file. The client then syncs each number to disk before using it. The
+//! client also stores each transaction beside the session file until the outcome is known. It can
+//! then submit the same bytes again. Several processes may share the file, since each process locks
+//! the file while taking a number.
 
 use quorate_types::{
     LedgerId, Number, PublicKey, SessionId, Signature, SignedTransaction, Transaction, TransactionId,
@@ -93,8 +93,8 @@ impl Session {
     }
 
     /// Like [`Session::in_directory`], but opens the file only when a transaction is signed. If the
-    /// file cannot be used then, calls `warn` and continues with a session in memory. Replaces a
-    /// damaged file.
+    /// file is damaged, the session calls `warn` and starts over in a fresh file. If the file is
+    /// unusable for another reason, the session calls `warn` and continues in memory.
     pub(crate) fn in_usable_directory(
         directory: &Path,
         ledger: LedgerId,

@@ -62,8 +62,8 @@ impl Caps {
 
     /// How many bytes of encoded leaves fit into a [`Message::StateLeaves`].
     pub fn part_bytes(&self) -> usize {
-        // Subtract the rest of the message: 16 bytes for its variant, height and part index, and
-        // the entry count of the leaf list.
+        // Subtract the rest of the message. Its variant, height and part index take 16 bytes. The
+        // entry count of the leaf list takes `LENGTH_BYTES`.
         self.frame - 16 - LENGTH_BYTES
     }
 

@@ -28,7 +28,7 @@ pub enum DecodeError {
     ListTooLong,
 }
 
-/// The most memory that decoding one value may allocate, however long its encoding is.
+/// The most memory that the decoder may allocate for one value, even if the input is very long.
 const MAX_MEMORY_BYTES: usize = 512 * 1024 * 1024;
 
 type Reading<const LIMIT: usize> = Configuration<BigEndian, Fixint, Limit<LIMIT>>;

@@ -64,8 +64,8 @@ impl Claims<'_> {
         }
         let member = self.members.get(signer).ok_or(Malformed::NotAMember)?;
         let rule = match statement.kind() {
-            // These signatures need the strict rule because clients also verify them, and may use
-            // any Ed25519 library (M8).
+            // Clients verify ATTESTs and CHECKPOINTs too, with any Ed25519 library. Only the strict
+            // rule ensures that every library accepts the signature (M8).
             StatementKind::Attest | StatementKind::Checkpoint => Rule::Strict,
             _ => Rule::Zip215,
         };
@@ -260,14 +260,14 @@ impl Claims<'_> {
         if certificate.header != header_hash(header) || certificate.height != header.height {
             return Err(Malformed::DigestMismatch);
         }
-        // Computing the root can cost thousands of hashes. A peer can cause this cost even with a
-        // forged certificate, because the caller verifies the signatures later, in one batch for
-        // many items.
+        // Computing the root can cost thousands of hashes. A faulty peer can make this replica pay
+        // that cost even if the certificate is forged: the caller verifies the certificate's
+        // signatures only afterwards, together with those of other items.
         if root_of(parts) != Some(header.state_root) {
             return Err(Malformed::DigestMismatch);
         }
-        // If `header` belongs to the last block of the previous epoch, the signatures need no
-        // check, since the handover has already proven the block (G2).
+        // Skip the certificate's signatures if `header` belongs to the last block of the previous
+        // epoch. The handover has already proven that block (G2).
         if self.members.after_header() == Some(certificate.header) && header.height == self.members.after() {
             return Ok(());
         }

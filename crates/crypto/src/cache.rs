@@ -83,8 +83,8 @@ impl Generations {
 
     fn insert(&mut self, key: Digest, most: usize) {
         if self.young.len() >= most {
-            // The swap reuses the memory of both tables. A newly allocated table would have to grow
-            // again in every generation, which would fragment the heap.
+            // Swap the tables to reuse their memory. If each generation began with a new table,
+            // growing those tables would fragment the heap.
             std::mem::swap(&mut self.old, &mut self.young);
             self.young.clear();
         }

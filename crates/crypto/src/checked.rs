@@ -43,11 +43,11 @@ pub enum CheckedMessage {
     /// A list of the parts that make up a state. The certificate in this message proves the header.
     /// The hashes of the parts combine to give the header's state root.
     StateParts(Box<StateParts>),
-    /// The keys and values of one part of a state. They are not checked yet: the check needs the
-    /// list of the state's parts.
+    /// The keys and values of one part of a state. This crate does not check them, because the
+    /// check needs the part's hash from an earlier `StateParts` message.
     StateLeaves(Box<StateLeaves>),
-    /// A slice of one state part. The slice is not checked yet: the check needs the list of the
-    /// state's parts.
+    /// A slice of one state part. This crate does not check the slice, because the check needs the
+    /// part's hash from an earlier `StateParts` message.
     StateSlice(Box<StateSlice>),
 }
 

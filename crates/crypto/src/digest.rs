@@ -27,8 +27,9 @@ const INITIAL: [u32; 8] =
 /// Computes the SHA-256 of the concatenation of `parts`. Their total length must not exceed 119
 /// bytes. A longer input and its padding would not fit into two 64-byte SHA-256 blocks.
 ///
-/// Most hashed inputs are tree nodes, which fit within this limit. On such short inputs, a
-/// general-purpose hasher spends as much time on buffering as on hashing.
+/// This function exists to speed up the hashing of tree nodes, which are the most common inputs. On
+/// inputs as short as a node, a general-purpose hasher spends as much time on buffering as on
+/// hashing.
 ///
 /// # Panics
 /// If the parts have 120 bytes or more.

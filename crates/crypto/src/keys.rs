@@ -267,8 +267,9 @@ pub fn public_key_from_text(text: &str) -> Result<PublicKey, KeyError> {
 /// If the key is malformed, not canonical, or of small order.
 pub fn check_public_key(key: &PublicKey) -> Result<(), KeyError> {
     let parsed = VerifyingKey::from_bytes(&key.0).map_err(|_| KeyError::WeakPublicKey)?;
-    // A canonical key has a y-coordinate below 2^255 - 19. The sign bit needs no check. It can be
-    // non-canonical only for the two points with x = 0, and `is_weak` refuses both points.
+    // A canonical key has a y-coordinate below 2^255 - 19. The sign bit needs no check. A
+    // non-canonical sign bit is possible only for the two points with x = 0, and `is_weak` already
+    // refuses those points.
     let [first, middle @ .., last] = &key.0;
     let canonical = *first < 0xed || last & 0x7f != 0x7f || middle.iter().any(|byte| *byte != 0xff);
     if parsed.is_weak() || !canonical { Err(KeyError::WeakPublicKey) } else { Ok(()) }

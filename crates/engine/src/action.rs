@@ -22,8 +22,8 @@ pub enum Class {
 /// Something for the node or the simulator to do.
 #[derive(Clone, Debug)]
 pub enum Action {
-    /// Perform this effect like one from the replica's outbox. The host uses this action to send
-    /// its own messages.
+    /// Perform the effect, just as if it came from the replica's outbox. The host uses this action
+    /// to send its own messages.
     Core(Effect),
     /// Wait until all earlier slots are executed, then durably replace the executed state with the
     /// fetched state. The fetched leaves are in the records that earlier `KeepTransfer` actions

@@ -123,9 +123,9 @@ pub struct Host<S> {
     replica: Replica<S>,
     /// The replica's status after its last input.
     status: ReplicaStatus,
-    /// The replica's view, and whether that view was active, when `forget_proposed` last ran. That
-    /// method compares this field with `status`, so that it searches the pool for unregistered
-    /// senders only once per active view.
+    /// The replica's view, and whether that view was active, when `forget_proposed` last ran. With
+    /// this field, `forget_proposed` notices that a new view has become active. Only then does it
+    /// search the pool for unregistered senders.
     checked_view: (View, bool),
     admission: AdmissionControl,
     recent: RecentBlocks,
@@ -296,8 +296,8 @@ impl<S: Signer> Host<S> {
         let transaction = &transaction.signed().transaction;
         match self.admission.check(transaction, now.wall) {
             Admission::Ok | Admission::NextSessionLater => true,
-            // `check` uses this replica's clock, by which the sender's key may have expired. Accept
-            // the transaction as long as the key is valid by ledger time. Otherwise the forwarding
+            // `check` may have found the sender's key expired by this replica's clock. Accept the
+            // transaction anyway if the key is still valid by ledger time. Otherwise the forwarding
             // peer could keep waiting and suspect the primary.
             Admission::Unregistered => self.admission.may_send(&transaction.sender),
             _ => false,
@@ -341,7 +341,8 @@ impl<S: Signer> Host<S> {
         self.replica.violation(statement)
     }
 
-    /// The name, size and upper bound of each collection that peers' messages can grow (S).
+    /// Lists the collections that can grow when peers send messages. Yields each collection's name,
+    /// size and upper bound (section S of `docs/protocol.md`).
     pub fn sizes(&self) -> impl Iterator<Item = (&'static str, usize, usize)> + use<S> {
         self.replica.sizes()
     }

@@ -4,9 +4,9 @@ use quorate_types::{Message, Monotonic, Notice, ReplicaId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How often the replica checks for silent peers while it watches the primary. Once the primary has
-/// been silent for this long, the replica pings every peer that has been silent for at least this
-/// long.
+/// How often the replica checks for silent peers while it watches the primary. A peer counts as
+/// quiet after one interval without a message. While the primary is quiet, the replica pings all
+/// quiet peers.
 const PING_INTERVAL: Duration = Duration::from_millis(25);
 /// How often each peer is pinged even when this replica is not watching the primary. These PINGs
 /// measure the round-trip time.
@@ -19,8 +19,8 @@ const MIN_SILENCE: Duration = Duration::from_millis(200);
 /// limit matters, because clients wait at least this long when the primary dies.
 const MIN_SECONDED_SILENCE: Duration = Duration::from_millis(100);
 /// The longest normal gap between two checks, in [`PING_INTERVAL`]s. A longer gap means that this
-/// process may have been suspended, or was not watching the primary. Silence during such a gap
-/// therefore says nothing about the peers.
+/// process may have been suspended, or was not watching the primary. The replica therefore does not
+/// count a longer gap as silence of its peers.
 const MAX_INTERVALS_BETWEEN_LOOKS: u32 = 2;
 /// A peer counts as available for a view change only if this replica has heard from it recently.
 /// "Recently" means within this time or within two round trips, whichever is longer. While the
@@ -41,7 +41,8 @@ const SAMPLE_LIFETIME: Duration = Duration::from_secs(10);
 struct Link {
     connected: bool,
     heard: Option<Monotonic>,
-    /// The value of [`PeerHealth::blind`] when the peer's last message arrived.
+    /// The value of [`PeerHealth::blind`] when the peer's last message arrived. Any later increase
+    /// does not count towards this peer's silence.
     blind: Duration,
     smoothed: Option<Duration>,
     worst: Duration,
@@ -59,8 +60,9 @@ pub(crate) struct PeerHealth {
     next_number: u64,
     /// When this replica last checked which peers are silent.
     looked: Monotonic,
-    /// The total time that does not count as silence. During that time, this replica either checked
-    /// its peers too rarely, or heard from too few members for a view change.
+    /// The total time during which this replica could not judge whether a peer was silent. Either
+    /// it checked its peers too rarely, or it heard from too few members for a view change. This
+    /// time does not count as silence.
     blind: Duration,
     silent: bool,
     /// The watched primary, the time at which this replica began to watch it, and the value of
@@ -146,9 +148,9 @@ impl PeerHealth {
         }
     }
 
-    /// The PINGs that are due. `watched` is the primary, if this replica watches it (see
-    /// [`Self::watches`]). While the primary is silent, all other silent peers get PINGs too. Their
-    /// answers show that only the primary has gone silent.
+    /// The PINGs that are due. `watched` holds the primary's id while this replica watches the
+    /// primary (see [`Self::watches`]). While the primary is silent, all other silent peers get
+    /// PINGs too. Their answers show that only the primary has gone silent.
     pub(crate) fn pings(&mut self, now: Monotonic, watched: Option<ReplicaId>) -> Vec<(ReplicaId, Message)> {
         let mut pings = Vec::new();
         self.look(now);

@@ -58,8 +58,8 @@ impl RecentBlocks {
         self.bytes -= self.blocks.insert(height, block).map_or(0, |replaced| batch_bytes(&replaced));
         let oldest = height.minus(limits::RECENT_BLOCKS as u64);
         while let Some(entry) = self.blocks.first_entry() {
-            // Clients may still wait for a block that has no certificate, so size alone does not
-            // evict such a block.
+            // Do not evict an uncertified block just to save memory. Clients may still be waiting
+            // for the outcomes in that block.
             let makes_room = self.bytes > MAX_BYTES && self.certificates.contains_key(entry.key());
             if *entry.key() > oldest && !makes_room {
                 break;
@@ -100,7 +100,8 @@ impl RecentBlocks {
         Some((links, certificate.clone()))
     }
 
-    /// The outcomes in a block, each with its index, transaction id and nonce.
+    /// The index, id and nonce of each transaction that has its outcome in the block at `height`.
+    /// Omits void transactions.
     pub(crate) fn places_in(&self, height: Seq) -> Vec<(u32, TransactionId, TransactionNonce)> {
         let Some(block) = self.blocks.get(&height) else { return Vec::new() };
         (0u32..)
@@ -110,15 +111,15 @@ impl RecentBlocks {
             .collect()
     }
 
-    /// The outcome of a transaction that is in a recent block. The inner value is `None` until the
-    /// block is certified.
+    /// The outcome of the transaction `id`. Returns `None` if no recent block has the outcome, and
+    /// `Some(None)` if the block is not certified yet.
     pub(crate) fn by_id(&self, id: &TransactionId) -> Option<Option<CertifiedOutcome>> {
         let (height, index) = self.by_id.get(id).copied()?;
         Some(self.outcome(height, index, *id))
     }
 
-    /// The outcome of the transaction that used up `number`. The inner value is `None` until the
-    /// block is certified.
+    /// The outcome of the transaction that used up `number`. Returns `None` if no recent block used
+    /// the number, and `Some(None)` if the block is not certified yet.
     pub(crate) fn by_nonce(&self, number: &TransactionNonce) -> Option<Option<CertifiedOutcome>> {
         let (height, index, id) = self.by_nonce.get(number).copied()?;
         Some(self.outcome(height, index, id))

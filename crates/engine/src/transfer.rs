@@ -87,8 +87,8 @@ impl Transfer {
             self.ask_for_leaves(now, peers, &mut asking);
         }
         // Ask for a new list of parts if no request for leaves is outstanding, or if most peers
-        // have stopped answering. If one silent peer were enough, a faulty peer could restart the
-        // transfer again and again.
+        // have stopped answering. A single silent peer must not trigger this request. Otherwise a
+        // faulty peer could restart the transfer again and again by staying silent.
         if (self.leaves_asked.is_empty() || 2 * self.silent.len() > peers.len())
             && self.parts_asked.is_none()
             && let Some(peer) = self.next_peer(peers, &BTreeSet::new())
@@ -275,9 +275,9 @@ impl Transfer {
     }
 
     /// Drops the list of parts after f + 1 peers have sent leaves that contradict it. At least one
-    /// of these peers is correct, so the sender of the list lied. The earlier check against the
-    /// certified root cannot catch every false list: a list can hash to the right root and yet
-    /// split the state differently than correct members do.
+    /// of these peers is correct, so the sender of the list lied. A false list can pass the check
+    /// against the certified root. It may hash to the right root, yet split the state differently
+    /// than correct members do.
     fn reject_source(&mut self) {
         let Some(Target { source, others, .. }) = self.target.take() else { return };
         self.liars.retain(|peer| !others.contains(peer));

@@ -1,6 +1,6 @@
 //! A hand of poker without a dealer. Each player commits to a secret and later reveals it. The
-//! combined secrets seed the shuffle. No player can predict or choose the cards, provided that at
-//! least one secret is random and stays hidden until `deal` closes the table to new players.
+//! combined secrets seed the shuffle. At least one secret must be random, and must stay hidden
+//! until `deal` closes the table to new players. Then no player can predict or choose the cards.
 //!
 //! The game has two limitations. All cards become visible at the same time, so there is no betting.
 //! And the last player to reveal a secret can compute the cards before the others. That player can

@@ -102,8 +102,9 @@ fn a_panic_fails_one_transaction_on_every_replica() {
     assert!(log.contains("application_panicked"), "{log}");
 }
 
-/// The archived ledger comes from a version of Quorate that did not catch panics. All its replicas
-/// crashed on the same transaction, and crashed again on every restart.
+/// This test starts an archived ledger, written by a version of Quorate that did not catch panics.
+/// Under that version, all replicas crashed on the same transaction, and crashed again on every
+/// restart.
 fn a_ledger_that_a_panic_stopped_starts_again() {
     let place = tempfile::tempdir().unwrap();
     let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/ledgers/format-1/panicked.tar.gz");

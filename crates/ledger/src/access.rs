@@ -83,9 +83,9 @@ impl GovernanceCall<'_> {
     /// Executes `asked`, a request to change clients, operators or settings.
     pub(crate) fn change_access(&self, asked: AccessRequest, state: &mut BlockState<'_>) -> Execution {
         let failed = |reason, output| Execution::Failed { reason, operation: 0, output };
-        // Under rules that do not define access requests, the request fails as malformed. Older
-        // programs cannot decode the request and also record it as malformed, so all replicas
-        // agree.
+        // If the active rules do not define access requests, fail the request as malformed. An
+        // older program cannot decode the request, so it records the same failure. Old and new
+        // replicas therefore agree.
         let Some(rules) = self.active.access else { return failed(FailReason::Malformed, Vec::new()) };
         let changes = match asked {
             AccessRequest::Propose { changes } if changes.len() > rules.max_changes => {
@@ -216,9 +216,10 @@ impl GovernanceCall<'_> {
         if old.ends.is_some() {
             return Err(Refusal::NotNewestKey);
         }
-        // The genesis can list one key as both a client and an operator. Refuse to rotate such a
-        // key, because a rotation makes the old key expire. The operator could then approve
-        // nothing, yet would still count as an available approver.
+        // The genesis can list one key as both a client and an operator. Refuse to rotate a key
+        // that has both roles. The rotation would make the key expire, so the operator could no
+        // longer approve anything. Yet the ledger would still count that operator as an available
+        // approver.
         if is_operator(&self.sender, state) {
             return Err(Refusal::StillOperator);
         }

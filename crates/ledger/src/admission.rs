@@ -103,9 +103,9 @@ impl AdmissionControl {
         }
     }
 
-    /// Applies the changes of `block`, which must be the next block. Returns the senders that may
-    /// not send after the block. The list covers only senders whose registry entries the block
-    /// changed. A new registry mode can lock out other senders too, so also call
+    /// Applies the changes of `block`, which must be the next block. Looks at the senders whose
+    /// registry entries the block changed, and returns those who now have no right to send. A new
+    /// registry mode can lock out other senders too, so also call
     /// [`AdmissionControl::changes_mode`].
     pub fn executed(&mut self, block: &ExecutedBlock) -> Vec<PublicKey> {
         self.time = block.header.time;
@@ -156,9 +156,9 @@ impl AdmissionControl {
     /// Whether `transaction` needs newer rules than the ledger follows. Such a transaction would
     /// fail and waste its number, so gateways refuse it when a client submits it.
     ///
-    /// Do not apply this check to forwarded transactions. A peer with an older release does not
-    /// know the newer rules, so it forwards such a transaction. If replicas refused to order it,
-    /// that peer would suspect the primary.
+    /// Do not apply this check to forwarded transactions. A peer with an older release cannot tell
+    /// that a transaction needs newer rules, so it accepts and forwards the transaction. If
+    /// replicas refused to order the transaction, that peer would suspect the primary.
     pub fn needs_later_rules(&self, transaction: &Transaction) -> bool {
         let (active, newest) = (self.active(), rules::newest());
         if transaction.app == governance::APP {
@@ -178,9 +178,9 @@ impl AdmissionControl {
         let session = sessions::session(leaves, transaction.sender, transaction.session);
         sessions::check_number(session.as_ref(), transaction.number, &config.parameters)?;
         let count = sessions::session_count(leaves, transaction.sender);
-        // Skip the session limit if an idle check is due. The next block may evict idle sessions
-        // and so make room for the new one. If the gateway refused this transaction, an idle ledger
-        // would never produce that block.
+        // Skip the session limit if the next block will check for idle sessions. That block may
+        // evict some, and so make room for the new session. If the gateway refused this
+        // transaction, an idle ledger would never produce that block.
         if session.is_none()
             && count >= config.parameters.sessions_per_client
             && !sessions::review_is_due(leaves.reviews(), time)

@@ -27,8 +27,8 @@ pub(crate) struct BlockEffects {
     /// The nonces that transactions of this block have used up, in order.
     pub(crate) consumed: Vec<TransactionNonce>,
     pub(crate) changes: Changes,
-    /// The puts that did not read the old value. Their outputs in `results` say that the key did
-    /// not exist, and may still need correcting.
+    /// The puts that did not read the old value (see `kv/blind_puts.rs`). For now, their outputs in
+    /// `results` say that the key did not exist. The machine corrects these outputs later.
     pub(crate) blind_puts: BlindPuts,
     pub(crate) panics: Vec<ApplicationPanic>,
 }
@@ -79,9 +79,9 @@ impl<'a> BlockExecution<'a> {
             results: Vec::new(),
             consumed: Vec::new(),
             output_left: active.ledger.max_block_output_bytes,
-            // A blind put delays reading the key's pages until the tree applies the block. That
-            // step locks out all readers of the state, so it should not wait for the disk. Allow
-            // blind puts only if the pages are probably cached.
+            // A blind put (see `kv/blind_puts.rs`) reads the key's pages only when the tree applies
+            // the block. All readers of the state are locked out at that point, and a disk read
+            // would keep them waiting. So allow blind puts only if the pages are probably cached.
             allows_blind_puts: Arc::ptr_eq(&program.application, &kv::BUILT_IN)
                 && before.tree.is_probably_cached(),
             blind_puts: BlindPuts::default(),

@@ -117,9 +117,9 @@ impl GovernanceCall<'_> {
         if let Ok(asked) = AccessRequest::from_payload(payload) {
             return self.change_access(asked, state);
         }
-        // A raise (a rules upgrade) that failed its preconditions falls through to this line. It
-        // does not decode as `Governance`, so the transaction fails as malformed. Older programs
-        // cannot decode a raise and also record it as malformed, so all replicas agree.
+        // A raise (a rules upgrade) that failed its preconditions falls through to this line. The
+        // raise does not decode as `Governance`, so it fails as malformed. An older program cannot
+        // decode any raise, so it records the same failure. Old and new replicas therefore agree.
         let Ok(asked) = Governance::from_payload(payload) else {
             return failed(FailReason::Malformed, Vec::new());
         };
@@ -267,9 +267,9 @@ impl GovernanceCall<'_> {
         Ok([(key, Some(Arc::from(until.to_be_bytes())))].into())
     }
 
-    /// Checks `ready`, a member's report of how far it has caught up (G3). The report must name the
-    /// key `vote` and the data directory `store`. The reported height may lag this block by at most
-    /// two checkpoint intervals.
+    /// Checks `ready`, a member's report of how far it has caught up (G3). The key and the data
+    /// directory in the report must equal the arguments `vote` and `store`. The reported height may
+    /// lag this block by at most two checkpoint intervals.
     fn check_ready(
         &self,
         ready: &Ready,

@@ -20,9 +20,9 @@ use std::sync::{Arc, LazyLock};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kv;
 
-/// The only instance of [`Kv`] that makes blind puts (see `blind_puts`). Other instances must not
-/// make them: an application may wrap such an instance, and could then read a put's output before
-/// the machine has corrected it.
+/// The only instance of [`Kv`] that makes blind puts (see `kv/blind_puts.rs`). A blind put's output
+/// can be wrong until the machine corrects it. Any other instance may be wrapped by an application,
+/// which would see the wrong output.
 pub(crate) static BUILT_IN: LazyLock<Arc<dyn Application>> = LazyLock::new(|| Arc::new(Kv));
 
 /// Why an operation failed. If the operation found an unexpected value or lease, `found` holds it.
@@ -161,7 +161,7 @@ fn run(
             remove_ended_leases(context, state);
             // A renewal keeps the fencing token and never shortens the lease. Acquiring an expired
             // lease is not a renewal, because the former holder may have stopped the work that the
-            // lease protects. Even that holder gets a new token.
+            // lease protects. So after the expiry, even the former holder gets a new token.
             let asked = LedgerTime(context.time.0.saturating_add(lasts_ms));
             let (fence, expires) = match held {
                 Some(lease) => (lease.fence, lease.expires.max(asked)),
@@ -210,9 +210,9 @@ fn check_limits(operation: &Operation, rules: &RuleSet) -> Result<(), Failure> {
         | Operation::Get { key }
         | Operation::Cas { key, .. }
         | Operation::PutIfAbsent { key, .. } => key.len() <= rules.max_key_bytes,
-        // The range `expire_ms` refuses a lifetime of zero. With that lifetime, the key's expiry
-        // entry could sort before the cursor of [`remove_expired`]. The key would then never be
-        // removed.
+        // The range `rules.expire_ms` excludes zero. A lifetime of zero could put the key's expiry
+        // entry before the cursor of [`remove_expired`]. That function searches only after its
+        // cursor, so it would never remove the key.
         Operation::Expire { key, lasts_ms } => {
             key.len() <= rules.max_key_bytes && rules.expire_ms.contains(lasts_ms)
         }
@@ -252,8 +252,9 @@ fn write(
     remove_expired(context, state);
     remove_ended_leases(context, state);
     let entry = entry_key(key);
-    // A blind put needs the position of the `existed` flag. That is `offset + 1`, because an
-    // encoded output begins with one byte for its kind.
+    // If this put is blind, the machine later corrects the `existed` flag in the output (see
+    // `kv/blind_puts.rs`). The flag is at `offset + 1`, because an encoded output begins with one
+    // byte for its kind.
     let existed = !state.add_blind_put(&entry, offset + 1) && read(context, state, key).is_some();
     let stored = StoredValue { value, height: context.height.get(), index: context.index, expires: None };
     state.put(&entry, stored.to_bytes());
@@ -305,16 +306,16 @@ fn remove_expired(context: &TransactionContext, state: &mut Namespace<'_>) {
 }
 
 /// Checks the next few leases in name order, and removes the expired ones. A cursor under
-/// [`KV_LEASE_REVIEW`] records the last name checked. The next write resumes after that name. The
-/// scan goes by name because an index by expiry time would miss the leases that were granted under
-/// version 1 of the rules.
+/// [`KV_LEASE_REVIEW`] records the last name checked. The next write resumes after that name. An
+/// index by expiry time cannot replace this scan: leases granted under version 1 of the rules would
+/// have no index entries.
 fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) {
     const POSITION: [u8; 1] = [KV_LEASE_REVIEW];
     let reviews = state.ledger_rules().lease_reviews_per_write;
     let position = if reviews > 0 { state.get(&POSITION) } else { return };
     let begin = position.as_deref().map_or(Review::Begin, Review::from_bytes);
-    // Earlier writes in this block have already reached the last lease. Do not start over: a second
-    // scan would have to skip every leaf that this block has removed.
+    // Stop if earlier writes in this block have already scanned up to the last lease. A second scan
+    // would have to skip every leaf that this block has removed.
     if begin == Review::Ended(context.height.get()) {
         return;
     }

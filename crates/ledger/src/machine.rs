@@ -290,9 +290,9 @@ impl Machine {
         let hash_results = |results: &[TransactionResult]| {
             MerkleTree::new(transactions().zip(results).map(|((id, _), result)| result.leaf_bytes(&id)))
         };
-        // The results are already final, unless the block has blind puts (see
-        // `kv/blind_puts.rs`). Hash them now, so that the write lock
-        // blocks readers for less time.
+        // Hash the results before taking the write lock, so that readers are blocked for less time.
+        // This works only if the block has no blind puts, whose outputs are not final yet (see
+        // `kv/blind_puts.rs`).
         let results_tree = blind_puts.is_empty().then(|| hash_results(&results));
         let own_changes = own_changes(&changes);
         let mut state = self.state.write();
@@ -384,9 +384,9 @@ fn stored_state(
     Ok(state)
 }
 
-/// Determines whether `state` needs more blocks even if no client sends a transaction (K6). An
-/// epoch may be about to end, a replaced key may have to expire, or the application may ask for a
-/// block.
+/// Determines whether `state` needs more blocks even if no client sends a transaction (K6). Blocks
+/// are needed if an epoch is about to end, if a replaced key has to expire, or if the application
+/// asks for a block.
 fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> io::Result<PendingWork> {
     let unchanged = BlockState::new(state.leaves(), &state.tree);
     let closing = epochs.closes.filter(|last| *last > state.height()).map(|_| state.time());

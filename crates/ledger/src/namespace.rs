@@ -28,9 +28,9 @@ pub(crate) struct BlockState<'a> {
     failure: OnceCell<io::Error>,
     /// Recent results of [`BlockState::first_stored`].
     searches: RefCell<BTreeMap<Vec<u8>, Option<Vec<u8>>>>,
-    /// Caches the first key that a lookup did not find in `tree`. This helps on a ledger without
-    /// leases: each write of the built-in application begins by looking up the cursor of the lease
-    /// scan, and never finds it.
+    /// Caches the first key that a lookup did not find in `tree`. Each write of the built-in
+    /// application looks up the same key, `KV_LEASE_REVIEW`. On a ledger without leases that key is
+    /// always absent, so the cache saves a search per write.
     absent: OnceCell<Vec<u8>>,
     /// The cached result of [`BlockState::persons`], computed on first use.
     persons: OnceCell<BTreeMap<PublicKey, i64>>,
@@ -75,8 +75,8 @@ impl<'a> BlockState<'a> {
     }
 
     /// Reads a key on behalf of the ledger itself. If the read fails, returns `None`, and
-    /// [`BlockState::into_changes`] later discards the block. This method must not unwind as an
-    /// application's read does, because no caller would catch the panic.
+    /// [`BlockState::into_changes`] later discards the block. An application's read unwinds on
+    /// failure. This method must not, because no caller would catch the panic.
     pub(crate) fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
         self.try_get(key).unwrap_or_else(|error| {
             self.failure.get_or_init(|| error);
@@ -138,8 +138,9 @@ impl<'a> BlockState<'a> {
             if !proposals.iter().any(|kind| key.starts_with(kind)) {
                 self.refused.get_mut().clear();
             }
-            // Always record the removal of a lease (A8). `leaves` holds only the ledger's own
-            // leaves, so it cannot tell whether the lease existed before the block.
+            // Always record the removal of a lease (A8). A lease belongs to the application, so it
+            // is never in `self.leaves`. This method therefore cannot tell whether the lease
+            // existed before the block.
             if value.is_some() || !StateKey::is_own(&key) || self.leaves.contains_key(&key) {
                 self.changes.insert(key, value);
             } else {
@@ -201,7 +202,8 @@ pub struct Namespace<'a> {
     prefix: Vec<u8>,
     changes: Changes,
     rules: ActiveRules,
-    /// The blind puts of this transaction so far. `None` if blind puts are disabled.
+    /// The blind puts of this transaction so far (see `kv/blind_puts.rs`). `None` if blind puts are
+    /// disabled.
     pub(crate) blind_puts: Option<Vec<BlindPut>>,
 }
 
@@ -242,8 +244,8 @@ impl<'a> Namespace<'a> {
         self.get_full(&self.full_key(key))
     }
 
-    /// Registers a blind put of `key`, and returns `true`. Returns `false` instead if blind puts
-    /// are disabled or this block has already changed `key`.
+    /// Registers a blind put of `key` (see `kv/blind_puts.rs`), and returns `true`. Returns `false`
+    /// instead if blind puts are disabled or this block has already changed `key`.
     pub(crate) fn add_blind_put(&mut self, key: &[u8], flag_offset: usize) -> bool {
         let key = self.full_key(key);
         let is_unchanged = !self.changes.contains_key(&key) && !self.block.changes.contains_key(&key);

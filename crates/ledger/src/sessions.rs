@@ -7,8 +7,8 @@
 //! `evict-after`, the block evicts it. If not, the block reschedules the review for
 //! `last_activity + evict-after`. Transactions therefore never have to update the review.
 //!
-//! Eviction allows no replay. `evict-after` is more than twice `max-validity`, so all executed
-//! transactions of an evicted session have expired.
+//! Nobody can replay a transaction after its session is evicted. `evict-after` is more than twice
+//! `max-validity`, so all executed transactions of an evicted session have expired.
 
 use crate::leaves::{Leaves, Lookup, prefixed};
 use crate::namespace::BlockState;
@@ -236,8 +236,7 @@ impl Sessions {
 /// the window.
 fn use_number(leaf: &mut SessionLeaf, number: Number) {
     if mutant(Mutant::RememberLastNumberOnly) {
-        // A mutant is a deliberate bug that the tests must catch. This mutant remembers only the
-        // last number, so skipped numbers can never be used.
+        // This deliberate bug remembers only the last number, so skipped numbers can never be used.
         (leaf.low, leaf.used) = (number.next(), Vec::new());
         return;
     }

@@ -126,7 +126,7 @@ impl State {
         self.tree.root()
     }
 
-    /// Takes a snapshot, which can also read the application's keys.
+    /// Takes a snapshot. Unlike a `State`, a snapshot can read the application's keys.
     pub fn snapshot(&self) -> Snapshot {
         Snapshot { height: self.height, time: self.time, tree: self.tree.clone() }
     }

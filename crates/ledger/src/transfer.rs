@@ -40,7 +40,7 @@ pub struct ResumedTransfer {
 }
 
 /// A log record of a transfer in progress. The records hold the only copy of the fetched leaves, so
-/// a replica must keep them all while it runs. The records need not survive a crash, since a
+/// a running replica must not lose any record. The records need not survive a crash, since a
 /// restarted replica fetches lost parts again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransferRecord {
@@ -197,7 +197,8 @@ impl Assembly {
     /// If `leaves` does not match part `index`.
     pub fn accept(&mut self, index: usize, leaves: &PartLeaves) -> Result<(), TransferError> {
         // Compare hashes, not whole parts. The peer's list may describe a single-leaf part as a
-        // [`StatePart::Many`] with the right hash. Correct leaves must match that entry too.
+        // [`StatePart::Many`] with the right hash. Comparing whole parts would then refuse the
+        // correct leaves.
         self.compare(index, part_with(self.depth(), index, borrowed(leaves)).as_ref().map(hash_of))?;
         self.complete(index);
         Ok(())

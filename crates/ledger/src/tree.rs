@@ -171,8 +171,9 @@ impl Tree {
         Ok(())
     }
 
-    /// Advances compaction in proportion to `rows`, the number of changed rows. Writes the changed
-    /// nodes to the log if they take too much memory.
+    /// Advances compaction in proportion to `rows`, the number of changed rows. A row is a node at
+    /// the bottom of the tree that stores leaves (see `tree/merkle.rs`). Writes the changed nodes
+    /// to the log if they take too much memory.
     fn tidy(&mut self, rows: usize) -> io::Result<()> {
         if !self.has_log() {
             return Ok(());
@@ -188,7 +189,8 @@ impl Tree {
         self.pages.read_from(self.addresses().start)
     }
 
-    /// Moves up to `rows` of the oldest live rows, if a compaction is under way.
+    /// If a compaction is under way, moves the oldest live rows to the end of the log. `rows`
+    /// limits how many rows move.
     fn compact(&mut self, mut rows: usize) -> io::Result<()> {
         if self.addresses().start >= self.compact_below {
             return Ok(());
@@ -280,9 +282,9 @@ impl Tree {
     }
 
     /// Returns the sibling hashes and the leaves of a subtree that begins at the key hash `from`.
-    /// Chooses the largest such subtree at `depth` or deeper that fits into `max_bytes`. A single
-    /// leaf may exceed that limit. The sibling hashes run from `depth` down to the subtree. Returns
-    /// `None` if no subtree begins at `from`.
+    /// Chooses the largest such subtree at `depth` or deeper that fits into `max_bytes`. A subtree
+    /// with a single leaf is returned even if it exceeds `max_bytes`. The sibling hashes run from
+    /// `depth` down to the subtree. Returns `None` if no subtree begins at `from`.
     pub fn slice(
         &self,
         depth: usize,

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// How long a gateway may wait for a block that is new enough, in milliseconds.
 const BLOCK_WAIT_MS: u32 = 500;
-/// The error message for an answer whose `asked_ms` timestamp differs from the request's (X4).
+/// The error message for an answer that does not repeat the request's timestamp, `asked_ms` (X4).
 const OTHER_REQUEST: &str = "it answers another request";
 
 /// What an answer guarantees (X4).

@@ -43,8 +43,8 @@ pub(crate) fn outcome_from(
     Ok(Outcome::Superseded(Box::new(proven)))
 }
 
-/// Checks a receipt, and returns the outcome that it proves for the transaction with `id`. `sent`
-/// is the transaction, if this client has submitted it.
+/// Checks a receipt, and returns the outcome that it proves for the transaction with `id`. If this
+/// client submitted the transaction itself, the caller passes the transaction as `sent`.
 pub(crate) fn outcome_of(
     receipt: v1::Receipt,
     trust: &Trust,

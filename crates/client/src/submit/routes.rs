@@ -12,7 +12,8 @@ use tokio::time::Instant;
 pub(crate) const TICK_INTERVAL: Duration = Duration::from_millis(25);
 /// The longest time between two attempts to send a transaction.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(8);
-/// How long a gateway is avoided after its stream closed. The time doubles with each failure.
+/// The shortest and longest time for which the client avoids a gateway whose stream has closed. The
+/// time doubles with each failure.
 pub(crate) const MIN_AVOIDANCE: Duration = Duration::from_millis(25);
 pub(crate) const MAX_AVOIDANCE: Duration = Duration::from_secs(1);
 
@@ -89,8 +90,8 @@ impl Attempts {
     }
 
     /// Sends the transaction to one more gateway, chosen among those with the fewest attempts.
-    /// Skips gateways that have refused the transaction or still owe an answer. If no gateway is
-    /// left, resends to the one that has kept the client waiting longest.
+    /// Skips gateways that have refused the transaction or still owe an answer. If that rules out
+    /// every gateway, resends to the gateway whose answer is most overdue.
     pub(crate) fn send_to_another(&mut self, routes: &mut [Route], preferred: usize) {
         let now = Instant::now();
         let free = |index: &usize| !self.waiting.contains_key(index) && !self.refused.contains_key(index);

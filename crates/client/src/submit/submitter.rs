@@ -28,13 +28,13 @@ impl Submitter {
         }
     }
 
-    /// Records that a signed transaction has taken `nonce`. The caller may never send that
-    /// transaction, which would leave a gap in the session.
+    /// Records that the client has signed a transaction with `nonce`. If the caller never sends the
+    /// transaction, this record lets the client detect the gap in the session's numbers.
     pub(crate) fn take(&self, nonce: TransactionNonce) {
         self.window.take(nonce);
     }
 
-    /// Forgets a number that the ledger has used.
+    /// Stops tracking `nonce`, because the ledger has used its number.
     pub(crate) fn forget(&self, nonce: &TransactionNonce) {
         self.window.forget(nonce);
     }
@@ -49,8 +49,8 @@ impl Submitter {
     /// it, or the deadline passes. `window` is the width of a session's window.
     ///
     /// `replaceable` means that the caller can sign the same operations again, with another number.
-    /// This function withholds a replaceable transaction if the ledger would refuse its number.
-    /// [`Outcome::is_unsent`] is then true for the result.
+    /// If the ledger would refuse the number of a replaceable transaction, this function sends
+    /// nothing. It returns an outcome for which [`Outcome::is_unsent`] is true.
     pub(crate) async fn submit(
         &self,
         id: TransactionId,
@@ -75,9 +75,9 @@ impl Submitter {
         };
         match tokio::time::timeout_at(deadline, outcome).await {
             Ok(outcome) => {
-                // `set_used` must run before `entry` is dropped. In the opposite order, waiting
-                // transactions would see this transaction's number as unused, and conclude that the
-                // session is blocked.
+                // `set_used` must run before `entry` is dropped. Dropping `entry` wakes the waiting
+                // transactions. Without `set_used`, they would see this transaction's number as
+                // unused, and conclude that the session is blocked.
                 if matches!(&outcome, Ok(outcome) if outcome.done().is_some()) {
                     entry.set_used();
                 }

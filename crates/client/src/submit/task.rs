@@ -27,7 +27,7 @@ const FIRST_DELAY_LATENCIES: u32 = 8;
 /// One in this many transactions is a sample: the client sends it to a non-preferred gateway first.
 /// Comparing latencies then shows whether the preferred gateway delays transactions. Samples also
 /// help to detect a faulty primary. When the preferred gateway is the primary, each sample goes to
-/// a backup. That backup notices if the primary fails to order the sample (V12).
+/// a backup. The backup can then notice if the primary does not order the sample (V12).
 const SAMPLING_RATIO: u64 = 16;
 /// The shortest time between two samples. A sample is a transaction that goes first to a gateway
 /// other than the preferred one. The client limits samples because they cost more: a sample usually
@@ -35,8 +35,8 @@ const SAMPLING_RATIO: u64 = 16;
 const SAMPLING_INTERVAL: Duration = Duration::from_millis(50);
 /// The longest pause that a gateway can request when it refuses a transaction.
 const MAX_REFUSAL_PAUSE: Duration = Duration::from_secs(1);
-/// How long to treat `NumberOutsideWindow` as temporary. A lagging gateway may refuse a valid
-/// number because it has not executed the lower numbers yet.
+/// How long the client keeps retrying when gateways answer `NumberOutsideWindow`. A lagging gateway
+/// may refuse a valid number because it has not executed the lower numbers yet.
 const WINDOW_RETRY_LIMIT: Duration = Duration::from_secs(2);
 /// How long the client avoids a gateway that is not ready.
 const NOT_READY_AVOIDANCE: Duration = Duration::from_millis(500);
@@ -70,8 +70,8 @@ pub(crate) struct SubmitTask {
     preferred: usize,
     /// How many transactions were submitted so far.
     submitted: u64,
-    /// How many transactions went to a non-preferred gateway first. `next_sample` is the earliest
-    /// time for the next such transaction.
+    /// How many samples the client has sent (see [`SAMPLING_RATIO`]). `next_sample` is the earliest
+    /// time for the next sample.
     samples: u64,
     next_sample: Instant,
 }
@@ -207,9 +207,9 @@ impl SubmitTask {
         match outcome_from(receipt, &self.trust, &first.attempts.transaction, id, supersedes) {
             Ok(outcome) => {
                 let now = Instant::now();
-                // Record the latency of the gateway that answered. For the other gateways, the time
-                // waited so far is only a lower bound, so record it only if it exceeds their known
-                // latency.
+                // Record the latency of the gateway that answered. For a gateway that has not
+                // answered, the time waited so far is a lower bound on its latency. Record that
+                // bound only if it exceeds the gateway's known latency.
                 for (asked, since) in first.attempts.waiting.clone() {
                     let route = &mut self.routes[asked];
                     let sample = now - since;
@@ -232,8 +232,9 @@ impl SubmitTask {
         }
     }
 
-    /// Handles a refusal from gateway `index`. One refusal proves nothing. The submission ends only
-    /// if the client can verify the reason locally, or if enough gateways refuse.
+    /// Handles a refusal from gateway `index`. The gateway may be lying, so one refusal proves
+    /// nothing. The submission ends only if the client can verify the reason locally, or if enough
+    /// gateways refuse.
     fn on_refused(&mut self, index: usize, id: TransactionId, refused: &v1::Refused) {
         let Ok(code) = refused.code.parse::<ErrorCode>() else { return self.on_invalid_answer(index) };
         let Some(list) = self.submissions.get_mut(&id) else { return };
@@ -274,7 +275,7 @@ impl SubmitTask {
     fn weigh_refusals(&mut self, id: TransactionId, code: ErrorCode) {
         let enough = match code {
             // `Pruned` means that a gateway has removed the transaction's block. Another gateway
-            // may still have the block, so f + 1 such refusals are not enough.
+            // may still have the block, so give up only after all gateways have refused.
             ErrorCode::Pruned => self.routes.len(),
             _ => self.trust.root().members().quorums().weak().min(self.routes.len()),
         };

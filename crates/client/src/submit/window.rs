@@ -1,12 +1,13 @@
 //! The window of a session: the ledger accepts only numbers close to the lowest unused one (C1).
 //!
-//! A number in flight is still unused, so gateways refuse numbers that are too far above it. The
-//! client therefore holds each transaction back until its number fits in the window.
+//! While a transaction is in flight, its number is still unused. Gateways refuse numbers that are
+//! too far above that number. The client therefore holds each transaction back until its number
+//! fits in the window.
 //!
 //! A number stays unused if, for example, its transaction is signed but never sent. The window
 //! cannot move past that gap, so the session is blocked permanently. The client then needs a new
-//! session. The client must notice the blocked session before it sends a transaction: only an
-//! unsent transaction can safely be signed again with another number.
+//! session. The client must notice the blocked session before it sends a transaction. Once sent, a
+//! transaction may still execute, so signing it again with another number could apply it twice.
 
 use quorate_types::{Number, Transaction, TransactionNonce};
 use std::collections::BTreeSet;
@@ -43,8 +44,8 @@ pub(crate) struct SessionWindow {
 #[derive(Debug)]
 pub(crate) struct InFlight<'a> {
     window: &'a SessionWindow,
-    /// `None` if a transaction with the same nonce was in flight already. In that case, only the
-    /// earlier transaction counts as in flight.
+    /// The transaction's nonce. `None` if an earlier transaction with the same nonce was already in
+    /// flight. Only that earlier transaction then counts as in flight.
     nonce: Option<TransactionNonce>,
     /// Whether a receipt proves that the number was used.
     used: AtomicBool,
@@ -71,13 +72,13 @@ impl SessionWindow {
         InFlight { window: self, nonce: is_first.then_some(nonce), used: AtomicBool::new(false) }
     }
 
-    /// Records that a signed transaction has taken `nonce`. The caller may never send that
-    /// transaction, which would leave a gap in the session.
+    /// Records that the client has signed a transaction with `nonce`. If the caller never sends the
+    /// transaction, this record lets [`Self::is_blocked`] detect the gap in the session's numbers.
     pub(crate) fn take(&self, nonce: TransactionNonce) {
         self.lock().set_idle(nonce);
     }
 
-    /// Forgets a number that the ledger has used.
+    /// Stops tracking `nonce`, because the ledger has used its number.
     pub(crate) fn forget(&self, nonce: &TransactionNonce) {
         self.lock().idle.remove(nonce);
     }
@@ -89,7 +90,8 @@ impl SessionWindow {
     }
 
     /// Whether the ledger would refuse `nonce` because of a gap in the session. A gap is an unused
-    /// number that is not in flight. It blocks every number that is at least `width` higher.
+    /// number that is not in flight. The ledger refuses every number that is at least `width` above
+    /// a gap.
     pub(crate) fn is_blocked(&self, nonce: TransactionNonce, width: u32) -> bool {
         nonce.number.above(lowest(&self.lock().idle, nonce)) >= u64::from(width)
     }

@@ -36,7 +36,8 @@ fn certificate(header: &Header) -> BlockCertificate {
     certificate
 }
 
-/// Returns block 5, linked by three headers to the certificate of block 8.
+/// Returns block 5 without a certificate of its own. The headers of blocks 6 to 8 link it to the
+/// certificate of block 8.
 fn linked() -> CertifiedBlock {
     let first = header(5, Digest([9; 32]));
     let mut links: Vec<Header> = Vec::new();
@@ -143,7 +144,8 @@ fn m3_a_vote_in_the_name_of_another_member_is_refused() {
     }
 }
 
-/// All signatures of a certificate must be for its view, slot and digest.
+/// All signatures in a commit certificate must cover the view, slot and digest that the certificate
+/// names.
 #[test]
 fn m3_a_commit_certificate_of_votes_that_differ_proves_nothing() {
     let of = |commits: Vec<(ReplicaId, Signature)>| {

@@ -116,8 +116,9 @@ impl<S: Signer> Host<S> {
             removed = self.unregistered();
         }
         for (id, _, result) in block.transactions() {
-            // This void reason means that the sender has opened too many sessions in a short time.
-            // Answer `Busy`, because the client may send the same bytes again later.
+            // The transaction is void with `TooManySessions` if its sender has opened too many
+            // sessions in a short time. Answer `Busy`, because the client may send the same bytes
+            // again later.
             if *result == (TransactionResult::Void { reason: VoidReason::TooManySessions }) {
                 let refusal = Refusal { code: ErrorCode::Busy, retry_after_ms: NEXT_SESSION_MS };
                 self.answer(&id, &Answer::Refused(refusal), output);
@@ -150,9 +151,9 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// After a view change, drops the requests of unregistered senders. The old primary's proposals
-    /// may have brought such requests into the pool. No honest primary will order these requests,
-    /// so this replica must not wait for them.
+    /// After a view change, drops the requests of unregistered senders. Their requests can enter
+    /// the pool through the old primary's proposals. No honest primary will order those requests,
+    /// so waiting for them would make this replica suspect the new primary.
     pub(super) fn forget_proposed(&mut self, now: Now, output: &mut Output) {
         let view = (self.status.view, self.status.active);
         if std::mem::replace(&mut self.checked_view, view) != view && self.status.active {

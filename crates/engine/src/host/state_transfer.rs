@@ -14,15 +14,16 @@ impl<S: Signer> Host<S> {
     /// stored ([`Action::KeepTransfer`]).
     pub fn resume_transfer(&mut self, kept: Option<ResumedTransfer>) {
         // Start the transfer over if the partly fetched state is above the stable checkpoint,
-        // because the core would refuse that state. The state can be that high only if the log has
-        // lost the certificate of the state's checkpoint.
+        // because the core would refuse that state. This happens only if the log has lost the
+        // certificate that made the state's checkpoint stable.
         if let Some(kept) = kept.filter(|kept| kept.header.height <= self.status.stable_checkpoint) {
             self.transfer.resume(kept);
         }
     }
 
     /// Returns the `StateParts` in `message` if they describe a state above the stable checkpoint.
-    /// This replica has no proof yet that such a state belongs to a checkpoint.
+    /// The core would refuse that state until `prove_checkpoint` or another message makes the
+    /// state's checkpoint stable.
     pub(super) fn above_stable_checkpoint<'a>(&self, message: &'a CheckedMessage) -> Option<&'a StateParts> {
         match message {
             CheckedMessage::StateParts(parts) => {

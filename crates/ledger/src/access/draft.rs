@@ -134,7 +134,8 @@ impl<'s, 'b> Draft<'s, 'b> {
     }
 
     /// Refuses `key` if it belongs to a current client, or to any operator or member. Unlike
-    /// [`Draft::need_new_key`], this check ignores the key's `KeyRecord`.
+    /// [`Draft::need_new_key`], this check does not refuse a key merely because it has a
+    /// `KeyRecord`.
     fn need_unused_key(&self, key: &PublicKey) -> Result<(), Refusal> {
         let places = [StateKey::Client(*key), StateKey::Operator(*key), StateKey::OperatorRecord(*key)];
         let is_taken = places.iter().any(|place| self.get(place).is_some())
@@ -240,8 +241,8 @@ impl<'s, 'b> Draft<'s, 'b> {
                     i64::from(has) - i64::from(had);
             }
         }
-        // Spare keys count towards `max_operators` too, since each key makes later changes slower
-        // to execute.
+        // `max_operators` limits keys, not persons, because each key makes later changes slower to
+        // execute. So an operator's spare keys count too.
         let (operators, joined) = (before.values().sum::<i64>(), changed.values().sum::<i64>());
         let mut persons = before.len();
         for (person, more) in changed {
@@ -275,8 +276,8 @@ impl<'s, 'b> Draft<'s, 'b> {
             if record.ends.is_some_and(|ends| ends <= self.call.time) {
                 break;
             }
-            // An open registry treats every key as a client key, so the request may name an
-            // operator's key. Refuse such a request.
+            // This request must not change an operator's key. The check is needed because an open
+            // registry treats every key as a client key.
             if self.get(&StateKey::Operator(key)).is_some() {
                 return Err(Refusal::StillOperator);
             }
@@ -338,9 +339,9 @@ impl<'s, 'b> Draft<'s, 'b> {
 }
 
 /// Whether a name or address has control characters, which could hide other text on a terminal.
-/// Execution refuses only control characters, because Unicode never changes that set. Replicas with
-/// different releases therefore refuse the same texts. The program that signs a request is
-/// stricter, and refuses some other characters too.
+/// Replicas with different releases must refuse the same texts. So execution refuses only control
+/// characters, a set that Unicode never changes. The program that signs a request is stricter, and
+/// refuses some other characters too.
 fn has_controls(text: &str) -> bool {
     text.chars().any(char::is_control)
 }

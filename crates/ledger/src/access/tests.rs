@@ -130,7 +130,8 @@ impl Council {
         }
     }
 
-    /// Creates a ledger that allows `faults` to drop to 0.
+    /// Creates a ledger whose membership may change so that it tolerates no Byzantine fault
+    /// (f = 0).
     fn crash_only(approvals: u16) -> Self {
         Self::of(Genesis { allow_crash_only: true, ..genesis() }, approvals, 3)
     }
@@ -379,7 +380,8 @@ fn a_removed_client_writes_with_none_of_its_keys() {
     for registry in [RegistryMode::Closed, RegistryMode::Open] {
         let mut council = Council::new(1);
         assert_eq!(council.decide(vec![AccessChange::SetRegistry(registry)]), Ok(()));
-        // A thief rotates the stolen key, then rotates the new key an hour later.
+        // A thief has stolen key 1. The thief replaces it with key 21, and an hour later with key
+        // 22. Removing the client must disable all three keys.
         assert_eq!(council.rotate(1, 21, true), Ok(()));
         let _ = council.ledger.block(council.ledger.time() + HOUR, vec![]);
         assert_eq!(council.rotate(21, 22, false), Ok(()));

@@ -288,7 +288,8 @@ fn l2_a_member_goes_on_with_another_store() {
     assert_eq!(store(&council, 0), None);
     let stranger = ready(&council, key(99), 1);
     assert_eq!(council.ask(1, &Governance::Recover { ready: stranger }).1, Err(Refusal::NoSuchMember));
-    // Any client may send this transaction, since the READY in it is signed with the member's key.
+    // Any client may send the recovery request. The member authorises the request by signing the
+    // READY in it.
     let first = ready(&council, key(102), 1);
     assert_eq!(council.ask(1, &Governance::Recover { ready: first }).1, Ok(()));
     council.fill(K);

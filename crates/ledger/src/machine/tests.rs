@@ -373,8 +373,8 @@ impl Application for Counter {
         }
     }
 
-    /// A counter value of 100 or more is interpreted as a ledger time at which the application
-    /// needs a block.
+    /// Asks for a block if a counter has reached 100. The counter's value serves as the ledger time
+    /// of that block.
     fn obligation(&self, _: LedgerTime, state: &crate::Namespace<'_>) -> Option<LedgerTime> {
         let mut from = Vec::new();
         while let Some((key, value)) = state.next(&from) {

@@ -6,8 +6,8 @@ fn task(routes: Vec<Route>) -> SubmitTask {
     SubmitTask::new(routes, 0, Arc::new(Trust::new(trust_root())))
 }
 
-/// If each "busy" postponed the next attempt, one lying gateway could keep a transaction from
-/// reaching the other gateways.
+/// A lying gateway can answer "busy" again and again. The repeats must not postpone the next
+/// attempt, or the transaction would never reach the other gateways.
 #[tokio::test]
 async fn c2_a_repeated_refusal_does_not_delay_the_next_attempt() {
     let (routes, _waiting) = routes(4);

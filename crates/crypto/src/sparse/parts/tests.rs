@@ -28,8 +28,8 @@ proptest! {
         prop_assert_eq!(root_of(&parts(depth, &model)), root_of(&parts(0, &model)));
     }
 
-    /// A lying peer cannot change the hash of a part without changing the root. The root misses
-    /// only a lie that keeps the hash: presenting a single-leaf part as a [`Part::Many`].
+    /// A lying peer cannot change the hash of a part without changing the root. Only one lie goes
+    /// undetected: the peer can present a single-leaf part as a [`Part::Many`] with the same hash.
     #[test]
     fn parts_that_differ_in_a_hash_have_another_root(
         model in model(),
