@@ -112,8 +112,8 @@ impl Clients {
         self.waiting.iter().filter(move |(_, waiting)| may_send(waiting)).map(|(key, _)| key)
     }
 
-    /// Counts the older transactions that still need an outcome. A transaction is older if it began
-    /// before the call to [`Self::marks`] that returned `marks`.
+    /// Counts the transactions that began before `marks` was taken and still need an outcome.
+    /// `marks` comes from [`Self::marks`].
     pub(crate) fn waiting_since(&self, cluster: &Cluster, marks: &[u64]) -> usize {
         self.entitled(cluster).filter(|(client, number, _)| *number < marks[*client]).count()
     }
@@ -215,8 +215,8 @@ impl Clients {
                 let done = match cluster.stored_outcome(gateway, &waiting.transaction) {
                     StoredOutcome::Proven => true,
                     StoredOutcome::Pending => false,
-                    // This gateway has pruned the block. The client gives up only if all honest
-                    // members have pruned it.
+                    // This gateway has pruned the block. Another gateway may still have the block,
+                    // so the client retries until all honest members have pruned it.
                     StoredOutcome::Pruned => cluster.is_outcome_pruned(&waiting.transaction),
                 };
                 if done {
@@ -246,8 +246,8 @@ pub(crate) fn operations(
     workload: &Workload,
     (client, number, rival): (usize, u64, u8),
 ) -> Operations {
-    // Runs without leases must not draw a random number for leases, because an extra draw would
-    // change all later random choices.
+    // Draw a random number only if the run uses leases. In other runs, the extra draw would change
+    // all later random choices.
     if workload.leases > 0 && random.permille(workload.leases) {
         return Operations(vec![of_lease(random, client)]);
     }

@@ -134,9 +134,9 @@ pub struct Cluster {
     pub(crate) script: Option<Script>,
     pub network: Network,
     pub random: Random,
-    /// The random stream for sampling. It decides which messages get expensive checks, and which
-    /// state installations are interrupted by a kill. This stream is separate from `random`, so
-    /// that these choices change nothing else in the run.
+    /// The random stream for sampling. It picks the messages that get expensive checks. It also
+    /// picks the processes to kill while they install a fetched state. This stream is separate from
+    /// `random`, so that these choices change nothing else in the run.
     samples: Random,
     /// Virtual time in microseconds.
     now: u64,
@@ -167,8 +167,8 @@ pub struct Cluster {
     /// The Byzantine replicas.
     adversaries: BTreeMap<ReplicaId, Adversary>,
     /// The share of sent messages, in permille, that get a restart check. The check copies the
-    /// sender's disk, simulates a crash, and starts a replica from the copy. That replica must
-    /// refuse to contradict the message.
+    /// sender's disk, simulates a crash, and starts a replica from the copy. The restarted replica
+    /// must refuse to sign anything that contradicts the message.
     durability_checks: u64,
     /// The probability, in permille, that a process is killed between two writes while it installs
     /// a state.
@@ -206,8 +206,8 @@ impl Cluster {
             under_way: BTreeMap::new(),
             heard_before: Vec::new(),
             order: 0,
-            // Verifying a test signature is faster than finding it in the cache. So only one seed
-            // in eight uses the cache.
+            // The cache slows a run down, because verifying a test signature is faster than looking
+            // it up. So only one seed in eight uses the cache.
             remembers: seed.is_multiple_of(8),
             cache: Cache::new(if seed.is_multiple_of(8) { 1 << 12 } else { 0 }),
             answers: VecDeque::new(),
@@ -377,8 +377,9 @@ impl Cluster {
         }
     }
 
-    /// Simulates the log thread. Writes the records of all queued outboxes, syncs once, and then
-    /// performs the outboxes' effects (D1).
+    /// Simulates the log thread. Each queued outbox holds log records, and effects that must wait
+    /// until those records are durable (D1). This function writes all the records, syncs once, and
+    /// then performs the effects.
     fn sync(&mut self, member: ReplicaId) {
         let planned = self.planned_crashes.remove(&member);
         let node = &mut self.nodes[member.index()];

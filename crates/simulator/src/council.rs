@@ -1,6 +1,6 @@
 //! Simulates clients and operators that join, leave and cheat during a run (section A of
-//! docs/protocol.md). Operators add, freeze and remove clients and other operators. Thieves rotate
-//! stolen keys. Holders of removed keys keep sending transactions.
+//! docs/protocol.md). Operators add, freeze and remove clients and other operators. Thieves steal a
+//! client's key and replace it with a new key. Holders of removed keys keep sending transactions.
 
 use crate::clients::{Clients, operations};
 use crate::cluster::Cluster;
@@ -23,7 +23,8 @@ struct Person {
     key: TestSigner,
     /// The index of this person among the [`Clients`].
     place: usize,
-    /// Whether the person sends operator requests, even if not authorized to.
+    /// Whether the person sends operator requests. The ledger may not recognize the person as an
+    /// operator.
     operates: bool,
 }
 

@@ -79,8 +79,8 @@ pub struct Draw {
     pub liars: Vec<(ReplicaId, Vec<u16>)>,
     /// Members with faulty disks or memory.
     pub faulty_hardware: Vec<(ReplicaId, HardwareFault)>,
-    /// Members that stay down in the healing phase, which follows the fault phase. These members
-    /// and the faulty members together number at most f.
+    /// Members that stay down in the healing phase, which follows the fault phase. At most f
+    /// members in total are faulty or stay down.
     pub dead: Vec<ReplicaId>,
     /// How many bytes a replica may send in answer to one STATUS (R1). Some seeds choose a small
     /// budget, so that resending lost messages takes many rounds.
@@ -91,8 +91,8 @@ pub struct Draw {
     /// For each member, how many blocks it keeps before its last saved state; `None` keeps all. A
     /// replica that needs older blocks must use state transfer (section T of docs/protocol.md).
     pub retain_blocks: Vec<Option<u64>>,
-    /// Whether clients keep sending in the healing phase. Transactions submitted before that phase
-    /// must be answered despite the load.
+    /// Whether clients keep sending in the healing phase. Even under this load, the cluster must
+    /// answer the transactions that were submitted before the healing phase.
     pub load_while_healing: bool,
     /// The approximate message delay in the healing phase, in microseconds. For 20 % of seeds, the
     /// delay may be too long for the initial view timeout (V6).
@@ -129,8 +129,9 @@ fn changes(seed: u64) -> u64 {
     on(&mut Random::new(seed ^ 0x0C4A_96E5), 200, 40)
 }
 
-/// Draws the rate of access changes. An access change must not cause a view change. Only fault-free
-/// runs can check this, so they get access changes more often.
+/// Draws the rate of access changes. An access change must not cause a view change. A run can check
+/// this rule only if it has no faults, because faults cause view changes too. So more of the
+/// fault-free runs get access changes.
 fn access_changes(seed: u64, calm: bool) -> u64 {
     let mut random = Random::new(seed ^ 0x4D24_6B84);
     if random.permille(if calm { 400 } else { 100 }) { random.between(100, 600) } else { 0 }
@@ -172,9 +173,9 @@ fn add_separate_behaviours(
 ) {
     let old_times = leases(seed) > 0 && Random::new(seed ^ 0x01D7_13E5).permille(400);
     if old_times {
-        // Behaviour 55 backdates proposals. With a longer view timeout, backups accept older
-        // timestamps without suspecting the primary (N2). Runs with this behaviour therefore use a
-        // long timeout.
+        // Behaviour 55 backdates proposals. The longer the view timeout, the older the timestamps
+        // that backups accept without suspecting the primary (N2). So use a long timeout, to let
+        // the primary backdate further.
         (parameters.view_timeout_ms, parameters.view_timeout_max_ms) = (1_000, 8_000);
     }
     let one_signer = Random::new(seed ^ 0x051A_6E12).permille(80);
@@ -284,13 +285,14 @@ impl Draw {
     /// Picks a message delay that may be too long for the initial view timeout, but never for the
     /// maximum timeout (V6).
     ///
-    /// A view change and a commit together take five message delays. Each delay may be 1.5 times
-    /// the returned value, so the total is at most 7.5 times that value. The returned value is at
-    /// most an eighth of the maximum timeout, as measured on the fastest clock. So all five delays
-    /// fit into that timeout.
+    /// A view change and a commit together take five message delays. Jitter can stretch each delay
+    /// to 1.5 times the returned value, so the five delays total at most 7.5 times that value. The
+    /// returned value is at most an eighth of the maximum timeout, as measured on the fastest
+    /// clock. So all five delays fit into that timeout.
     ///
-    /// In some runs the maximum timeout is 32 times the initial timeout. Delays are then so long
-    /// that a replica cannot make progress unless it doubles its timeout.
+    /// In some runs the maximum timeout is 32 times the initial timeout. The delay that this
+    /// function picks is then so long that replicas make progress only after they have doubled
+    /// their timeouts.
     fn slow_but_timely(&self, random: &mut Random) -> u64 {
         let fastest = self.clock_rates.iter().copied().max().unwrap_or(1_000).max(1_000);
         self.parameters.view_timeout_max_ms / 8 * random.between(400, 1_000) * 1_000 / fastest

@@ -22,13 +22,14 @@ pub(crate) struct ExpectedLog {
     /// Unsynced records. Any prefix of them may survive a crash.
     appended: Vec<Record>,
     /// The number of confirmed records. A durable record is confirmed once a later write states
-    /// that the record was synced. The log must report damage to a confirmed record. It must not
-    /// drop the record as a torn tail, which is a write that a crash cut short (D4).
+    /// that the record was synced. The log must report damage to a confirmed record. The log must
+    /// not mistake that damage for a torn tail (a write that a crash cut short) and silently drop
+    /// the record (D4).
     claimed: usize,
     /// The number of damaged bytes. With one damaged byte, the log may refuse to open, and it may
     /// drop unconfirmed records (see `claimed`). With more damage, the log may drop confirmed
-    /// records too. The damage may have destroyed the write that confirmed them, so that they look
-    /// like a torn tail.
+    /// records too. The reason is that the damage may hit both a record and the later write that
+    /// confirmed it. The record then looks like a torn tail.
     spoilt: usize,
     /// The output of an unfinished compaction. If a crash interrupts the compaction, the disk holds
     /// either the old log or the compacted one.

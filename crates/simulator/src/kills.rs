@@ -1,6 +1,7 @@
 //! Kills and restarts processes. Often a power cut follows soon after the restart. A killed process
 //! can leave data that exists only in the page cache. The new process must sync that data before
-//! relying on it. The power cut exposes a process that fails to do so.
+//! relying on it. If the new process skips that sync, the power cut destroys the data and so
+//! exposes the bug.
 
 use crate::cluster::CrashPoint;
 use crate::random::Random;

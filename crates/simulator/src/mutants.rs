@@ -28,8 +28,9 @@ pub struct Detection {
     pub mutant: Mutant,
     /// The names of the properties that failed.
     pub properties: BTreeSet<&'static str>,
-    /// The median number of seeds needed to violate a property. The median is taken over several
-    /// runs, each starting from a different seed. `None` if most runs did not detect the mutant.
+    /// The median number of seeds needed to violate a property. The search for a failing seed is
+    /// repeated several times, each time from a different first seed. `None` if most searches did
+    /// not detect the mutant.
     pub seeds: Option<u64>,
 }
 

@@ -62,8 +62,9 @@ pub(crate) struct Process {
     /// Outboxes that wait for the next sync of the log.
     pub(crate) outboxes: VecDeque<Outbox>,
     pub(crate) sync_due: bool,
-    /// The latest durable reservation. It lets the replica send PRE-PREPAREs and PREPAREs before
-    /// their own log records are durable (D7).
+    /// The latest durable reservation. A reservation is a log record that covers slots in advance.
+    /// For these slots, the replica may send a PRE-PREPARE or PREPARE before the message's own log
+    /// record is durable (D7).
     pub(crate) reserved: Option<Reservation>,
     pub(crate) deadline: Option<u64>,
     /// When the core receives the result of the last executed block, in microseconds of virtual
@@ -144,8 +145,8 @@ pub(crate) struct Node {
     /// Whether a fault has damaged the state store. The replica must repair the damage without help
     /// from an operator.
     pub(crate) state_was_damaged: bool,
-    /// Why the replica set aside its blocks or its state as unusable at its last start, if it did.
-    /// A state that an injected fault had damaged does not count.
+    /// If the replica found its blocks or its state unusable at its last start, the reason. Not set
+    /// for a state that the simulator had damaged on purpose.
     pub(crate) set_aside: Option<String>,
 }
 
@@ -334,8 +335,8 @@ pub(crate) fn transport_key(member: ReplicaId) -> TestSigner {
     TestSigner::named(&format!("transport {member}"))
 }
 
-/// Odd-numbered members split even small states into slices for transfer, so that simulations cover
-/// the slicing code.
+/// Creates the `StateSupply` with which `member` serves state transfers. Odd-numbered members split
+/// even small states into slices for transfer, so that simulations cover the slicing code.
 fn supply_of(member: ReplicaId, caps: &Caps) -> StateSupply {
     const TINY_SLICE_BYTES: usize = 4_096;
     if member.get() % 2 == 1 { StateSupply::with_limit(TINY_SLICE_BYTES) } else { StateSupply::new(caps) }

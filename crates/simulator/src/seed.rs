@@ -219,9 +219,9 @@ impl<'d> Run<'d> {
         }
     }
 
-    /// Sometimes picks a random member as a source of handovers. Members in earlier epochs then
-    /// fetch their missing handovers from that source, as real nodes do over the client API. A
-    /// handover proves who the members of an epoch are.
+    /// Sometimes lets members that are in an earlier epoch catch up. They fetch their missing
+    /// handovers from one random member, as real nodes do over the client API. A handover proves
+    /// who the members of an epoch are.
     fn follow(&mut self) {
         if !self.draw.has_epochs() || !self.cluster.random.permille(20) {
             return;
@@ -394,8 +394,9 @@ impl<'d> Run<'d> {
     }
 
     /// Checks that no member with faulty memory contradicts a statement in its log (K4). ATTESTs
-    /// are exempt, because logs do not keep them. After a power cut has erased a block, the member
-    /// executes it again, and may attest a different result without knowing of its first ATTEST.
+    /// are exempt, because logs do not keep them. If a power cut erases a block, the member
+    /// executes the block again. The member has forgotten its first ATTEST, so it may attest a
+    /// different result.
     fn contradiction(&self) -> Option<Violation> {
         let mut offenders = self.cluster.checkers.against_log().into_iter();
         let offender = offenders.find(|offender| self.has_faulty_memory(*offender))?;
@@ -526,8 +527,8 @@ impl<'d> Run<'d> {
 
     /// Clause V13: every eligible replica eventually votes. A view change can bring one replica
     /// back and leave another behind. So the time limit applies to each replica separately, from
-    /// the moment it stops voting. In addition, all replicas must be voting at the same moment
-    /// within `ROUNDS` times that limit.
+    /// the moment it stops voting. A second limit is `ROUNDS` times as long. Before it passes,
+    /// there must be a moment at which all replicas are voting.
     fn all_vote(&mut self, watch: Watcher<'_>, slowest_clock: u64) -> Result<(), Box<Failure>> {
         let bound = progress::bound_of_votes(&self.draw.parameters, slowest_clock);
         const ROUNDS: u128 = 4;

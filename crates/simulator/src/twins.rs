@@ -1,7 +1,7 @@
 //! Twins (Bano et al., *Twins: BFT Systems Made Robust*, OPODIS 2021): runs two honest processes
 //! that share one member's key. Each process has its own disks and clock. Other members see one
-//! member that equivocates. A scenario partitions the cluster in each phase of the first few views.
-//! Then the network heals.
+//! member that equivocates. For each of the first few views, a scenario says how the cluster is
+//! partitioned in each protocol phase. Then the network heals.
 //!
 //! Each scenario has a number. [`Walk`] orders the scenarios so that none runs twice.
 
@@ -41,8 +41,8 @@ pub struct Scenario {
     pub variant: Variant,
     /// Three partitions for each view. The first applies to proposals, NEW-VIEWs and messages that
     /// have no view. The second applies to PREPAREs, and the third to COMMITs. A partition
-    /// identifies processes by number. The members have the lowest numbers. Their second copies
-    /// follow, in the order of `twinned`.
+    /// identifies processes by number. The members have the lowest numbers. The second copies of
+    /// the twinned members have the next numbers, in the order of `twinned`.
     pub views: Vec<Vec<Partition>>,
 }
 

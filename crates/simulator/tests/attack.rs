@@ -1,6 +1,7 @@
 //! Tests that clients of honest gateways keep at least half their throughput when the first primary
 //! is Byzantine. Computation takes no virtual time, so the test measures only the effect of delays.
-//! Message floods cost CPU time, so `quorate-bench` measures their effect on real processes.
+//! Message floods do their harm by using CPU time, so this test leaves them out. `quorate-bench`
+//! measures floods with real processes.
 
 mod allocator;
 mod parallel;

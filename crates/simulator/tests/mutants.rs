@@ -42,8 +42,8 @@ fn scenario_holds(name: &str) -> bool {
     let path =
         PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/scenarios").join(format!("{name}.txt"));
     let recorded = std::fs::read_to_string(path).unwrap();
-    // A replica panics if it is about to equivocate. So a panic also counts as detecting the
-    // mutant.
+    // A panic also counts as detecting the mutant, because a replica panics to stop itself from
+    // equivocating.
     catch_unwind(|| scenario::run(&recorded).is_ok_and(|now| now == recorded)).unwrap_or(false)
 }
 
@@ -100,7 +100,7 @@ fn changed_results_are_not_attested() -> bool {
     catch_unwind(memory::a_changed_result_is_not_attested).is_ok()
 }
 
-/// F5: a proof of expiry stays true.
+/// F5: once a proof shows that a transaction has expired, the transaction never executes.
 fn proofs_of_expiry_stay_true() -> bool {
     catch_unwind(expiry::f5_c3_an_expired_transaction_never_commits).is_ok()
 }
@@ -135,8 +135,8 @@ fn holders_subtract_the_clock_difference() -> bool {
     run_seed(318).is_ok()
 }
 
-/// M8: a certificate has signatures from distinct members. In this seed a replica fills a
-/// certificate with its own signatures.
+/// M8: a certificate has signatures from distinct members. In this seed a Byzantine replica forges
+/// a certificate in which every signature is its own.
 fn certificates_have_distinct_signers() -> bool {
     run_seed(21).is_ok()
 }
@@ -212,7 +212,7 @@ fn found_checkpoints_are_durable() -> bool {
 type Test = fn() -> bool;
 
 /// Pairs each mutant with the test that detects it. Mutant m26 has no effect on a cluster, so no
-/// simulation can detect it. Its test here is therefore a copy of a unit test in
+/// simulation can detect it. The entry for m26 therefore uses a copy of a unit test in
 /// `crypto/src/digest/tests.rs`.
 const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::CountPrimaryPrepare, || scenario_holds("n5-primary-prepare-does-not-count")),

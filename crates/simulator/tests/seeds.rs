@@ -13,8 +13,8 @@ fn must_pass(seed: u64) -> quorate_simulator::Report {
     }
 }
 
-/// Each of these seeds once found a bug that is now fixed. The comment beside the seed describes
-/// the bug in the present tense. A change to the simulator can change the faults that a seed
+/// Each of these seeds once found a bug that is now fixed. A comment beside a seed describes that
+/// old bug, not the current behaviour. A change to the simulator can change the faults that a seed
 /// injects, so the seed may no longer test for its bug.
 #[test]
 fn seeds_with_past_defects_pass() {

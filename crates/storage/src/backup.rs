@@ -1,7 +1,7 @@
 //! Backups of a ledger. A backup contains all blocks up to the newest certified block, and the
 //! handovers between epochs. A backup also contains the state at the last checkpoint, with a proof.
-//! Before the first checkpoint, a backup has the state after block 0 instead. A backup has no keys
-//! and no log, so it has none of a member's votes.
+//! Before the first checkpoint, a backup has the state after block 0 instead. A backup contains
+//! neither the member's keys nor its log of votes.
 //!
 //! A backup has the layout of a data directory, so the same commands can audit backups and data
 //! directories. A later backup into the same directory copies only the new blocks. A node that is
@@ -199,10 +199,10 @@ impl Backup {
         };
         let blocks = disk("blocks")?;
         // Read all blocks before opening the block store, and fail on any damage other than an
-        // incomplete frame at the end. Without this check, the store would mistake damage above
-        // block `durable` for an interrupted write. The store would then discard the damaged block
-        // and all later blocks. If the source has already pruned these blocks, the backup would
-        // lose them for good.
+        // incomplete frame at the end. The block store itself detects damage only up to block
+        // `durable`. It would mistake later damage for an interrupted write. The store would then
+        // discard the damaged block and all later blocks. If the source has already pruned these
+        // blocks, the backup would lose them for good.
         let durable = state.position()?.unwrap_or(Seq::ZERO);
         match read_entries(&blocks, ledger, |_, _| true) {
             Ok(_) => {}
@@ -250,8 +250,8 @@ impl Backup {
     /// far.
     ///
     /// If the source has no block `upto` yet, the backup gets the blocks that exist. That is not an
-    /// error: the caller can copy again once the node has written the rest. The caller cannot
-    /// finish the backup too early, because [`Backup::finish`] refuses a state above the last
+    /// error: the caller can copy again once the node has written the rest. A backup cannot be
+    /// finished while blocks are missing, because [`Backup::finish`] refuses a state above the last
     /// copied block.
     ///
     /// # Errors
@@ -296,8 +296,9 @@ impl Backup {
         at(&self.path, synced)
     }
 
-    /// Adds blocks and certificates. Each block is indexed before it is stored. So after a crash,
-    /// the indexes may name a missing block, but every stored block is indexed.
+    /// Adds blocks and certificates. Each block is indexed before it is stored. This order ensures
+    /// that every stored block is indexed, even after a crash. A crash can, however, leave index
+    /// entries for a block that was never stored.
     fn add(&mut self, entries: Vec<Entry>) -> Result<(), BackupError> {
         let indexed = entries.iter().flat_map(|entry| match entry {
             Entry::Block(stored) => stored_entries(stored),
@@ -316,8 +317,8 @@ impl Backup {
     }
 
     /// Adds the handovers that the backup lacks. Skips a handover if it proves a block above the
-    /// backup's tip. With such a handover, a restored node would jump to a later epoch instead of
-    /// continuing from the backup's last block.
+    /// backup's tip. If the backup kept that handover, a restored node would jump to a later epoch
+    /// instead of continuing from the backup's last block.
     ///
     /// # Errors
     /// If the disk fails.

@@ -140,8 +140,8 @@ impl<D: Disk> BlockStore<D> {
     ///
     /// The caller guarantees that the blocks up to `durable` were synced. So if one of these blocks
     /// is damaged, the store reports an error instead of assuming an interrupted write. This
-    /// function rewrites all blocks above `durable`, because the previous process may have exited
-    /// before syncing them.
+    /// function writes all blocks above `durable` again and syncs them, because the previous
+    /// process may have exited before syncing them.
     ///
     /// An old block file is *sealed* once its block locations are saved in a `*.places` file. This
     /// function does not scan sealed files, so damage to a sealed block shows up only when the
@@ -152,8 +152,8 @@ impl<D: Disk> BlockStore<D> {
     /// All files then stay unchanged.
     pub fn open_with(mut disk: D, ledger: LedgerId, file_bytes: usize, durable: Seq) -> io::Result<Self> {
         // The previous process may have been killed before the base file's name was durable. Sync
-        // the name before removing the block files below the base. Otherwise a power cut could
-        // bring back the old base without its block files.
+        // the directory before removing the block files below the base. Otherwise a power cut could
+        // restore the previous base file, which still needs the removed block files.
         if !mutant(Mutant::TrustUnsyncedNames) {
             disk.sync_directory()?;
         }
@@ -241,9 +241,10 @@ impl<D: Disk> BlockStore<D> {
     }
 
     /// Removes files whose blocks are all below `keep_from`. The last removed block becomes the
-    /// base, which needs a certificate of its own. So the removal ends with a file whose last block
-    /// has its own certificate, even if more files could go. Returns whether any file was removed.
-    /// All blocks must be durable before this call.
+    /// [`Base`], and a base needs its own certificate. So the newest file to be removed must end
+    /// with a block that has its own certificate. This rule may keep some files that are entirely
+    /// below `keep_from`. Returns whether any file was removed. All blocks must be durable before
+    /// this call.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).

@@ -353,8 +353,8 @@ impl DataDirectory {
 
     fn check(path: &Path, text: &str, identities: &[Identity]) -> Result<Meta, DirectoryError> {
         let damaged = |why: String| DirectoryError::Damaged(path.to_owned(), why);
-        // The format is checked first, since a newer version may write the other values
-        // differently.
+        // Check the `format` value first, since a newer version of Quorate may write the rest of
+        // META.toml differently.
         let table: toml::Table = text.parse().map_err(|error: toml::de::Error| damaged(error.to_string()))?;
         let format = table.get("format").and_then(toml::Value::as_integer).unwrap_or(0);
         let format = u32::try_from(format).unwrap_or(0);
@@ -395,8 +395,9 @@ impl DataDirectory {
         Ok(())
     }
 
-    /// Whether the member may vote with this directory. `named` is the member's directory id
-    /// according to the current epoch, if the epoch lists one (L2).
+    /// Whether the member may vote with this directory. `named` is the directory id that the
+    /// current epoch lists for the member, and must be this directory's id (L2). If `named` is
+    /// `None`, the member may vote only with its original directory.
     pub fn may_vote(&self, named: Option<StoreId>) -> bool {
         named.map_or(!self.meta.recovered, |named| named == self.store)
     }
@@ -422,9 +423,9 @@ impl DataDirectory {
     }
 
     /// Locks the log folder to show other processes that a node is running. Dropping the returned
-    /// file releases the lock. Other processes must not test the directory's main lock instead.
-    /// Testing a lock means holding it briefly, which could keep a node from starting. Returns
-    /// `None` if the file system cannot lock folders.
+    /// file releases the lock. The directory's main lock cannot serve this purpose. To test a lock,
+    /// another process must hold it briefly, and a node cannot start while the main lock is held.
+    /// Returns `None` if the file system cannot lock folders.
     pub fn show_running(&self) -> Option<File> {
         File::open(self.log()).ok().filter(|log| log.lock_shared().is_ok())
     }

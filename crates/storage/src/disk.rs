@@ -12,7 +12,8 @@ use std::sync::{Mutex, PoisonError};
 
 pub use handles::{Access, OpenFile, SharedDisk};
 
-/// While a [`RealDisk`] has more than this many files open, it closes each file that it syncs.
+/// A soft limit on the open files of a [`RealDisk`]. Above this limit, the disk closes each file
+/// after syncing it.
 const MAX_OPEN_FILES: usize = 16;
 
 /// Files in one flat directory.

@@ -110,8 +110,9 @@ impl FrameBinding {
         let head = bytes.get(..12)?;
         let length = u32::from_be_bytes(head[..4].try_into().ok()?) as usize;
         let mark = Position::unpack(u64::from_be_bytes(head[4..].try_into().ok()?));
-        // Recovery calls this function for every offset after the last intact frame. Space that was
-        // never written holds zeros. Reject it here, before computing a checksum.
+        // Recovery calls this function for every offset after the last intact frame. Much of that
+        // space was never written and holds only zeros. Reject an all-zero header here, to avoid
+        // computing a checksum at each offset.
         let unwritten = length == 0 && mark == Position::default();
         if unwritten || mark < least || mark > (Position { file: self.file, offset }) {
             return None;
@@ -133,10 +134,10 @@ impl FrameBinding {
     }
 
     /// Returns the highest mark of any intact frame that begins after `offset`. Frames with a mark
-    /// below `least` are skipped without computing their checksums. Skipping matters because a
-    /// reused file still holds old content. A client could have crafted that content so that a
-    /// large frame seems to begin at every offset. Hashing all those apparent frames would take a
-    /// very long time.
+    /// below `least` are skipped without computing their checksums. These frames can only be old
+    /// content in a reused file. A client could have crafted that content so that a large frame
+    /// seems to begin at every offset. Hashing all those apparent frames would take a very long
+    /// time.
     pub(crate) fn highest_mark_after(
         &self,
         bytes: &[u8],

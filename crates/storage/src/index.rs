@@ -54,7 +54,8 @@ struct Contents {
     recent: HashMap<Key, Place>,
     /// The runs, oldest first.
     runs: Arc<Vec<Arc<Run>>>,
-    /// Merged or dropped runs. Their files must stay while the manifest on disk may refer to them.
+    /// Merged or dropped runs. The state store's manifest lists the runs in use. The manifest on
+    /// disk may still list these runs, so their files must stay until a new manifest is durable.
     replaced: Vec<RunInfo>,
     /// The number of the newest file.
     last_number: u64,
@@ -146,8 +147,8 @@ impl Index {
     }
 
     /// Writes the records up to `height` as a run, and drops records below `first_block`. Returns
-    /// the runs for the next manifest. The run files are synced, but the caller must still sync the
-    /// directory.
+    /// the runs that the state store must list in its next manifest. The run files are synced, but
+    /// the caller must still sync the directory.
     pub(crate) fn write(&self, height: Seq, first_block: Seq) -> io::Result<Vec<RunInfo>> {
         let (mut new, runs, number) = {
             let contents = &mut *self.lock();

@@ -63,8 +63,9 @@ pub struct RecoveredLog {
     /// All records, in order.
     pub records: Vec<Record>,
     /// The size of the torn tail that was cut off. Damaged bytes count as a torn tail unless a
-    /// later mark proves that they were synced. If the tail contained votes that this replica had
-    /// sent, the peers send those votes back in reply to the replica's HELLO (D6).
+    /// later mark proves that they were synced. So the tail may have held votes that this replica
+    /// had already sent. The replica learns of these votes from its peers, which send them back in
+    /// reply to its HELLO (D6).
     pub cut_bytes: usize,
 }
 
@@ -87,7 +88,7 @@ pub struct SegmentedLog<D> {
     synced: Position,
     /// Whether an operation has failed.
     poisoned: bool,
-    /// Whether some frames are synced, but no mark on disk records this yet.
+    /// Whether the log has synced frames that no mark on disk covers yet.
     unmarked: bool,
     /// The size of new segments.
     segment_size: usize,
@@ -171,8 +172,9 @@ impl<D: Disk> SegmentedLog<D> {
                 self.disk.remove(&name)?;
             }
             // The removals must be durable before this function creates the next segment. Otherwise
-            // a crash could bring back an unfinished segment. That segment would no longer be the
-            // last one, so recovery would report it as damaged.
+            // a crash could bring back a removed segment that was unfinished. Only the last segment
+            // may be unfinished, and the new segment would now be last. So recovery would report
+            // damage.
             self.disk.sync_directory()?;
         }
         self.segment = highest;
@@ -254,10 +256,10 @@ impl<D: Disk> SegmentedLog<D> {
     /// Reads a segment; `None` if its header was never completely written.
     ///
     /// `alone` means that no earlier segment exists. The segment then begins either a new log or a
-    /// compacted one. In both cases the header was synced. A new log syncs the header before
-    /// writing any other frame. A compaction syncs the header before removing the older log. So if
-    /// the header is damaged and intact frames follow it, the cause is corruption, not an
-    /// interrupted write.
+    /// compacted one. A new log syncs the header before writing any other frame. A compaction syncs
+    /// the header before removing the older log. In both cases, an intact frame after the header
+    /// proves that the header was synced. So if the header is damaged and intact frames follow it,
+    /// the cause is corruption, not an interrupted write.
     fn read_segment(&self, number: u64, alone: bool) -> Result<Option<Segment>, LogError> {
         let bytes = self.disk.read(&name_of(number))?;
         let binding = FrameBinding::new(self.ledger, number);
@@ -284,7 +286,9 @@ impl<D: Disk> SegmentedLog<D> {
         Ok(Some(Segment { number, header, payloads, proven, end, bytes }))
     }
 
-    /// Checks that the frames of `segment` are intact up to the highest mark (D4).
+    /// Checks that `segment` has lost no synced frame (D4). `written` is the segment's end, as
+    /// recorded in the next segment's header. If `written` is `None`, the segment's own marks show
+    /// how much was synced.
     fn check_end(
         &self,
         segment: &Segment,

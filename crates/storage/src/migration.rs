@@ -64,8 +64,9 @@ pub fn import(
     };
     let (mut some, mut done, stored) = (Vec::new(), 0, store.index().stored_records() as u64);
     file.each_record(|record @ (_, (height, ..))| {
-        // A state file from a backup also indexes blocks above its state. Skip those records,
-        // because the node adds them again when it executes the blocks.
+        // If the state file came from a backup, its index also has records for blocks above the
+        // state's height. Skip those records, because the node adds them again when it executes the
+        // blocks.
         if height <= state.height {
             done += 1;
             some.extend((done > stored).then_some(record));

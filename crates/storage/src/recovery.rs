@@ -61,8 +61,9 @@ impl RecoveryError {
         if is_damage(&error) { Self::State(error.to_string()) } else { Self::Disk(error) }
     }
 
-    /// Whether the disk works but a file is missing, truncated or damaged. Returns `false` after a
-    /// failed write or sync: the process must then stop and must not try again (D3).
+    /// Whether this error reports a missing, truncated or damaged file on a working disk. Returns
+    /// `false` after a failed write or sync: the process must then stop and must not try again
+    /// (D3).
     pub fn is_damage(&self) -> bool {
         match self {
             Self::Disk(error) => is_damage(error),
@@ -85,10 +86,10 @@ pub enum Opened {
     SetAside(String),
 }
 
-/// Opens a replica's block store. The log's `records` and the state in `store` show which blocks
-/// were durable. If a durable block is damaged or missing, and the stored state has a proof, this
-/// function sets all blocks aside. The block store then resumes at the first height above the
-/// stored state.
+/// Opens a replica's block store. The local checkpoint in the log's `records` and the height of the
+/// state in `store` determine which blocks must have been durable. If a durable block is damaged or
+/// missing, and the stored state has a proof, this function sets all blocks aside. The block store
+/// then resumes at the first height above the stored state.
 ///
 /// `opening` is the height of the last block before the log's epoch; see
 /// [`crate::Handovers::opening`].
@@ -133,8 +134,8 @@ pub fn open_blocks<D: Disk>(
 ///
 /// A replica that has missed the end of an epoch has no local checkpoint to compare with, because
 /// its log belongs to a later epoch. In this case, the function compares `position` with `opening`,
-/// the last block before the log's epoch (G2). The replica has executed only blocks below
-/// `opening`, so a state at or above `opening` was fetched.
+/// the last block before the log's epoch (G2). The replica missed the end of the earlier epoch, so
+/// it never executed block `opening` itself. Therefore a state at or above `opening` was fetched.
 fn was_fetched(records: &[Record], opening: Seq, position: Seq) -> bool {
     match local_checkpoint_in(records) {
         Seq::ZERO if opening > Seq::ZERO => position >= opening,
@@ -281,9 +282,9 @@ fn stored_machine<D: Disk>(
 ///
 /// # Errors
 /// If a record fails verification, or the blocks end below the local checkpoint. Also fails if a
-/// stored block is more than `window` blocks above the log's stable checkpoint. The replica must
-/// have logged a later checkpoint before it executed that block. The log lacks the later
-/// checkpoint, so the end of the log has been lost (D4).
+/// stored block is more than `window` blocks above the log's stable checkpoint. A replica executes
+/// such a block only after it has logged a later checkpoint. If the log lacks that checkpoint, the
+/// end of the log has been lost (D4).
 pub fn recover<D: Disk>(
     members: &Members,
     window: u64,

@@ -47,8 +47,9 @@ impl ReadIndex {
                 correct.filter(|status| status.epoch == *epoch && status.may_serve_read_index);
             let mut marks: Vec<Seq> = may_serve_read_index.map(|status| status.executed).collect();
             marks.sort_unstable();
-            // The worst-case quorum includes all Byzantine replicas, and they report a low height.
-            // The slowest correct replicas fill the remaining places.
+            // Build the quorum with the lowest reports. It has all Byzantine replicas, which may
+            // report any low height. The correct replicas that have executed the fewest blocks
+            // complete the quorum.
             let liars = faulty.len().min(usize::from(set.quorums().faults()));
             let highest = marks.get(set.quorums().strong() - liars - 1);
             if let Some(highest) = highest.filter(|highest| **highest < self.certified) {

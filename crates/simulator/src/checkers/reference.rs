@@ -151,9 +151,9 @@ impl Reference {
     }
 
     /// The expected result of a governance transaction. The model does not check whether a
-    /// membership change or a rules upgrade is legal. The model does check that a membership change
-    /// ends the epoch at the right block. Until that block, the ledger must refuse further changes
-    /// (G1).
+    /// membership change or a rules upgrade is legal. The model checks two other things (G1). A
+    /// membership change must end the epoch at the right block. Until that block, the ledger must
+    /// refuse further membership changes.
     fn govern(
         &mut self,
         call: Call,
@@ -209,8 +209,9 @@ impl Reference {
         }
     }
 
-    /// Whether a transaction may execute (C1). `before` holds the rights as they were before
-    /// `block`. The model assumes that no client is idle for long enough to lose its session.
+    /// Whether a transaction may execute (C1). `before` holds the access rights as they were before
+    /// `block`. The model ignores session expiry: it assumes that no client is idle for long enough
+    /// to lose its session.
     fn admit(
         &mut self,
         before: &Access,
@@ -355,8 +356,8 @@ impl Reference {
         let (mut held, mut more) = (Vec::<(Vec<u8>, StoredValue)>::new(), true);
         while more {
             let page = snapshot.kv_page(b"", held.last().map(|(key, _)| &key[..]), usize::MAX, true);
-            // A damaged page cannot be compared, so skip the comparison. Detecting the damage is up
-            // to the replica, when it reads that page.
+            // Skip the comparison if a page of the state store is damaged. The replica itself must
+            // detect the damage when it reads that page.
             let Ok(page) = page else { return Ok(()) };
             held.extend(page.entries);
             more = page.more;

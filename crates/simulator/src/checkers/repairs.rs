@@ -5,8 +5,8 @@ use super::Violation;
 use quorate_codec::encode_message;
 use quorate_types::{Message, ReplicaId};
 
-/// How many messages at the end of an answer may exceed the budget. These messages carry the last
-/// resent slot: its batch or block, and its signed statements.
+/// A replica may finish resending a slot even if that exceeds the budget. The check therefore
+/// allows this many extra messages, for the slot's batch or block and its signed statements.
 const LAST_SLOT_MESSAGES: usize = 3;
 /// The number of bytes in each message that do not count against the budget.
 const UNCOUNTED_BYTES: usize = 512;

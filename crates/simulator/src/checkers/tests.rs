@@ -1,5 +1,5 @@
-//! Injects each violation directly. The responsible checker must report nothing beforehand, and
-//! must then report the violation.
+//! Tests each checker by feeding it events that violate its property. The checker must report
+//! nothing before these events, and must report the violation after them.
 
 mod amnesia;
 mod leases;
@@ -296,7 +296,7 @@ fn s11_a_state_that_the_model_does_not_reach() {
     }
     let second = execute(&mut machine, vec![put(&cluster, 1, b"b")]);
     assert!(reference.block(&second, &machine.state(), parameters).is_ok());
-    // This model missed the first block, so it does not know that the key exists. It therefore
+    // A fresh model has not seen the first block, which created the key. The model therefore
     // expects a different result for the second block's put.
     let missed = Reference::of(&cluster.genesis).block(&second, &machine.state(), parameters);
     assert_eq!(missed.unwrap_err().property, "S11 reference ledger");
@@ -430,8 +430,8 @@ fn s18_a_signature_that_holds_in_one_domain_only() {
         let message = vote(&cluster, ONE, statement);
         assert!(domains::separate(cluster.members(), &message).is_ok());
     }
-    // The check compares the signed bytes with those for the ledger ID `[9; 32]`, and expects a
-    // difference. To make the check fail, give the members' own ledger that same ID.
+    // The check requires that a statement's signed bytes change if the ledger ID is replaced with
+    // `[9; 32]`. To make the check fail, use a ledger whose real ID is already `[9; 32]`.
     let own = Cluster::new(&Setup::of(4), Network::Manual(VecDeque::new()), 1);
     let mut genesis = own.genesis.clone();
     genesis.name = "other".to_owned();

@@ -222,8 +222,8 @@ impl Cluster {
     fn cannot_read(&mut self, member: ReplicaId, error: &dyn std::fmt::Display) {
         self.checkers.unreadable(member, error);
         if let Some(process) = &mut self.nodes[member.index()].process {
-            // Ignore a failure to write the damage marker: the next process would detect the damage
-            // again.
+            // Mark the block store as damaged, so that the next startup scans all its files. If
+            // marking fails, the next process will detect the damage again.
             let _ = process.blocks.mark_damaged();
         }
         self.exit(member);
@@ -272,9 +272,9 @@ impl Cluster {
                 (other.sender, other.session, other.number) == (asked.sender, asked.session, asked.number)
             });
             if took {
-                // There is no need to check whether the transaction is void in this block. Callers
-                // ask only about numbers that are already used. So even if the transaction is void
-                // here, a later block holds the outcome.
+                // The transaction may be void in this block, but that needs no check. Callers ask
+                // only about numbers that the ledger has already used. So if this block did not use
+                // the number, a later block did, and an outcome exists either way.
                 let Ok(proof) = process.blocks.proof(height, links) else { return unreadable() };
                 return if proof.is_some() { StoredOutcome::Proven } else { StoredOutcome::Pending };
             }

@@ -42,8 +42,9 @@ impl Cluster {
         let was_up = self.stop(member);
         let node = &mut self.nodes[member.index()];
         node.crash_history = node.crash_history.after_power_cut();
-        // How many random numbers the state store draws depends on its file layout. Give the store
-        // a copy of the generator, so that the layout does not affect later random choices.
+        // Crashing the state store draws random numbers, and their count depends on the store's
+        // file layout. Draw them from a copy of the generator, so that the layout does not affect
+        // later random choices.
         let mut copy = random.clone();
         node.disks.state.crash(|len| part(&mut copy, len));
         for disk in node.disks.files() {

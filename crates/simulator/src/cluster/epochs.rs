@@ -115,9 +115,9 @@ impl Cluster {
     /// If `member` is not running.
     pub fn bad_replacement(&mut self, member: ReplicaId) -> Governance {
         let other = ReplicaId::new((member.get() + 1) % self.members.count());
-        // Use the other member's genesis key, which the ledger is sure to know. If the ledger
-        // refused a key change, it does not know the later key, and proposing that key would be
-        // legal.
+        // Use the other member's genesis key, because the ledger is sure to know that key. The
+        // member's newer keys may come from key changes that the ledger refused. Such a key is
+        // unknown to the ledger, so proposing it would be legal.
         let theirs = self.nodes[other.index()].keys[0].clone();
         let fresh = TestSigner::named(&format!("mallory {}", self.now));
         let vote = match self.random.below(3) {

@@ -83,8 +83,9 @@ impl Cluster {
         }
     }
 
-    /// Makes `member` prune old blocks. The member keeps at least the last `blocks` blocks before
-    /// its last saved state. Pruning removes only whole files, so more blocks may remain.
+    /// Makes `member` prune old blocks. `blocks` is the minimum number of blocks to keep below the
+    /// height of the member's last saved state. Pruning removes only whole files, so more blocks
+    /// may remain.
     pub fn set_retain_blocks(&mut self, member: ReplicaId, blocks: u64) {
         self.nodes[member.index()].retain_blocks = Some(blocks);
     }
@@ -171,7 +172,8 @@ impl Cluster {
         disks.state.lie_about_syncs();
     }
 
-    /// Cuts `member`'s power if its disks are full or faulty. The power cut clears those faults.
+    /// Cuts `member`'s power if its disks are full or faulty. The member can then restart with
+    /// working disks.
     pub fn mend_disks(&mut self, member: ReplicaId) {
         let disks = &self.nodes[member.index()].disks;
         if disks.log.fails() || disks.blocks.fails() || disks.state.fails() {
@@ -240,7 +242,8 @@ impl Cluster {
         let up = || statuses.iter().flatten();
         let least = |of: fn(&ReplicaStatus) -> u64| up().map(of).min().unwrap_or(0);
         let (view, executed) = (least(|status| status.view.get()), least(|status| status.executed.get()));
-        // Cap each distance at 3, to keep the number of distinct states small.
+        // Cap each difference between two views or heights at 3, to keep the number of distinct
+        // states small.
         let near = |number: u64, from: u64| (number.saturating_sub(from)).min(3);
         let mut hash = 0xcbf2_9ce4_8422_2325_u64;
         let mut mix = |word: u64| hash = (hash ^ word).wrapping_mul(0x0100_0000_01b3).rotate_left(7);

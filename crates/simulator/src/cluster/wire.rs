@@ -117,7 +117,7 @@ impl Cluster {
 
     /// Checks that the log holds the records that a message depends on. For a sample of messages,
     /// also simulates a crash on a copy of the sender's disk and starts a replica from that copy.
-    /// That replica must refuse to contradict the message.
+    /// The restarted replica must refuse to sign anything that contradicts the message.
     fn check_sent(&mut self, from: ReplicaId, message: &Message) {
         let incarnation = self.nodes[from.index()].incarnation;
         self.checkers.remembers((from, incarnation), message);
@@ -181,8 +181,9 @@ impl Cluster {
         }
     }
 
-    /// Stores `in_flight` for a later replay. If `in_flight` displaces an older stored message, the
-    /// network delivers the older message again.
+    /// Stores `in_flight` for a later replay. The message goes to a random position in
+    /// `heard_before`. If an older message was at that position, the network now delivers the older
+    /// message again.
     fn replay(&mut self, in_flight: InFlight) {
         const MAX_KEPT: usize = 64;
         let place = self.random.index(MAX_KEPT);

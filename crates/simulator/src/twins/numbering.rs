@@ -6,9 +6,9 @@
 //! scenario. The following rules give each scenario exactly one number:
 //! - Two partitions are equivalent if a swap turns one into the other. Only one representative of
 //!   each equivalence class may begin a script.
-//! - For the second position, only the swaps that leave the first partition unchanged still count.
-//!   These swaps define new classes, and again only one representative of each class is used. Later
-//!   positions follow the same rule.
+//! - The second partition of a script is chosen in the same way, but with fewer swaps: only those
+//!   that leave the first partition unchanged. Each later partition uses only the swaps that leave
+//!   all earlier partitions unchanged.
 
 use super::{PHASES, Scenario, Twinned, Variant};
 use crate::partitions::Partition;
@@ -38,7 +38,8 @@ pub struct Space {
     /// The partitions that can come next in a script. The key is the set of swaps that leave all
     /// earlier partitions unchanged.
     distinct: BTreeMap<Swaps, Distinct>,
-    /// How many distinct scripts exist for a given length and set of swaps.
+    /// The number of distinct scripts. The key is the script length, and the set of swaps under
+    /// which two scripts count as the same.
     counts: BTreeMap<(usize, Swaps), u128>,
     /// Every combination of twinned members and variant. Each entry also lists the swaps that do
     /// not change the scenario.
@@ -126,9 +127,9 @@ fn swapped(partition: &Partition, swap: u8, members: usize, twins: usize) -> Par
     chosen.fold(partition.clone(), |partition, twin| partition.swapped(twin, members + twin))
 }
 
-/// Moves the twinned members in `partition` to their real positions, which `twinned` lists. The
-/// partitions in a `Space` always have the twinned members in the first positions. The last twinned
-/// member moves first, so that no move undoes another.
+/// Renumbers the processes in `partition`. A `Space` builds its partitions as if the twinned
+/// members had the lowest IDs. This function gives these members their real IDs, which `twinned`
+/// lists. The last twinned member moves first, so that no move undoes another.
 fn placed(partition: Partition, twinned: &[ReplicaId]) -> Partition {
     let places = twinned.iter().enumerate().rev();
     places.fold(partition, |partition, (at, member)| partition.swapped(at, member.index()))

@@ -14,8 +14,8 @@ use std::time::Duration;
 const STEP: Duration = Duration::from_millis(10);
 /// The initial view timeout.
 const TIMEOUT_MS: u64 = 200;
-/// How long a scripted view may last, in microseconds. After this time, the messages needed to end
-/// the view reach all processes despite the partition.
+/// How long a scripted view may last, in microseconds. After this time, VIEW-CHANGEs and messages
+/// without a view cross the partition, so that the view can end.
 const VIEW_LIMIT_MICROS: u64 = 2 * TIMEOUT_MS * 1_000;
 /// The maximum duration of the script. Then the network heals.
 const SCRIPT_MICROS: u64 = 8_000_000;
@@ -41,8 +41,8 @@ pub struct Report {
     pub convicted: usize,
     /// The number of heights at which correct members hold different blocks.
     pub disagreements: usize,
-    /// How many processes learned from their peers that they had lost votes. A lost vote is signed
-    /// with the process's key but is missing from the process's log.
+    /// How many processes learned from their peers that they had lost votes. A vote counts as lost
+    /// if it was signed with the process's key but is missing from the process's log.
     pub amnesiacs: usize,
     /// The virtual time at the end, in microseconds.
     pub virtual_time: u64,
@@ -92,8 +92,8 @@ struct Run<'s> {
     scenario: &'s Scenario,
     cluster: Cluster,
     requests: Requests,
-    /// The process that the scenario's `Variant` affects, the time at which it stops, and the time
-    /// at which it starts. Both times are in virtual microseconds.
+    /// The process that the scenario's `Variant` takes down, with its stop time and its start time.
+    /// Both times are in virtual microseconds.
     victim: Option<(ReplicaId, u64, u64)>,
     script_ended: bool,
 }

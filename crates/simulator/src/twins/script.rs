@@ -25,7 +25,8 @@ pub(crate) struct Script {
     since: u64,
     /// Whether the network has healed. It may heal before the last scripted view ends.
     over: bool,
-    /// For each vote of a twinned member, the first statement that a correct member received.
+    /// The first statement that any correct member received from a twinned member. There is one
+    /// entry for each signer, kind of statement, view and slot.
     heard: BTreeMap<(ReplicaId, StatementKind, View, Seq), Statement>,
     /// The votes in `heard` that reached correct members in two different versions.
     conflicts: BTreeSet<(ReplicaId, StatementKind, View, Seq)>,

@@ -48,8 +48,9 @@ fn scripts_that_differ_by_swaps_count_once() {
     // that the swap leaves unchanged).
     let (all, kept) = (41u128.pow(9), 15u128.pow(9));
     let (whole, halved) = (all, all.midpoint(kept));
-    // Any of four members can have the twin. Two variants affect one particular copy. In these
-    // variants a swap changes the scenario, so every script counts. The other four variants treat
-    // both copies alike, so scripts that differ only by a swap count once.
+    // Any of the four members can have the twin, and there are six variants. Two variants affect
+    // only the second copy. In these variants a swap changes the scenario, so every script counts.
+    // The other four variants treat both copies alike, so scripts that differ only by a swap count
+    // once.
     assert_eq!(Space::new(4).size(), 4 * (2 * whole + 4 * halved));
 }

@@ -99,7 +99,8 @@ fn changed(random: &mut Random, mut bytes: Vec<u8>, other: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Re-signs the statements of `liar`, so that mutated messages pass verification.
+/// Signs `liar`'s statements in the mutated `message` again, so that the message passes
+/// verification.
 fn signed_again(world: &World, liar: ReplicaId, message: Message) -> Message {
     let sign = |signed: SignedStatement| {
         if signed.signer == liar { world.cluster.signed_by(liar, signed.statement) } else { signed }

@@ -14,8 +14,8 @@ fn v10_a_request_that_the_primary_skips_changes_the_view() {
 pub(crate) fn a_skipped_request_changes_the_view() {
     let parameters = Parameters { view_timeout_ms: 90, ..small() };
     let mut world = World::new(4, parameters, 1);
-    // Two gateways must suspect the primary, because a single suspicion does not start a view
-    // change.
+    // Submit a request at each of two gateways, so that both will suspect the primary. A single
+    // suspicion does not start a view change.
     let passed_over = [world.submit(id(1)), world.submit(id(2))];
     let mut steps = 0;
     while world.status(2).view.get() == 0 {

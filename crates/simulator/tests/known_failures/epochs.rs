@@ -185,7 +185,7 @@ pub(crate) fn no_key_in_use_joins() {
 }
 
 /// A lagging replica learns of the next epoch and restarts before it has executed all blocks of the
-/// old epoch.
+/// old epoch. Its memory use must stay bounded while it catches up.
 #[test]
 fn m1_a_replica_ahead_of_its_blocks_keeps_few_of_them_in_memory() {
     let mut world = loaded(5);
@@ -334,9 +334,10 @@ fn t1_a_replica_that_missed_epochs_continues_from_a_fetched_state() {
         });
         if lost {
             assert_eq!(world.status(3).phase, Phase::Learner);
-            // A RECOVER call carries a READY statement, which expires after two checkpoints.
-            // Checkpoints are close together in this test. Pause the load, or READY would expire
-            // before the call executes.
+            // The replica will ask to vote again with a RECOVER call. The call carries a READY
+            // statement, which expires after two checkpoints. Under load, this test reaches
+            // checkpoints so quickly that READY would expire before the call executes. So pause the
+            // load.
             world.until("all clients are answered", TIME_LIMIT, |world| world.unanswered() == 0);
             let close = |world: &World| world.status(3).executed.plus(2) >= world.status(0).executed;
             world.until("the replica has caught up", TIME_LIMIT, close);
@@ -352,8 +353,9 @@ fn t1_a_replica_that_missed_epochs_continues_from_a_fetched_state() {
     }
 }
 
-/// While member 3 is down, the others execute nothing in the new epoch. So member 3 can fetch only
-/// the state from the start of the epoch.
+/// While member 3 is down, the others execute nothing in the new epoch. So the only state that
+/// member 3 can fetch is the one from the start of the epoch. Member 3 must accept that state,
+/// although the new epoch has certified no block.
 #[test]
 fn g2_the_state_that_opens_an_epoch_needs_no_certificate_of_that_epoch() {
     let mut world = World::new(4, small(), 6);

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 const VALIDITY_MS: u64 = 1_000;
 
-/// A genesis whose ledger forgets sessions as early as the rules allow.
+/// A genesis whose ledger drops idle sessions after the shortest time that the rules allow.
 fn forgetful() -> Genesis {
     let key = |id: u8| PublicKey([id; 32]);
     let member = |id: u8| GenesisMember::new(format!("r{id}"), key(100 + id), key(200 + id));

@@ -25,8 +25,8 @@ fn c5_each_request_beyond_the_quota_of_its_sender_gets_busy() {
 }
 
 /// The primary is down, so nobody proposes the requests. The backup that received the requests
-/// therefore forwards them three times: at once, after a delay, and in the next view. Every message
-/// must fit into a frame.
+/// therefore forwards them three times: at once, after a delay, and in the next view. Each message
+/// with forwarded requests must fit into a network frame.
 #[test]
 fn m4_forwarded_requests_fit_into_frames() {
     let mut world = World::new(4, small(), 1);

@@ -21,8 +21,9 @@ const ENDS: [End; 4] = [
     End::At(CrashPoint::AfterEffects(1)),
 ];
 
-/// A cluster with two requests in two open slots, submitted through gateways 2 and 3. If `again` is
-/// set, the first primary steps down, and the next primary must re-propose both requests.
+/// A cluster in which gateways 2 and 3 have each received one request. Each request has its own
+/// slot, which is not committed yet. If `again` is set, the first primary steps down, and the next
+/// primary must re-propose both requests.
 fn two_under_way(again: bool) -> World {
     let mut world = World::new(4, small(), 3);
     world.submit(id(2));

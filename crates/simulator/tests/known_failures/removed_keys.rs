@@ -42,7 +42,7 @@ fn removal() -> AccessChange {
 }
 
 /// The primary includes a removed client's transactions in every block. The checkers verify that
-/// these transactions have no effect. These transactions must not cause a view change either.
+/// these transactions have no effect. The test also checks that no view change occurs.
 #[test]
 fn a2_a_lying_primary_cannot_write_for_a_removed_client() {
     let mut world = with_mallory(8);
@@ -60,9 +60,9 @@ fn a2_a_lying_primary_cannot_write_for_a_removed_client() {
     assert_eq!(world.status(1).view, View::ZERO);
 }
 
-/// Two gateways still hold requests from a client when they execute that client's removal. The
-/// requests reach the primary too late to be ordered. The gateways must not suspect the primary
-/// because of those requests.
+/// Two gateways execute a client's removal while that client's requests are still in their pools.
+/// The requests reach the primary after the removal, so the primary never proposes them. The
+/// gateways must not suspect the primary for leaving the requests out.
 #[test]
 fn a2_requests_of_a_removed_client_change_no_view() {
     removals_change_no_view();
@@ -86,7 +86,7 @@ pub(crate) fn removals_change_no_view() {
 
 /// The replicas prepare a client's removal, followed by transactions from that client. Then the
 /// primary crashes, and the NEW-VIEW re-proposes the removal and the transactions. The removal
-/// takes effect first, and no further view change follows.
+/// executes first, so the transactions must have no effect. No further view change may follow.
 #[test]
 fn a2_a_new_view_cannot_write_for_a_removed_client() {
     let mut world = with_mallory(1);
@@ -179,7 +179,8 @@ pub(crate) fn replaced_keys_end() {
     assert!(violations.is_empty(), "{violations:?}");
 }
 
-/// A thief rotates a stolen key. Removing the client revokes both the old key and the new one.
+/// A thief steals a client's key and replaces it with a new key. Removing the client revokes both
+/// the old key and the new one.
 #[test]
 fn a6_a_removed_client_has_no_key_left_for_a_thief() {
     a_removed_client_has_no_key_left();

@@ -35,9 +35,9 @@ fn votes(mut world: World) {
     assert!(world.cluster.checkers.violations.is_empty(), "{:?}", world.cluster.checkers.violations);
 }
 
-/// Stops member 3 while it writes a checkpoint. The test repeats this, stopping the member at later
-/// and later writes. The power fails either immediately or right after the restart. The checkers
-/// report a violation if the replica finds its state damaged.
+/// Stops member 3 while it writes a checkpoint. Each round of the test stops the member at a later
+/// disk write. The power fails either immediately or right after the restart. The checkers report a
+/// violation if the replica finds its state damaged.
 pub(crate) fn crashes_damage_no_state() {
     let mut world = filled(None);
     for (operations, restarts) in (0..24).flat_map(|operations| [(operations, false), (operations, true)]) {

@@ -93,9 +93,9 @@ fn t2_a_transfer_survives_kills() {
     assert!(world.cluster.checkers.violations.is_empty(), "{:?}", world.cluster.checkers.violations);
 }
 
-/// A new replica fetches a state, because its peers have removed the first blocks. One of the peers
-/// sends wrong parts, and the replica is killed five times. After a kill, the replica must not
-/// refetch the parts that it already had.
+/// A new replica fetches a state, because its peers have removed the first blocks. The state
+/// arrives in parts. One of the peers sends wrong parts, and the replica is killed five times.
+/// After a kill, the replica must not refetch the parts that it already had.
 #[test]
 fn t2_a_new_replica_fetches_each_part_once_despite_wrong_parts() {
     let (needed, fetched) = fresh_member();
@@ -175,8 +175,8 @@ pub(crate) fn fresh_member() -> (usize, usize) {
     (parts.len(), parts.values().sum())
 }
 
-/// One of three peers never answers a request for a state. Its silence must not hold up the
-/// transfer.
+/// One of three peers never answers a request for a state. The replica must fetch the state from
+/// the other two peers without delay.
 #[test]
 fn t2_a_peer_that_sends_no_state_delays_nothing() {
     let mut world = gone_for_long();

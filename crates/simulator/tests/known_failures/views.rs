@@ -65,9 +65,9 @@ fn v2_to_v9_a_view_change_at_every_checkpoint_with_seven_members() {
 
 const SEEDS: u64 = 6;
 
-/// One replica lags several windows behind when the others leave the view. Because f members are
-/// down, neither a NEW-VIEW nor a commit is possible without the lagging replica. Messages arrive
-/// in random order.
+/// The other replicas start a view change while one replica is several windows behind. Because f
+/// members are down, neither a NEW-VIEW nor a commit is possible without the lagging replica.
+/// Messages arrive in random order.
 fn catch_up_during_a_view_change(n: u16) {
     let dead: Vec<ReplicaId> = (0..(n - 1) / 3).map(id).collect();
     let laggard = n - 1;

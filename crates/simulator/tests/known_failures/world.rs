@@ -193,7 +193,7 @@ impl World {
         let number = self.next;
         self.next += 1;
         let put = Operation::Put { key, value };
-        // The clients take turns.
+        // The four clients take turns as the sender.
         let client = usize::try_from(number % 4).unwrap();
         let transaction =
             self.cluster.transaction(client, (1, number / 4), 3_000_000, &Operations(vec![put]));
@@ -209,9 +209,9 @@ impl World {
         self.ask(gateway, transaction)
     }
 
-    /// The number that [`Self::ask`] will give to its next call. Calls to `ask` are numbered
-    /// separately from the clients' transactions. If both used one counter, each call would leave a
-    /// gap in a client's transaction numbers.
+    /// The number that [`Self::ask`] will give to its next call. `ask` has its own counter. If
+    /// `ask` took its numbers from the counter for client transactions, each call would leave a gap
+    /// in a client's transaction numbers.
     pub(crate) fn next_call(&self) -> u64 {
         (1 << 40) + self.governance_calls + 1
     }

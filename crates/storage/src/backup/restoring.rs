@@ -17,9 +17,9 @@ use std::path::Path;
 /// Copies a backup into a new data directory. Returns the height of the last copied block.
 ///
 /// At startup, the new node re-executes the blocks above the last checkpoint. This function copies
-/// at most `window` blocks above that checkpoint. A running node never executes further ahead of
-/// the checkpoint in its log. So a node that found more blocks would conclude that the end of its
-/// log was lost.
+/// at most `window` blocks above that checkpoint. The limit is needed because a node never executes
+/// more than `window` blocks above the checkpoint in its log. If the new node found more blocks, it
+/// would conclude that the end of its log was lost, and would refuse to start.
 ///
 /// # Errors
 /// If the backup has no state with a proof, another process is writing to the backup, or the disk

@@ -311,9 +311,10 @@ fn a_directory_with_other_files_is_refused() {
     Backup::open(place.path(), LEDGER).unwrap();
 }
 
-/// An interrupted first backup has no state, so there is no record of how many blocks it had.
-/// Cutting off damaged blocks could lose them for good, because the source may have pruned them. So
-/// `Backup::open` refuses an interrupted backup that is also damaged.
+/// If the first backup into a directory is interrupted, the directory has no state. So nothing
+/// shows which blocks were completely written. If `Backup::open` cut off damaged blocks, they could
+/// be lost for good, because the source may have pruned them. So `Backup::open` refuses an
+/// interrupted backup that is also damaged.
 #[test]
 fn a_first_backup_that_was_interrupted_is_continued_only_if_it_is_whole() {
     let place = tempfile::tempdir().unwrap();
@@ -338,7 +339,8 @@ fn a_first_backup_that_was_interrupted_is_continued_only_if_it_is_whole() {
 }
 
 /// The state and the blocks can come from different nodes. The node that supplies the blocks may
-/// lag behind the state, so the caller must be able to copy the remaining blocks later.
+/// not have reached the state's height yet, so the caller must be able to copy the remaining blocks
+/// later.
 #[test]
 fn a_source_that_ends_early_can_be_copied_again() {
     let place = tempfile::tempdir().unwrap();

@@ -1,8 +1,8 @@
 //! Disputed blocks (K4). After a restart, a replica executes its stored blocks again. If a
 //! resulting header differs from the stored one, that block and all later ones are disputed. The
-//! replica sets these blocks aside as evidence, and fetches the blocks that the members have
-//! certified. The replica may already have signed the disputed headers. To avoid contradicting
-//! those signatures, it signs nothing more at the disputed heights.
+//! replica keeps the disputed blocks only as evidence. It replaces them with certified blocks,
+//! which it fetches from the members. The replica may already have signed the disputed headers. To
+//! avoid contradicting those signatures, it signs nothing more at the disputed heights.
 
 use super::{BlockStore, name_of, remove_places, small_file};
 use crate::disk::Disk;

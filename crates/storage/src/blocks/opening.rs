@@ -19,8 +19,8 @@ impl<D: Disk> BlockStore<D> {
         let mut torn = self.scan_unsealed(&files, durable)?;
         if self.sealed.iter().any(|head| head.reach > self.end()) {
             // A `*.places` file points to a certificate that has been lost. The store will write
-            // new frames where the certificate was, so the file would point to the wrong data. So
-            // ignore the `*.places` files and scan all block files.
+            // new frames where the certificate was, and the `*.places` file would then point to the
+            // wrong data. To prevent that, ignore all `*.places` files and scan all block files.
             self.sealed.clear();
             torn = self.scan_unsealed(&files, durable)?;
         }
@@ -30,8 +30,8 @@ impl<D: Disk> BlockStore<D> {
             self.write_again(end, durable)?;
         }
         if torn {
-            // The store will write new frames starting at `offset`. Without this truncation, old
-            // frames could follow the new ones after a power cut.
+            // Cut off the torn tail before the store writes new frames at `offset`. Otherwise a
+            // power cut could leave old frames from the tail behind the new frames.
             self.disk.truncate(&name_of(self.file), self.offset as u64)?;
         }
         if files.contains(&self.file) {
@@ -120,10 +120,11 @@ impl<D: Disk> BlockStore<D> {
         Ok(self.offset < reader.length())
     }
 
-    /// Rewrites the file `end.file` up to `end.offset`, skipping the blocks up to `durable`. The
-    /// previous process may have been killed before it synced the file, or its sync may have
-    /// failed. After a failed sync the operating system treats the unwritten pages as clean, so
-    /// simply syncing again would write nothing.
+    /// Writes the frames of block file `end.file` again, so that a sync makes them durable. Skips
+    /// the blocks up to height `durable`, and stops at `end.offset`. The previous process may have
+    /// been killed before it synced the file, or its sync may have failed. After a failed sync the
+    /// operating system treats the unwritten pages as clean, so simply syncing again would write
+    /// nothing.
     fn write_again(&mut self, end: Position, durable: Seq) -> io::Result<()> {
         if mutant(Mutant::TrustUnsyncedBlocks) {
             return Ok(());
@@ -137,8 +138,9 @@ impl<D: Disk> BlockStore<D> {
         let mut reader = FrameReader::new(&self.disk, self.ledger, end.file, offset)?;
         let (name, mut bytes) = (name_of(end.file), Vec::new());
         while offset < end.offset {
-            // The reader verifies each frame again. Since the scan, the operating system may have
-            // evicted a cached page that never reached the disk.
+            // The reader verifies each frame again, because the content may have changed since the
+            // scan. The scan may have read a cached page that never reached the disk, and the
+            // operating system may have evicted that page.
             let changed = || io::Error::other(format!("block file {name} changed while the store read it"));
             bytes.extend_from_slice(reader.next(&self.disk)?.ok_or_else(changed)?.bytes);
             if bytes.len() >= WINDOW_BYTES.min(end.offset - offset) {

@@ -1,5 +1,6 @@
-//! The `NNNN.places` files. Each one records where to find the blocks and certificates for one
-//! sealed block file. The store can rebuild these files from the block files.
+//! The `NNNN.places` files. Each sealed block file has one `*.places` file, which records the
+//! locations of the file's blocks and of their certificates. The store can rebuild these files from
+//! the block files.
 //!
 //! The first frame is the [`Head`]. Each further frame holds the locations of one group of blocks.
 
@@ -131,8 +132,9 @@ impl Head {
 }
 
 /// Durably removes each `*.places` or `*.places.new` file whose number satisfies `unwanted`.
-/// Removes the oldest file first. So if a crash interrupts the removal, the restarted store finds a
-/// gap and ignores the remaining files.
+/// Removes the oldest file first. At startup, the store uses `*.places` files only up to the first
+/// missing one. So if a crash interrupts the removal, the store ignores the files that were not
+/// removed yet.
 pub(super) fn remove<D: Disk>(disk: &mut D, unwanted: impl Fn(u64) -> bool) -> io::Result<()> {
     let mut names = disk.list()?;
     names.retain(|name| number_of(name).is_some_and(&unwanted));
@@ -147,8 +149,8 @@ pub(super) fn remove<D: Disk>(disk: &mut D, unwanted: impl Fn(u64) -> bool) -> i
 /// # Errors
 /// If the disk fails.
 pub fn remove_places<D: Disk>(disk: &mut D) -> io::Result<()> {
-    // `remove` syncs only if it finds files. So sync here, in case an earlier process removed all
-    // files and exited before its sync.
+    // An earlier process may have removed all `*.places` files and exited before it synced the
+    // directory. `remove` would then find no files and skip its sync. So sync here.
     disk.sync_directory()?;
     remove(disk, |_| true)
 }

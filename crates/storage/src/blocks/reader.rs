@@ -53,7 +53,7 @@ pub(super) struct FrameReader {
     window: Vec<u8>,
     /// The offset of `window` in the file.
     start: usize,
-    /// Whether `window` is the result of reading the whole file.
+    /// Whether `window` holds the whole file, read in a single call.
     whole: bool,
 }
 

@@ -9,11 +9,12 @@ use quorate_types::Seq;
 use std::io;
 
 impl<D: Disk> BlockStore<D> {
-    /// Seals closed files, oldest first, as long as all their blocks are below the height `below`.
-    /// A file is sealed only if its frames and the stored certificates of its blocks are synced.
-    /// All of these must also precede block `below` on disk. Sealed blocks count as certified, and
-    /// the store ignores further certificates for them. The store does not touch the disk if there
-    /// is nothing to seal.
+    /// Seals block files that the store no longer appends to, oldest first. Stops at the first file
+    /// that fails one of three conditions. First, all blocks in the file are below the height
+    /// `below`. Second, the file and the stored certificates of its blocks are synced. Third, the
+    /// store wrote those certificates before it wrote block `below`. Sealed blocks count as
+    /// certified, and the store ignores further certificates for them. The store does not touch the
+    /// disk if there is nothing to seal.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).

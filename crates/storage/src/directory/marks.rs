@@ -61,8 +61,8 @@ impl DataDirectory {
     /// raise can take effect, only programs that know the new version can open the directory.
     ///
     /// If an earlier raise has already marked the same version, the mark keeps the later of the two
-    /// deadlines. The member may have declared its support for both raises, so either could still
-    /// take effect.
+    /// deadlines. The later deadline is needed because the member may have declared its support for
+    /// both raises, so either raise could still take effect.
     ///
     /// # Errors
     /// If the disk fails.

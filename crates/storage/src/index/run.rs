@@ -20,13 +20,13 @@ const WRITE_BYTES: usize = 256 << 10;
 /// otherwise slow down lookups by choosing unevenly distributed ids.
 const MAX_GUESSES: usize = 4;
 
-/// What the manifest says about a run.
+/// The description of a run in the state store's manifest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct RunInfo {
     pub(super) number: u64,
     /// The value that the frame checksums use as the file number. After a crash, a new run may
-    /// reuse the name of an earlier file. The salt makes that earlier file's frames fail their
-    /// checksums.
+    /// reuse the name of an earlier file. The new run has a different salt, so frames left over
+    /// from the earlier file fail their checksums.
     salt: u64,
     pub(super) records: usize,
     /// The highest block with a record in this run.

@@ -25,7 +25,7 @@ const SHORTEST_CAP_MS: u64 = 1_000;
 /// A client and every key it has ever had, oldest key first.
 #[derive(Clone, Debug)]
 struct Client {
-    /// The client's keys. A replaced key is paired with the time at which it expires.
+    /// The client's keys. Each replaced key has an expiry time; the current key has `None`.
     keys: Vec<(PublicKey, Option<LedgerTime>)>,
     /// When the client last replaced its key.
     replaced: Option<LedgerTime>,
@@ -83,8 +83,8 @@ pub(super) struct Call {
 pub(super) enum Step {
     Refused,
     Done,
-    /// The call changes the membership. Holds `None` if a member only switches to a new data
-    /// directory.
+    /// The call changes the membership. The value is `None` if the only change is that a member
+    /// switches to a new data directory.
     Members(Option<Change>),
 }
 
@@ -98,8 +98,8 @@ pub(crate) struct Access {
     approvals: u16,
     clients: Vec<Client>,
     operators: BTreeSet<PublicKey>,
-    /// Maps each current or former operator key to its owner. Owners are identified by their first
-    /// key.
+    /// Maps each current or former operator key to its owner. The map identifies an owner by the
+    /// first key that the owner had.
     persons: BTreeMap<PublicKey, PublicKey>,
     proposals: BTreeMap<TransactionId, Proposal>,
     member_names: BTreeSet<String>,
@@ -204,8 +204,8 @@ impl Access {
         }
     }
 
-    /// Executes a governance call. The model does not check whether a membership change is legal:
-    /// `accepted` says what the ledger decided.
+    /// Executes a governance call. The model does not judge whether a membership change is legal.
+    /// Instead it adopts the real ledger's decision, which the caller passes as `accepted`.
     pub(super) fn govern(&mut self, call: Call, asked: &Governance, accepted: bool) -> Step {
         match asked {
             Governance::Recover { .. } if accepted => Step::Members(None),

@@ -2,9 +2,10 @@
 
 use super::*;
 
-/// The first client relies on its 10-second lease for 8 seconds. The second block has a timestamp
-/// in the future. The ledger therefore treats the lease as expired and grants it to the second
-/// client. The second grant violates S15 if the first client still relies on the lease.
+/// The first client relies on its 10-second lease for 8 seconds. A second client asks for the same
+/// lease, in a block whose timestamp is in the future. The ledger therefore treats the lease as
+/// expired and grants it to the second client. This grant violates S15 if it happens within the
+/// first client's 8 seconds.
 #[test]
 fn s15_two_holders_at_once() {
     let cluster = cluster();
