@@ -19,14 +19,14 @@ use tokio::time::Instant;
 /// How often this node checks whether a member is connected.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// This node knocks after this many checks in a row have found no connection. Together, those
-/// checks take longer than the idle timeout. By then, the member has dropped any connection to an
-/// earlier process of this node.
+/// checks take longer than the idle timeout. If this node has restarted, the member has therefore
+/// dropped the connection from before the restart, and cannot mistake it for a second node.
 const LOOKS_BEFORE_KNOCK: u32 = 15;
 /// After a knock, this node waits for this many further checks before it knocks again.
 const LOOKS_BETWEEN_KNOCKS: u32 = 10;
 /// The minimum age of a connection that counts as evidence of a second node with the same keys. A
-/// node knocks only after it has been disconnected for longer than this. So a connection of this
-/// age cannot belong to the node that knocks.
+/// node knocks only after it has been disconnected for longer than this. So if an older connection
+/// is still alive, it belongs to a different node.
 const MIN_AGE: Duration = Duration::from_secs(10);
 
 /// Knocks at `peer`, a member with a lower index, whenever `peer` has been disconnected for some

@@ -17,8 +17,8 @@ pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The close reason that a node sends to its peers when it shuts down.
 pub(crate) const STOPPING: &[u8] = b"stopping";
 
-/// Serves a connection until it ends, and returns why it ended. The result is `Ok` if the two ends
-/// had exchanged prefaces, and `Err` if they had not.
+/// Serves a connection until it ends, and returns why it ended. The reason is wrapped in `Ok` if
+/// the two ends had exchanged prefaces, and in `Err` otherwise.
 pub(crate) async fn serve(
     shared: Arc<Shared>,
     peer: ReplicaId,

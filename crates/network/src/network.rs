@@ -25,7 +25,8 @@ const MAX_HANDSHAKES: usize = 1_024;
 /// When the number of running handshakes exceeds this limit, a new peer must first prove that it
 /// receives packets at its address (QUIC Retry).
 const HANDSHAKES_BEFORE_RETRY: usize = 64;
-/// The UDP payload of an IPv6 packet in a jumbo frame of 9,000 bytes.
+/// How many bytes of UDP payload fit into a jumbo frame of 9,000 bytes, after the IPv6 and UDP
+/// headers.
 const JUMBO_PAYLOAD_BYTES: u16 = 8_952;
 /// The capacity of the queue of events for the node. While the queue is full, the endpoint stops
 /// reading from all peers.
@@ -156,7 +157,7 @@ pub(crate) struct Peer {
     pub(crate) frame_permits: Arc<Semaphore>,
     /// Do not read from the peer until this time.
     paused_until: Mutex<Option<Instant>>,
-    /// The number of connections to this peer so far, followed by the current connection and its
+    /// A pair: how many connections this peer has had so far, and the current connection with its
     /// start time.
     connection: Mutex<(u64, Option<(Connection, Instant)>)>,
     rivals: Mutex<Rivals>,
@@ -425,9 +426,9 @@ impl Statistics {
     }
 }
 
-/// Makes the endpoint. Its connection ids and stateless resets (RFC 9000, 10.3) are derived from
-/// the transport key. A node that is killed and restarted therefore derives the same secrets, and
-/// can reset the connections of its previous process.
+/// Makes the endpoint. The endpoint derives the secrets for connection ids and stateless resets
+/// (RFC 9000, 10.3) from the transport key. A node that is killed and restarted therefore derives
+/// the same secrets, and can reset the connections of its previous process.
 ///
 /// Without the reset, peers that dial the node would notice the restart only at the idle timeout.
 /// Until then, they could not exchange messages with the node, and a view change could lack a
@@ -475,8 +476,8 @@ pub(crate) fn is_replaced(closed: &quinn::ConnectionError) -> bool {
     matches!(closed, quinn::ConnectionError::ApplicationClosed(end) if end.error_code == REPLACED.into())
 }
 
-/// Accepts connections from members with lower indices. Members with higher indices only
-/// [`knock`](crate::knock). The TLS verifier refuses non-members.
+/// Accepts connections from members with lower indices. Members with higher indices open only short
+/// probe connections: see [`knock`](crate::knock). The TLS verifier refuses non-members.
 async fn accept(endpoint: Endpoint, shared: Arc<Shared>) {
     let handshakes = Arc::new(Semaphore::new(MAX_HANDSHAKES));
     while let Some(incoming) = endpoint.accept().await {

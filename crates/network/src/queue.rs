@@ -40,8 +40,8 @@ impl SendQueue {
         waiting.open = true;
     }
 
-    /// Drops all waiting frames. Called when the connection has ended. When the peer connects
-    /// again, its STATUS messages show what it lacks (R1).
+    /// Drops all waiting frames. Called when the connection has ended. The loss is harmless: when
+    /// the peer connects again, its STATUS messages tell this node what to resend (R1).
     pub(crate) fn close(&self) {
         let mut waiting = self.lock();
         waiting.frames.clear();

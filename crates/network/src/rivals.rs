@@ -8,8 +8,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// If a displaced node takes its connection back within this time, that counts as a *return*. The
-/// limit is ample, because a running node dials again after at most 2 s.
+/// If a displaced node takes its connection back within this time, that counts as a *return*. A
+/// displaced node that is still running dials again within 2 s, well inside this limit.
 const RETURN_LIMIT: Duration = Duration::from_secs(10);
 /// This many returns in a row show that two nodes use the same keys. A node that moves to another
 /// address and back causes only one return.

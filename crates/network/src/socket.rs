@@ -1,9 +1,9 @@
 //! An endpoint's handle on a UDP socket that a later endpoint can take over.
 //!
-//! A closed QUIC connection lingers for three probe timeouts, and keeps its socket open meanwhile.
-//! Each epoch has its own endpoint. If the next epoch's endpoint had to wait for the old
-//! connections to release the port, commits would pause during the wait. So the old and the new
-//! endpoint share one socket, and only the new one receives.
+//! After a QUIC connection closes, it keeps its socket open for three more probe timeouts (QUIC's
+//! retransmission timer). Each epoch has its own endpoint. If the next epoch's endpoint had to wait
+//! for the old connections to release the port, commits would pause during the wait. So the old and
+//! the new endpoint share one socket, and only the new one receives.
 
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};

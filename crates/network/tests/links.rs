@@ -21,8 +21,8 @@ struct World {
     outdated: Option<u16>,
     /// The member whose address is given to the others without a port.
     unnamed: Option<u16>,
-    /// An optional address that replaces all addresses of member 1, and a count of how often the
-    /// others have looked up member 1.
+    /// A pair. If the first field is set, the others dial member 1 only at that address. The second
+    /// field counts how often they have looked up member 1.
     moved: Arc<Mutex<(Option<String>, usize)>>,
 }
 

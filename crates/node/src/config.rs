@@ -114,12 +114,12 @@ pub struct PeerSection {
     pub listen: SocketAddr,
     /// Addresses of members by name. They override the addresses in the genesis and the member set.
     pub addresses: BTreeMap<String, String>,
-    /// The client APIs of other nodes, each as `HOST:PORT`. If membership changes while this node
-    /// is stopped, the node later learns of the change from these APIs. The default is the client
-    /// APIs listed in the genesis and the member set.
+    /// The client APIs of other nodes, each as `HOST:PORT`. If the member set changes while this
+    /// node is stopped, the node asks these APIs for the new set. The default is the client APIs
+    /// listed in the genesis and the member set.
     pub gateways: Vec<String>,
-    /// The certificates in PEM that this node trusts when it connects to `gateways` over TLS. If
-    /// such a gateway asks for a certificate, this node presents `gateways-cert`.
+    /// The certificates, in PEM format, that this node trusts when it connects to `gateways` over
+    /// TLS. If a gateway asks for a client certificate, this node presents `gateways-cert`.
     pub gateways_trust: Option<PathBuf>,
     /// The client certificate that this node presents to gateways, in PEM format, and the matching
     /// key. By default, the node presents the certificate of its own client API. In that case, the
@@ -297,8 +297,8 @@ impl FileConfig {
             None => parse(error),
         })?;
         let mut misspelt = Vec::new();
-        // Compose files often set unneeded variables to an empty value, so an empty variable counts
-        // as not set.
+        // Docker Compose files often set unneeded variables to an empty value, so an empty variable
+        // counts as not set.
         for (name, value) in environment.filter(|(_, value)| !value.is_empty()) {
             match name.strip_prefix("QUORATE_").and_then(|rest| rest.split_once("__")) {
                 Some((section, key)) => override_key(&mut table, &name, (section, key), &value)?,
@@ -325,9 +325,9 @@ impl FileConfig {
         for path in [&mut node.dir, &mut node.genesis, &mut node.keys].into_iter().chain(named) {
             *path = base.join(&*path);
         }
-        // A variable name with `_` in place of `__` usually causes only a warning. But the typo is
-        // an error if it leaves a TLS setting unset, since the node would then serve clients
-        // without the intended protection.
+        // Users may mistype the `__` in a variable's name as `_`. That typo usually causes only a
+        // warning. But the typo is an error if it leaves a TLS setting unset, since the node would
+        // then serve clients without the intended protection.
         let has_tls = config.api.tls_cert.is_some() && config.api.tls_key.is_some();
         let is_missed = |name: &String| match name.as_str() {
             "QUORATE_API_TLS_CERT" | "QUORATE_API_TLS_KEY" => !has_tls,

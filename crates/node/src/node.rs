@@ -176,11 +176,12 @@ impl RunningNode {
         &self.network
     }
 
-    /// Like [`RunningNode::stop`], but keeps the peer socket open for the next run.
+    /// Like [`RunningNode::stop`], but keeps the peer socket open for the next *run*. The node
+    /// begins a new run for each epoch, and for each repair of its blocks.
     async fn make_way(self, keep: fn(Stores) -> Option<Stores>) -> Option<Stores> {
         let network = self.network.clone();
         // Some peers may already be dialling for the next epoch. Stop reading the socket, so that
-        // their packets stay there until the next run reads them.
+        // their packets stay in its buffer until the next run reads them.
         network.stop_receiving();
         let kept = self.stop(EPOCH_END_LIMIT, keep).await;
         network.close_in_background();

@@ -128,17 +128,18 @@ impl<S: Signer> Replica<S> {
     }
 
     /// N2: how many milliseconds the timestamp of a new proposal may lag behind this replica's
-    /// clock. The limit is twice the allowed skew plus one view timeout (V6). The skew counts once
-    /// for the primary's clock and once for this replica's clock. The view timeout covers how long
-    /// a correct proposal may take to reach a busy replica and be handled there.
+    /// clock. The limit is twice the allowed skew plus one view timeout (V6). The skew counts twice
+    /// because the primary's clock may be slow while this replica's clock is fast. The view timeout
+    /// covers how long a correct proposal may take to reach a busy replica and be handled there.
     fn allowed_lag_ms(&self) -> u64 {
         let timeout = u64::try_from(self.view.timeout().as_millis()).unwrap_or(u64::MAX);
         (2 * self.config.parameters.max_clock_skew_ms).saturating_add(timeout)
     }
 
     /// The highest slot other than `seq` that has a proposal. The caller uses it to tell whether
-    /// `seq` is the newest proposal. Only an old timestamp on the newest proposal makes a backup
-    /// suspect the primary, because retransmission can delay earlier proposals (N2).
+    /// `seq` is the newest proposal. A backup suspects the primary over an old timestamp only if
+    /// that timestamp is on the newest proposal (N2). An earlier proposal may look old merely
+    /// because it had to be retransmitted.
     fn highest_other_proposal(&self, seq: Seq) -> Seq {
         let others =
             self.slots.iter().rev().find(|(other, slot)| **other != seq && !slot.pre_prepares.is_empty());
@@ -340,7 +341,7 @@ impl<S: Signer> Replica<S> {
         }
         let (view, digest) = (certificate.view, certificate.digest);
         // N9: send no COMMIT for the prepared batch if this slot has committed a different batch.
-        // That can happen if the slot was committed in a later view.
+        // The two batches can differ if the slot was committed in a later view.
         if self.committed_another(seq, &digest) {
             return;
         }
@@ -405,9 +406,9 @@ impl<S: Signer> Replica<S> {
     /// PREPARE before the vote is durable. The replica extends the reservation well before the
     /// reserved slots are used up.
     ///
-    /// After a restart, the replica must abstain in all reserved slots. It therefore reserves only
-    /// a few slots at a time, rather than the whole window. In a one-member cluster it reserves
-    /// none, since no peer is waiting for its votes.
+    /// A restart may lose those votes, so the replica must then abstain in all reserved slots. It
+    /// therefore reserves only a few slots at a time, rather than the whole window. In a one-member
+    /// cluster it reserves none, since no peer is waiting for its votes.
     pub(crate) fn reserve(&mut self, out: &mut Outbox) {
         const RESERVED_SLOTS: u64 = 32;
         if !self.view.is_active() || !self.can_vote() {

@@ -27,8 +27,9 @@ pub(crate) struct Attestations {
     /// either the block's own certificate or the certificate of a later block. A certificate also
     /// proves all earlier blocks.
     certified: Seq,
-    /// The lowest block that this replica has reported as having conflicting results. The block may
-    /// have been certified since the report: see [`Replica::two_results_at`].
+    /// The lowest block for which this replica has reported that members computed different
+    /// results. The block may have been certified since the report: see
+    /// [`Replica::two_results_at`].
     pub(crate) two_results: Option<Seq>,
 }
 
@@ -72,9 +73,9 @@ impl Attestations {
     /// certificate is missing, and the replica would keep all later certificates in memory.
     pub(crate) fn prove_by_links(&mut self, checkpoint: Seq) {
         let far_below = checkpoint.minus(limits::RECENT_BLOCKS as u64);
-        // Drops the certificates up to `far_below`, even if `certified` is lower. Only a peer that
-        // is far behind could still need these certificates, and such a peer receives them with the
-        // blocks that it fetches.
+        // Drop the certificates up to `far_below`, whatever the value of `certified`. Only a peer
+        // that is far behind could still need these certificates, and such a peer receives them
+        // with the blocks that it fetches.
         self.certificates.retain(|height, _| *height > far_below);
         if far_below <= self.certified {
             return;
@@ -223,8 +224,8 @@ impl<S: Signer> Replica<S> {
         certificate: BlockCertificate,
         out: &mut Outbox,
     ) -> Verdict {
-        // M8: a checkpoint certificate proves its block just as q ATTESTs do. A member may have no
-        // other certificate for that block.
+        // M8: a checkpoint certificate proves its block just as q ATTESTs do. Accept it as the
+        // block's proof, because the sender may have no ATTEST certificate for that block.
         let as_block = self.certify_by(&certificate, out);
         if certificate.kind == CertificateKind::Attest {
             return as_block;

@@ -52,8 +52,9 @@ impl<S: Signer> Replica<S> {
     /// N1: proposes batches while enough requests are waiting. The ledger parameter `depth` limits
     /// the number of uncommitted proposals.
     ///
-    /// A large block needs no more votes or syncs than a small one. A busy primary therefore waits
-    /// to collect requests, whereas an idle primary proposes even a single request at once.
+    /// A large block needs no more votes or syncs than a small one, so large blocks are cheaper per
+    /// request. A busy primary therefore waits to collect requests, whereas an idle primary
+    /// proposes even a single request at once.
     pub(crate) fn propose(&mut self, now: Now, out: &mut Outbox) {
         self.batch_timer.note_committed(self.progress.committed(), now.monotonic);
         // Skip the slots that are already committed. This replica may have received them as
@@ -105,9 +106,8 @@ impl<S: Signer> Replica<S> {
         self.batch_timer.over || self.pool.count_within_share() >= enough.saturating_mul(times).min(most)
     }
 
-    /// Keeps collecting requests as long as more arrive, but for at most twice the time that a
-    /// proposal takes to commit. [`Tuning`](crate::Tuning) sets a lower and an upper bound for that
-    /// limit.
+    /// Keeps collecting requests as long as more arrive, up to a time limit. The limit is twice the
+    /// time that a proposal takes to commit, clamped to the bounds in [`Tuning`](crate::Tuning).
     pub(crate) fn on_gather_timer(&mut self, now: Now) {
         let longest = self.batch_timer.commit_time * 2;
         let longest = longest.clamp(self.config.tuning.gather_least, self.config.tuning.gather_most);
@@ -121,7 +121,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// How long a pause between requests must be before the primary stops collecting and proposes.
+    /// If no request arrives for this long, the primary stops collecting and proposes.
     fn gather_quiet(&self) -> Duration {
         let tuning = &self.config.tuning;
         (self.batch_timer.commit_time / 4).clamp(tuning.gather_quiet, tuning.gather_most)

@@ -10,8 +10,8 @@ use quorate_types::{Fetch, Message, Notice, Now, ReplicaId, Seq, Status, limits}
 use std::time::Duration;
 
 impl<S: Signer> Replica<S> {
-    /// K5, T1: begins to fetch certified blocks, because the stable checkpoint is above the last
-    /// executed slot, or will be soon.
+    /// K5, T1: begins to fetch certified blocks. Called when this replica has fallen behind: the
+    /// stable checkpoint is above its last executed slot, or soon will be.
     pub(crate) fn start_catching_up(&mut self, to: Seq, out: &mut Outbox) {
         if !self.catching_up {
             self.catching_up = true;
@@ -70,7 +70,8 @@ impl<S: Signer> Replica<S> {
         // asking the same peer in vain.
         let hint = self.peers.fetch.hint.take().filter(|peer| !self.peers.lacks(*peer, from));
         // If the last FETCH brought no block, ignore a hint that points to the peer that was just
-        // asked. Otherwise a peer that sends STATUS but no blocks could attract every FETCH.
+        // asked. Otherwise every FETCH could go to a faulty peer that keeps sending STATUS but
+        // never sends blocks.
         let fruitless = self.peers.fetch.asked.filter(|_| !self.peers.fetch.brought);
         let hint = hint.filter(|peer| Some(*peer) != fruitless);
         if let Some(peer) = hint.or_else(|| self.next_source(from)) {

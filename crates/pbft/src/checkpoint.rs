@@ -197,8 +197,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// The last settled slot. A slot is settled when voting in it is over and no member needs the
-    /// votes any more. The last such slot is the local checkpoint, or the slot one window below the
-    /// stable checkpoint, whichever is higher.
+    /// votes any more. The result is the higher of two slots: the local checkpoint, and the slot
+    /// one window below the stable checkpoint.
     pub(crate) fn settled(&self) -> Seq {
         self.progress
             .local_checkpoint()
@@ -213,8 +213,8 @@ impl<S: Signer> Replica<S> {
         if seq < self.progress.stable_checkpoint() {
             hit("a checkpoint on the way of a transfer is stable");
         }
-        // The checkpoint that opens an epoch needs no separate log record. The log's first record,
-        // the anchor, already says how the previous epoch ended.
+        // The checkpoint that opens an epoch is the end of the previous epoch. It needs no separate
+        // log record, because the log's first record, the anchor, already describes that end.
         let certificate = match &proof {
             CheckpointProof::Checkpoint(certificate) => {
                 out.record(Record::LocalCheckpoint(certificate.clone()));
@@ -231,12 +231,12 @@ impl<S: Signer> Replica<S> {
         self.close_epoch(out);
     }
 
-    /// The proof of the next local checkpoint, if this replica has reached one. Normally that is
-    /// the stable checkpoint. During a catch-up, it may also be a certified block of this epoch
-    /// below the stable checkpoint. Forgetting the slots up to such a block is safe, because no
-    /// member votes below the stable checkpoint. If the local checkpoint could move only to the
-    /// stable checkpoint, a long catch-up would keep all fetched blocks in memory and in the log
-    /// (T1).
+    /// The proof of the next local checkpoint, if this replica has reached one. Normally the next
+    /// local checkpoint is the stable checkpoint. During a catch-up, it may instead be a certified
+    /// block of this epoch below the stable checkpoint. Forgetting the slots up to such a block is
+    /// safe, because no member votes below the stable checkpoint. If the local checkpoint could
+    /// move only to the stable checkpoint, a long catch-up would keep all fetched blocks in memory
+    /// and in the log (T1).
     fn next_local_checkpoint(&self) -> Option<CheckpointProof> {
         if self.halted {
             return None;

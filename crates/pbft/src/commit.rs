@@ -53,11 +53,12 @@ impl<S: Signer> Replica<S> {
     }
 
     /// The view in which slot `seq` was committed. Returns `None` if this replica has no commit
-    /// certificate for the slot. A slot that was committed through a certified block has no known
-    /// view, because block certificates name none.
+    /// certificate for the slot. That includes a slot that was committed through a certified block,
+    /// because a block certificate names no view.
     ///
-    /// Callers need the view when they see a different batch prepared for the slot. That is no
-    /// contradiction if the batch was prepared in an earlier view than the commit (N9).
+    /// Callers need the view when they see a different batch prepared for the slot. The two batches
+    /// do not contradict each other if the prepared one is from an earlier view than the commit
+    /// (N9).
     pub(crate) fn view_of_commit(&self, seq: Seq) -> Option<View> {
         let certificate = self.slots.get(&seq).and_then(|slot| slot.commit_certificate.as_ref());
         certificate.map(|certificate| certificate.view)

@@ -13,8 +13,9 @@ const KEY_OVERHEAD_BYTES: usize = size_of::<Leaf>() + 16;
 /// Builds a tree from batches of leaves. If the batches arrive in ascending order of key hash, the
 /// builder writes almost every page of the Merkle tree only once.
 ///
-/// The B-tree needs the keys in key order, which is unrelated to hash order. So the builder writes
-/// the keys as sorted runs, and merges these runs into the B-tree at the end.
+/// The B-tree needs the keys in key order, which is unrelated to hash order. So the builder
+/// collects keys in memory up to a limit, sorts them, and writes them as one *run*. At the end, it
+/// merges all runs into the B-tree.
 pub struct TreeBuilder {
     tree: Tree,
     unsorted: Vec<Leaf>,
@@ -24,7 +25,7 @@ pub struct TreeBuilder {
 }
 
 impl TreeBuilder {
-    /// Begins an empty tree in the same log as `beside`.
+    /// Begins an empty tree that writes its pages to the same log as the tree `beside`.
     pub fn beside(beside: &Tree) -> Self {
         let tree = Tree { pages: beside.pages.clone(), ..Tree::default() };
         Self { tree, unsorted: Vec::new(), unsorted_bytes: 0, runs: Vec::new() }

@@ -10,8 +10,8 @@ use super::node::Node;
 
 /// The number of slots in a set.
 const WAYS: usize = 8;
-/// How much memory each cached page is charged for its share of the slot table. The charge is three
-/// slots, because the table has three slots per page right after it grows. The table never shrinks.
+/// Each cached page counts this many extra bytes against the memory limit, to cover the table of
+/// slots. Right after the table grows, it has three slots per page. The table never shrinks.
 const TABLE_BYTES_PER_PAGE: usize = 3 * size_of::<Option<Entry>>();
 
 struct Entry {
@@ -49,7 +49,8 @@ impl Cache {
         std::hint::black_box(self.sets[self.index_of(address)].iter().filter(|slot| slot.is_some()).count());
     }
 
-    /// Like [`Cache::get`], but does not protect the page from eviction.
+    /// Like [`Cache::get`], but does not mark the page as read, so the lookup does not delay
+    /// eviction.
     pub(super) fn peek(&self, address: u64) -> Option<&Node> {
         let mut entries = self.sets[self.index_of(address)].iter().flatten();
         entries.find(|entry| entry.address == address).map(|entry| &entry.node)

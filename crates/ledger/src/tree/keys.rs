@@ -24,7 +24,8 @@ pub(super) fn changed(pages: &Pages, root: &Link, changes: &[Change<'_>]) -> io:
     Ok(level.pop().map(|(_, link)| link).unwrap_or_default())
 }
 
-/// The nodes that replace the linked node after `changes`.
+/// Applies `changes` to the node at `link`, and returns the nodes that replace it. There are
+/// several if the node splits, and none if it becomes empty.
 fn changed_level(pages: &Pages, link: &Link, mut changes: &[Change<'_>]) -> io::Result<Vec<Bounded>> {
     let children = match pages.take(link)? {
         Node::Empty => return Ok(rows(pages, &[], changes)),
@@ -42,8 +43,8 @@ fn changed_level(pages: &Pages, link: &Link, mut changes: &[Change<'_>]) -> io::
             continue;
         }
         let mut replaced = changed_level(pages, child, own)?.into_iter();
-        // Keep the old child's lower bound for the first new node. The bound that `changed_level`
-        // returns may be higher than some keys in that node.
+        // The first new node inherits the old child's lower bound. `changed_level` returns a bound
+        // too, but that bound may be higher than some of the node's keys.
         level.extend(replaced.next().map(|(_, first)| (bound.clone(), first)));
         level.extend(replaced);
     }

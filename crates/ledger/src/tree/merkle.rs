@@ -20,8 +20,8 @@ pub(super) const MAX_DEPTH: usize = 256;
 /// The encoding overhead of each leaf in a message.
 const LEAF_ENCODING_BYTES: u64 = 16;
 
-/// How many paths the tree prefetches at once. The forks on that many paths fit into the
-/// processor's cache.
+/// How many paths the tree prefetches at once. The limit is low enough that all prefetched forks
+/// fit into the processor's cache.
 const PREFETCH_PATHS: usize = 48;
 /// A subtree with fewer leaves gains nothing from prefetching.
 const MIN_LEAVES_TO_PREFETCH: u64 = 1_024;
@@ -61,8 +61,8 @@ fn hash_of(depth: usize, leaves: &[Leaf<'_>]) -> Digest {
     match leaves {
         [] => EMPTY,
         [(key_hash, (_, value))] => leaf_hash(key_hash, &sha256(value)),
-        // At this depth, several leaves must share one key hash, which happens only in a forged
-        // row. Return a wrong hash, so that the row fails verification.
+        // Several leaves can reach this depth together only if they have the same key hash. That
+        // happens only in a forged row. Return a wrong hash, so that the row fails verification.
         _ if depth >= MAX_DEPTH => EMPTY,
         _ => {
             let [left, right] = split(depth, leaves);
@@ -270,8 +270,8 @@ impl Subtree {
         from: &Digest,
         max_bytes: u64,
     ) -> io::Result<Option<(Vec<Digest>, Vec<super::Leaf>)>> {
-        // `begins` is the smallest depth at which `from` is the lowest key hash of a subtree. From
-        // that depth on, all bits of `from` are zero.
+        // A slice is a subtree whose range of key hashes starts exactly at `from`. Such a subtree
+        // lies at depth `begins` or deeper, where all remaining bits of `from` are zero.
         let begins = (0..MAX_DEPTH).rfind(|at| bit(from, *at)).map_or(0, |at| at + 1);
         let (mut subtree, mut siblings) = (self.clone(), Vec::new());
         let fits = |subtree: &Self| subtree.bytes + LEAF_ENCODING_BYTES * subtree.leaves <= max_bytes;

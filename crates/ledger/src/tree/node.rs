@@ -1,11 +1,11 @@
-//! The nodes of both indexes, and the links between them.
+//! The nodes of the Merkle tree and the B-tree, and the links between them.
 
 use quorate_crypto::sparse::{EMPTY, node_hash};
 use quorate_types::Digest;
 use std::io;
 use std::sync::Arc;
 
-/// What an `Arc` and the allocator add to each allocation.
+/// The memory overhead of one allocation: the counters of an `Arc`, and the allocator's own data.
 const ALLOCATION_BYTES: usize = 32;
 
 /// The lower bound of a B-tree child's keys, and the link to that child. The first child of a
@@ -43,7 +43,7 @@ pub(super) struct Place {
 
 #[derive(Clone)]
 pub(super) enum Target {
-    /// A node in memory. `bytes` includes all descendants in memory.
+    /// A node in memory. `bytes` is the memory that the node and its in-memory descendants use.
     Memory {
         node: Node,
         bytes: usize,

@@ -8,8 +8,8 @@ use quorate_types::mutants::{Mutant, mutant};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// A subtree of up to this size fits into the processor's cache, and is prefetched before it is
-/// written.
+/// Before a subtree is written, it is prefetched if it has at most this many bytes. Such a subtree
+/// fits into the processor's cache.
 const PREFETCH_BYTES: usize = 128 << 10;
 
 /// An append-only sequence of bytes, to which trees write their pages.
@@ -65,7 +65,8 @@ impl Default for TreeSizes {
 }
 
 impl TreeSizes {
-    /// Sizes for tests, with which even a few keys cause splits, evictions and compactions.
+    /// Sizes for tests. They are so small that even a few keys cause splits, evictions and
+    /// compactions.
     pub const TINY: Self = Self {
         cache_bytes: 32 << 10,
         row_leaves: 3,
@@ -174,8 +175,8 @@ impl Pages {
 
     /// Appends a changed row to the log at once if `writes_early` is set. The tree sets that flag
     /// when changes are spread over many keys. The row is then unlikely to change again before the
-    /// checkpoint, so waiting would gain little. Writing now is cheaper, because the row is still
-    /// in the processor's cache.
+    /// checkpoint, so delaying the write would rarely save one. Writing now is cheaper, because the
+    /// row is still in the processor's cache.
     pub(super) fn write_early(&self, link: &mut Link) -> io::Result<()> {
         match (&self.backing, &link.target) {
             (Some(backing), Target::Memory { node: Node::Row(_), .. }) if self.writes_early => {
@@ -244,9 +245,9 @@ impl Pages {
         }
     }
 
-    /// Moves the pages whose address is less than `below`. Rows go to the end of the log, and inner
-    /// nodes go into memory. `rows` limits how many rows may move. The method counts `rows` down,
-    /// and stops at zero.
+    /// Moves live pages out of the oldest part of the log, which ends at the address `below`. Rows
+    /// go to the end of the log, and inner nodes go into memory. `rows` limits how many rows may
+    /// move. The method counts `rows` down, and stops at zero.
     pub(super) fn lift(&self, link: &mut Link, below: u64, rows: &mut usize) -> io::Result<()> {
         if link.oldest >= below || *rows == 0 {
             return Ok(());

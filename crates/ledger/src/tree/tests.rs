@@ -174,7 +174,7 @@ fn hashes_that_differ_only_in_the_last_bit_are_at_depth_256() {
     let (low, mut high) = (Digest([0; 32]), Digest([0; 32]));
     high.0[31] = 1;
     let expected = naive_root(0, &[(low, sha256(&[0])), (high, sha256(&[1]))]);
-    // Finding keys with these two hashes is infeasible, so the test builds the subtree directly
+    // Nobody can find keys that hash to `low` and `high`, so the test builds the subtree directly
     // from the hashes.
     for row_leaves in [1, 2] {
         let sizes = TreeSizes { row_leaves, ..TreeSizes::TINY };

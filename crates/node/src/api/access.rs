@@ -102,8 +102,8 @@ fn each(
             return last.to_vec();
         }
         if take(key, leaf).is_some() {
-            // Allow 256 bytes for the rest of the entry: the public key and, for some clients, the
-            // `KeyRecord`.
+            // An entry in the answer is larger than its leaf. Allow 256 bytes for the extra fields:
+            // the public key and, for some clients, the `KeyRecord`.
             (entries, bytes) = (entries + 1, bytes + leaf.len() + 256);
         }
         last = key;
@@ -122,8 +122,8 @@ pub(crate) fn spare_operator_keys(state: &State) -> Option<u32> {
     (!persons.is_empty()).then(|| spare_keys(persons.into_values().collect(), needed))
 }
 
-/// The largest number of lost keys that always leaves at least `needed` persons with a key. `keys`
-/// says how many keys each person has.
+/// How many keys can be lost, in the worst case, while at least `needed` persons still have a key.
+/// `keys` says how many keys each person has.
 fn spare_keys(mut keys: Vec<u32>, needed: usize) -> u32 {
     keys.sort_unstable();
     let fatal = (keys.len() + 1).saturating_sub(needed);

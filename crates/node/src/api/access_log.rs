@@ -136,7 +136,7 @@ pub(crate) fn reads(what: impl FnOnce() -> Value) {
     note(|noted| noted.read = Some(what()));
 }
 
-/// Records in the current call's log line who owns the access token.
+/// Adds the owner of the access token to the current call's log line.
 pub(crate) fn reader(key: PublicKey, name: impl FnOnce() -> Option<String>) {
     note(|noted| noted.reader = Some((key, name())));
 }

@@ -18,8 +18,8 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Routes that need no access token, since they reveal nothing of the ledger's content. The list
-/// includes the routes that submit transactions. Through those routes, an unregistered sender
-/// learns only that it is not registered.
+/// includes the routes that submit transactions. They are safe too: an unregistered sender learns
+/// only that it is not registered.
 const PUBLIC_ROUTES: [&str; 12] = [
     "/livez",
     "/readyz",
@@ -53,9 +53,8 @@ pub(crate) async fn check(State(shared): State<Arc<Shared>>, request: Request, n
     let (is_endless, is_grpc) = (ENDLESS_ROUTES.contains(&path), is_grpc(request.headers()));
     if !is_private(&shared) {
         let response = next.run(request).await;
-        // The ledger may become private later, and an endless stream must then end. Only a
-        // successful response must watch for that change, because an error response is short and
-        // ends by itself.
+        // The ledger may become private later, and an endless stream must then end. So make a
+        // successful response watch for that change. An error response is short and ends by itself.
         return match is_endless && response.status().is_success() {
             true => response.map(|body| end_after(body, became_private(shared), is_grpc)),
             false => response,

@@ -98,8 +98,8 @@ impl RenewedTls {
     }
 
     /// Logs the expiry time of the certificate. Warns if the certificate expires soon or has
-    /// expired. Also warns if clients that connect to the address `api` would refuse the
-    /// certificate. A warning is repeated once a day. A certificate that causes no warning is
+    /// expired. Also warns if clients would refuse the certificate when they connect to `api`, the
+    /// URL of this node. A warning is repeated once a day. A certificate that causes no warning is
     /// logged only once.
     fn log_state(&self, now_ms: u64, api: &str) {
         let mut state = self.state();

@@ -66,7 +66,7 @@ pub(crate) struct Limited<L> {
     probes: Arc<Semaphore>,
     silence_limit: Duration,
     log: Option<AccessLog>,
-    /// Whether the latest client found the connection limit already reached.
+    /// Whether all regular connections were taken when the latest client connected.
     is_full: bool,
 }
 
@@ -99,8 +99,9 @@ impl<L: Listener<Addr = SocketAddr>> Limited<L> {
             permit = permit(&self.probes) => (permit, true),
         };
         let (io, from) = self.listener.accept().await;
-        // A client may have disconnected while `accept` was waiting. If so, swap the spare permit
-        // for the freed one, so that the new connection is not limited to health probes.
+        // Another client may have disconnected while `accept` was waiting, and freed a regular
+        // permit. If so, use that permit instead of the spare one, so that the new connection is
+        // not limited to health probes.
         if only_probes && let Ok(free) = self.clients.clone().try_acquire_owned() {
             (permit, only_probes) = (free, false);
         }

@@ -18,16 +18,16 @@ const TIME_BYTES: usize = 8;
 ///
 /// When a client changes the time at which a key expires, the old expiry record stays in the state.
 /// So one key may have several records, but only one of them is in effect (see `counting_expiry`).
-/// The times in the records are rounded up.
+/// A record holds the key's expiry time rounded up, not the exact time.
 pub(crate) fn expiring(
     state: &Snapshot,
     asked: &KvExpiring,
     limit: usize,
 ) -> io::Result<(Vec<KvEntry>, Vec<u8>)> {
     let kind = StateKey::Of(operation::APP, &[KV_EXPIRY]).to_bytes();
-    // The zero byte makes the range begin just after `asked.after`. If `asked.after` is empty, the
-    // range begins just after the key `kind`. That is intended, because the leaf at `kind` is not
-    // an expiry record.
+    // Append a zero byte, so that the scan begins just after the cursor `asked.after`. With an
+    // empty cursor, the scan skips only the state key that equals the prefix `kind`. That is
+    // intended, because that key is not an expiry record.
     let from = [&kind[..], &asked.after, &[0]].concat();
     let mut entries = Vec::new();
     for (examined, key) in (1..).zip(state.tree.keys(&kind, &from)) {

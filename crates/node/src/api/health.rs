@@ -15,8 +15,8 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 /// How often a watched status is checked for a change.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// If this member has not heard from a quorum for this long, it assumes that nothing can commit. An
-/// idle ledger does not cause such a silence, since members send each other a message at least
-/// every second.
+/// idle ledger does not reach this limit, since members send each other a message at least every
+/// second.
 const MAX_SILENCE_MS: u64 = 4_000;
 /// The services that a health check can name. The empty name stands for the whole server.
 const KNOWN_SERVICES: [&str; 2] = ["", "quorate.v1.Ledger"];

@@ -30,8 +30,8 @@ impl Readiness {
     }
 
     /// Returns the current vote key, and the next one if there is one. An operator may create the
-    /// next key while the node runs. So each call looks for the file of the next key, until that
-    /// key is loaded.
+    /// next key while the node runs. So as long as there is no next key, each call checks whether
+    /// its file has appeared.
     pub(crate) fn keys(&self) -> Vec<Ed25519Signer> {
         let mut keys = lock(&self.keys);
         if keys.len() < 2

@@ -82,8 +82,8 @@ impl Service {
         let wait = Duration::from_millis(u64::from(wait_ms)).min(MAX_WAIT);
         let mut outcome = self.wait_for(id, wait).await;
         // The transaction is not in the index. Either the transaction is still pending, or it is in
-        // a pruned block, which the index does not cover. The node cannot tell which, so it reports
-        // the outcome as unknown instead of refused.
+        // a pruned block, which the index does not cover. The node cannot tell which. So the
+        // outcome stays unknown, and its text mentions pruning as a possible cause.
         if let Some(v1::outcome::Result::Unknown(unknown)) = &mut outcome.result
             && place.is_none()
             && self.is_pruned(Seq::new(1))

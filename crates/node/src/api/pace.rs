@@ -10,8 +10,8 @@ use tokio::time::Instant;
 /// `Busy`, `BadSignature`, and any refusal that comes before the signature check.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(50);
 /// How long the node stops reading for each useless transaction. A transaction is useless if it is
-/// validly signed but refused for a reason that its sender could have foreseen. The pause lasts
-/// about a hundred times as long as one signature check.
+/// validly signed but refused for a reason that its sender could have foreseen. The pause is about
+/// a hundred times as long as the signature check that the transaction wasted.
 const USELESS_PAUSE: Duration = Duration::from_millis(5);
 /// How many transactions a new stream may have in flight. Each executed transaction raises the
 /// limit by one.

@@ -17,9 +17,9 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 use tonic::Status;
 
-/// Limits how many list queries can have a dedicated thread at the same time. A list query needs
-/// its own thread because it reads many pages from disk. On a shared thread, it would delay network
-/// tasks.
+/// Limits how many queries for lists, such as a list of keys, run at the same time. Each one gets
+/// its own thread, because it reads many pages from disk. On a shared thread, it would delay
+/// network tasks.
 static LONG_READS: Semaphore = Semaphore::const_new(16);
 
 /// The maximum number of entries in an answer, given the request's `limit`. A `limit` of zero asks

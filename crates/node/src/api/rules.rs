@@ -32,7 +32,8 @@ impl Service {
     }
 
     /// Signs a declaration that this program knows the next version of the rules named in `asked`.
-    /// Before signing, marks the data directory so that no older program can open the directory.
+    /// Before signing, records that version in the data directory. Older programs then refuse to
+    /// open the directory.
     pub(crate) fn declare_rules(
         &self,
         asked: v1::DeclareRulesRequest,

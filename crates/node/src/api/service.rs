@@ -48,8 +48,9 @@ pub(crate) fn with_blocks<R>(
 
 impl Service {
     /// Unwraps `result`, which comes from a read of the state or the index. An error normally ends
-    /// the process. But once this run has ended, the next run may truncate the files, so a read can
-    /// fail on a healthy disk. The client then gets an error instead.
+    /// the process. The exception is an error after this run has ended, for example at the end of
+    /// an epoch. The next run may already have truncated the files, so the read can fail on a
+    /// healthy disk. In that case, only the client's call fails.
     pub(crate) fn or_stop<T>(&self, result: std::io::Result<T>) -> Result<T, Status> {
         if result.is_err() && self.shared.has_ended() {
             return Err(stopping(Closed));

@@ -20,8 +20,8 @@ use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-/// The stream id that all unary calls share. Streams take turns in the verification queue, and all
-/// unary calls together count as a single stream there.
+/// The stream id that all unary calls share. The verification queue serves streams in turn, so all
+/// unary calls together get the share of one stream.
 const UNARY_CALLS: u64 = 0;
 /// The maximum wait time that a client may request for a call.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(300);
@@ -70,9 +70,9 @@ impl Service {
     }
 
     /// Whether a refused transaction may already have executed in a block that has since been
-    /// pruned. If so, the client must not get a plain refusal. It would conclude that the
-    /// transaction had no effect, and might perform the same operation twice. `code` is the core's
-    /// reason for the refusal.
+    /// pruned. If so, the client must not get a plain refusal. After a plain refusal, the client
+    /// would conclude that the transaction had no effect, and might perform the same operation
+    /// twice. `code` is the core's reason for the refusal.
     fn may_be_pruned(&self, Submitted { nonce, valid_until, .. }: &Submitted, code: ErrorCode) -> bool {
         if !matches!(code, ErrorCode::NumberUsed | ErrorCode::Expired | ErrorCode::Unregistered) {
             return false;
@@ -85,8 +85,8 @@ impl Service {
         match session.map(|session| session.state_of(nonce.number, parameters.session_window)) {
             Some(number) => matches!(number, NumberState::Used | NumberState::BelowLow),
             // The session is unknown, perhaps because the ledger has forgotten it. The ledger
-            // forgets a session only after all the session's transactions have expired. So only an
-            // expired transaction can have executed in a forgotten session.
+            // forgets a session only after all the session's transactions have expired. So if this
+            // transaction executed in a forgotten session, it must have expired by now.
             None => {
                 *valid_until < state.time() && *valid_until <= time.plus_millis(parameters.max_validity_ms)
             }
@@ -125,8 +125,8 @@ impl Service {
                     };
                     v1::Outcome { txid: id.0.to_vec(), result: Some(result) }
                 }
-                // A replica that is not ready still serves the receipts that it has. It has none
-                // for this transaction, so the client gets the `NotReady` refusal.
+                // A replica that is not ready still serves the receipts that it has. This replica
+                // has no receipt for this transaction, so the client gets the `NotReady` refusal.
                 Ok(None) if refusal.code == ErrorCode::NotReady => answered(id, answer),
                 Ok(None) if self.is_pruned(height) => refused(id, ErrorCode::Pruned, 0),
                 // The block is committed, but this replica has no certificate for it yet, so the

@@ -63,8 +63,9 @@ impl Service {
                 break;
             }
         }
-        // The state counts a new entry shortly before the index can locate the entry. A client that
-        // asks in between gets an empty answer instead of an error.
+        // A new entry raises the topic's length in the state first, and appears in the index
+        // shortly afterwards. A client that asks for the entry in between gets an empty answer
+        // instead of an error.
         let is_indexed = self.shared.status().executed >= height;
         if entries.is_empty() && read.from < length && is_indexed {
             let held = first_held(read.from, length, |index| Ok::<_, Status>(place(index)?.is_some()))?;

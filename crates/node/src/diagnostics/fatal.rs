@@ -23,8 +23,9 @@ pub(crate) fn disk_failed(what: &str, error: &dyn std::fmt::Display) -> ! {
     std::process::exit(i32::from(text.exit))
 }
 
-/// Ends the process because a read has found damage in the state store. Uses the exit code of a
-/// failed disk, so that service managers restart the node. The restarted node rebuilds the state.
+/// Ends the process because a read has found damage in the state store. Exits with the same code as
+/// after a disk failure, so that service managers restart the node. The restarted node rebuilds the
+/// state.
 pub(crate) fn state_is_damaged(error: &std::io::Error) -> ! {
     let text = ErrorCode::DiskFailed.text();
     let _ = writeln!(

@@ -40,8 +40,8 @@ impl<W: Write> Write for Lossy<'_, W> {
 const PATIENCE_MS: u8 = 50;
 /// If `poll` reports that a pipe is ready, the pipe accepts this many bytes without blocking.
 const PIPE_BYTES: usize = 4_096;
-/// Whether the last line was lost because the reader of stderr had stalled. If so, the logger tries
-/// to write the next line without waiting.
+/// Whether the last line was lost because the reader of stderr had stalled. If so, the logger does
+/// not wait for stderr again: it writes the next line only if stderr is ready at once.
 static IS_STUCK: AtomicBool = AtomicBool::new(false);
 
 /// Writes log lines to stderr without blocking indefinitely. A stalled reader, such as a terminal

@@ -311,7 +311,7 @@ impl Metrics {
         text
     }
 
-    /// Records one call of the verifier.
+    /// Records one call of the signature verifier, which checked `claims` signatures.
     pub fn verified(&self, claims: usize, took: Duration) {
         self.verify_batch.observe(number(claims));
         self.verify_seconds.observe(took.as_secs_f64());

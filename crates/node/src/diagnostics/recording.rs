@@ -110,7 +110,7 @@ fn digest_of(verdict: Option<&Verdict>, outbox: &Outbox) -> Digest {
 pub(crate) struct Beginning<'b> {
     pub(crate) genesis_text: &'b str,
     pub(crate) config: &'b Config,
-    /// The member set of the epoch in `config`.
+    /// The member set of the epoch in which the replica starts.
     pub(crate) seats: &'b MemberSet,
     pub(crate) now: Now,
     pub(crate) records: Vec<Record>,

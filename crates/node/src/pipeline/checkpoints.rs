@@ -20,7 +20,7 @@ enum Work {
     /// Make the blocks up to `seq` durable, and tell the core.
     Sync { seq: Seq },
     /// Store `state`. `certificate` is the certificate of the local checkpoint. The thread ignores
-    /// it if the local checkpoint is above the height of `state`.
+    /// the certificate if the local checkpoint is above the height of `state`.
     Store { state: StoredState, certificate: Option<BlockCertificate> },
     /// Replace the stored state with a fetched one, and answer as soon as the fetched state is
     /// durable.
@@ -87,8 +87,8 @@ impl Drop for Checkpoints {
     }
 }
 
-/// Removes old block files, or seals them so that a restart need not read them. Call this after the
-/// state at height `durable` has been stored.
+/// Removes old block files, or *seals* them so that a restart need not read them (see
+/// `BlockStore::seal`). Call this after the state at height `durable` has been stored.
 fn retire_blocks(shared: &Shared, durable: Seq, retain: Option<u64>) {
     let (status, held) = (shared.status(), lock(&shared.block_holds).lowest(Instant::now()));
     let pruned = shared.with_blocks(|blocks| {

@@ -35,8 +35,9 @@ impl Shared {
     }
 
     /// K4: checks the stored state in the background, after this replica has diverged. If the check
-    /// finds damage, marks the store for repair. A restart alone could miss the damage: if faulty
-    /// memory changed a page before its checksum was computed, the page's checksum is valid.
+    /// finds damage, marks the store for repair. Checksums alone could miss the damage, so the
+    /// check recomputes the tree's hashes. If faulty memory changed a page before its checksum was
+    /// computed, the checksum is valid and a restart notices nothing.
     pub(crate) fn check_stored_state(&self) {
         let stored = self.state_store.with(|store| store.stored());
         let disk = self.directory.with(|directory| RealDisk::open(&directory.state()?));
@@ -91,10 +92,11 @@ impl Shared {
     }
 }
 
-/// Whether a replica can set its blocks aside and continue from its stored state. `proven` is the
-/// height of that state, or zero if the state has no proof. Recovery needs the state of the local
-/// checkpoint. Returns `false` during catch-up, when the replica might not store that state. Also
-/// returns `false` for a halted replica, which must wait for its operator.
+/// Whether a replica can repair its blocks now. A repair sets the blocks aside, and the replica
+/// continues from its stored state. `proven` is the height of that state, or zero if the state has
+/// no proof. The stored state must be at least as new as the local checkpoint. Returns `false`
+/// during catch-up, when the replica might not store such a state. Also returns `false` for a
+/// halted replica, which must wait for its operator.
 fn can_repair(status: &ReplicaStatus, proven: Seq) -> bool {
     let is_behind = status.phase == Phase::CatchingUp || status.executed < status.stable_checkpoint;
     status.phase != Phase::Halted && !is_behind && proven >= status.local_checkpoint

@@ -43,9 +43,9 @@ impl PeerLinks {
         }
     }
 
-    /// C5: slows down a peer that sent a malformed message or an invalid signature. Also slows down
-    /// a peer on probation that overflows its verification queue. A peer is on probation if it
-    /// recently sent an invalid signature.
+    /// C5: slows down a peer that sent a malformed message or an invalid signature. For a while
+    /// after an invalid signature, the peer is *on probation*. During that time, it is also slowed
+    /// down whenever it overflows its verification queue.
     pub(crate) fn pause_reading(&self, peer: ReplicaId) {
         self.network.pause_reading(peer, INVALID_MESSAGE_PAUSE);
     }

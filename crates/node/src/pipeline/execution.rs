@@ -85,10 +85,10 @@ pub(crate) fn run(
     None
 }
 
-/// Whether this epoch can skip storing the state at height `seq`. It can if `seq` is the epoch's
-/// last block. The next epoch starts from that block's state, and stores the state in the
-/// background. Storing the state now would delay the next epoch and pause commits. Returns `false`
-/// for a removed member, which does not run the next epoch.
+/// Whether this epoch can skip storing the state at height `seq`. Returns `true` if `seq` is the
+/// epoch's last block. The next epoch starts from that block's state, and stores the state in the
+/// background. Storing the state now would delay the next epoch and pause commits. A removed member
+/// does not run the next epoch, so it must store the state now.
 fn is_left_to_next_epoch(machine: &Machine, shared: &Shared, seq: Seq) -> bool {
     let next = machine.members(shared.trust.members().epoch().next());
     let me = shared.member_name(shared.me);

@@ -32,12 +32,12 @@ pub(crate) const QUANTUM: usize = 64;
 const PEER_TURNS_PER_CLIENT_TURN: usize = 3;
 /// The maximum number of queued items per source.
 pub(crate) const MAX_ITEMS_PER_SOURCE: usize = 1_024;
-/// The maximum number of queued bytes per source. This is twice the total size of the proposals
-/// that a primary may have in flight.
+/// The maximum number of queued bytes per source. The limit is twice the total size of the
+/// proposals that a primary may have in flight.
 pub(crate) const MAX_BYTES_PER_SOURCE: usize = 16 * 1024 * 1024;
 /// The maximum number of queued items across all clients.
 pub(crate) const MAX_CLIENT_ITEMS: usize = 4_096;
-/// After an invalid signature, a source is on probation for this many items.
+/// After an invalid signature, a source stays on probation until it has sent this many more items.
 pub(crate) const PROBATION_ITEMS: usize = 256;
 /// The maximum number of queued items for a source on probation.
 pub(crate) const MAX_ITEMS_ON_PROBATION: usize = 128;
@@ -45,8 +45,8 @@ pub(crate) const MAX_ITEMS_ON_PROBATION: usize = 128;
 /// `REST_FACTOR` times as long as the batch took to verify. These sources can therefore use at most
 /// a tenth of a CPU core.
 const REST_FACTOR: u32 = 9;
-/// For this long after any client sends an invalid signature, every new stream starts on probation.
-/// Such a stream is on probation only for its first item. Without this rule, a client could escape
+/// When any client sends an invalid signature, a period of this length begins. During that period,
+/// the first item of every new stream is on probation. Without this rule, a client could escape
 /// probation by opening a new stream.
 const WARY_PERIOD: Duration = Duration::from_secs(10);
 
@@ -195,8 +195,8 @@ impl<T> Class<T> {
             batch.items.push((source, item));
             self.waiting -= 1;
         }
-        // Keep an empty lane until the client's stream ends, because the lane records how long its
-        // source stays on probation.
+        // Do not remove the lane when it becomes empty. A client's lane stays until its stream
+        // ends, because the lane records how long its source stays on probation.
         if lane.items.is_empty() {
             lane.credit = 0;
         } else if lane.probation > 0 {

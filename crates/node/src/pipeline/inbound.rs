@@ -85,8 +85,9 @@ pub(crate) async fn run(
             }
             NetworkEvent::Frame { peer, bytes, permit: _permit, .. } => match decode_message(&bytes, &caps) {
                 // This task answers a PING itself, since a trip through the core's queue would
-                // delay the PONG. A delay would inflate the measured round-trip time, which
-                // determines how long a replica may stay silent before it is suspected (V1).
+                // delay the PONG. The peer would then measure too long a round-trip time. From that
+                // time, the peer derives how long a replica may stay silent before it is suspected
+                // (V1).
                 Ok(Message::Notice(Notice::Ping { number })) => {
                     links.send(peer, &Message::Notice(Notice::Pong { number }));
                 }

@@ -79,7 +79,7 @@ pub(crate) enum StateInput {
     ReadForClient { fetch: Fetch, to: oneshot::Sender<Option<Message>> },
     /// Read the certificate that ended `epoch`, for a peer that is still in that epoch.
     ReadHandover { to: ReplicaId, epoch: Epoch },
-    /// End the thread. Without this message, the thread would run as long as any client connection
-    /// holds a `Sender` of the thread's channel.
+    /// End the thread. The thread cannot just wait for its channel to close, because client
+    /// connections may still hold a `Sender`.
     Stop,
 }

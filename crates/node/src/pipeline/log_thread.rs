@@ -58,8 +58,8 @@ pub(crate) fn run(mut log: SegmentedLog<LogDisk>, turns: &Receiver<Outbox>, disp
 
 /// Syncs the records that are still unsynced because no effect depended on them (D7). Then marks
 /// the log as durable up to that point. The mark tells a restarted node that the records before it
-/// were completely written. Damage to those records cannot come from an interrupted write, so the
-/// node treats the disk as lost (D4).
+/// were completely written. If the node then finds one of those records damaged, an interrupted
+/// write cannot be the cause. The node therefore treats the disk as lost (D4).
 fn settle(log: &mut SegmentedLog<LogDisk>) {
     if let Err(error) = log.sync().and_then(|()| log.mark_synced()) {
         disk_failed("log", &error);

@@ -53,8 +53,8 @@ impl PeerFaults {
     }
 
     /// The addresses of the two nodes that use the keys of `member`. Empty if only one node uses
-    /// them. Also empty if `member` is this node itself, which does not know the address of its
-    /// rival.
+    /// them. Also empty if `member` is this node itself: a node never learns the address of the
+    /// other node that uses its keys.
     pub(crate) fn rivals(&self, member: ReplicaId, now: Instant) -> Vec<String> {
         let rivals = lock(&self.rivals);
         let present = rivals.get(&member).filter(|(_, at)| now.duration_since(*at) <= RIVALS_LIMIT);

@@ -19,8 +19,8 @@ pub(crate) struct ClientQuota {
     limiter: RateLimiter<PublicKey, HashMapStateStore<PublicKey>, MonotonicClock>,
     /// Once the limiter has more keys than this, it forgets the inactive ones. That cleanup visits
     /// every key, so it must be rare. The threshold therefore grows with the number of active
-    /// clients. If it were fixed, the active clients alone could exceed it, and every transaction
-    /// would trigger a cleanup.
+    /// clients. With a fixed threshold, the active clients alone could exceed it, and every
+    /// transaction would trigger a cleanup.
     most: Cell<usize>,
 }
 

@@ -80,8 +80,8 @@ pub(crate) struct Shared {
     /// that time.
     pub(crate) transfer: Mutex<TransferFile<RealDisk>>,
     pub(super) block_holds: Mutex<BlockHolds>,
-    /// The height that this replica must reach again after setting aside blocks that may be wrong.
-    /// Below this height, the replica refuses local reads.
+    /// A replica that has set aside possibly wrong blocks refuses local reads until it has reached
+    /// this height again.
     pub(crate) given_up: Seq,
     /// The state after the last executed block. Execution waits while a reader holds the state's
     /// lock.
@@ -97,8 +97,8 @@ pub(crate) struct Shared {
     ended: watch::Sender<bool>,
     /// Becomes true when a read finds a damaged block.
     pub(super) needs_repair: watch::Sender<bool>,
-    /// The height that this member signs in a READ-MARK (X1), plus one. Adding one keeps the value
-    /// zero free to mean that the member must not sign a READ-MARK.
+    /// Zero if this member must not sign a READ-MARK (X1). Otherwise one more than the height to
+    /// sign.
     read_index: AtomicU64,
     /// The highest block that a stored certificate proves.
     proven: watch::Sender<Seq>,
@@ -174,9 +174,9 @@ impl Shared {
         *lock(&self.published) = published;
     }
 
-    /// How many milliseconds ago this member last heard from a quorum (X4). This function assumes
-    /// that the member has heard nothing since the status was published. So the result may be too
-    /// high, but never too low.
+    /// How many milliseconds ago this member last heard from a quorum (X4). The function knows only
+    /// the last published status, and assumes that no message has arrived since. So the result may
+    /// be too high, but never too low.
     pub(crate) fn silence_ms(&self) -> u64 {
         let published = lock(&self.published);
         let silence = published.silence.saturating_add(published.at.elapsed());

@@ -25,10 +25,12 @@ const BYTES_PER_SIGNATURE: usize = 8 * 1024;
 /// If at least this many items remain in the queue after a worker takes a batch, another worker may
 /// take the next batch in parallel.
 const ITEMS_PER_WORKER: usize = 64;
-/// While at least this many inputs wait for the core thread, a worker holds back its results.
+/// A worker passes its results to the core thread only when fewer than this many inputs wait in
+/// that thread's queue.
 const CORE_QUEUE_LIMIT: usize = 64;
-/// How many verified signatures the cache remembers in each of its generations. One generation can
-/// hold the votes for several windows of slots.
+/// The cache of verified signatures forgets old entries one *generation* at a time. This is the
+/// number of signatures in a generation. One generation can hold the votes for several windows of
+/// slots.
 const CACHE_SIGNATURES: usize = 65_536;
 
 impl Unverified {
@@ -177,7 +179,8 @@ impl Worker {
             let checked = self.check(batch);
             drop(turn);
             // While too many inputs wait for the core thread, this worker waits too. New items then
-            // stay in the fair queue, which has a limit.
+            // pile up in the fair queue, which is bounded, rather than in the core's unbounded
+            // queue.
             drop(core.wait_for_room(CORE_QUEUE_LIMIT));
             post(core, CoreInput::Checked(checked));
         }

@@ -241,9 +241,9 @@ async fn ask_all(
 }
 
 /// Looks for a later epoch, and returns whether it found one. The node calls this if its keys
-/// belong to no member of the last known epoch. Normally asks each gateway once. A node that is
-/// waiting to join keeps asking until a later epoch begins. A removed member does not wait to join
-/// again: `was_member` is true if this process ran as a member before its removal.
+/// belong to no member of the last known epoch. The node normally asks each gateway once. A node
+/// that is waiting to join keeps asking until a later epoch begins. `was_member` is true if this
+/// process ran as a member and was then removed. Such a node does not wait to join again.
 pub(crate) async fn catch_up(config: &FileConfig, keys: &Keys, was_member: bool) -> Result<bool, NodeError> {
     let directory = handovers_at(config)?;
     let Some(trust) = follow_stored(keys, &directory)? else { return Ok(false) };

@@ -83,14 +83,14 @@ impl Keys {
         Ok(Self { trust, genesis_text, directory, vote, transport })
     }
 
-    /// The trust root of the genesis.
+    /// The trust root, which knows only the genesis and no later epoch.
     pub fn trust(&self) -> &TrustRoot {
         &self.trust
     }
 
     /// Every combination of this node's vote keys and transport keys. A data directory is bound to
-    /// one vote key and one transport key. During a key rotation, that pair may be any of the
-    /// combinations.
+    /// one vote key and one transport key. During a key rotation, the node has two keys of each
+    /// kind, and the directory may be bound to any combination.
     pub(crate) fn identities(&self) -> Vec<Identity> {
         let ledger = self.trust.ledger();
         let of = |vote| self.transport.iter().map(move |transport| identity(ledger, vote, transport));

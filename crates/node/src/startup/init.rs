@@ -25,8 +25,8 @@ pub fn init(config: &FileConfig) -> Result<StoreId, NodeError> {
 /// # Errors
 /// Fails in the same cases as [`init`].
 pub fn init_recovered(config: &FileConfig) -> Result<StoreId, NodeError> {
-    // If the genesis does not name these keys, they may still belong to a member of a later epoch.
-    // In that case, name the node after the key directory.
+    // The genesis may not list these keys, because they may belong to a member of a later epoch.
+    // The node then takes its name from the key directory.
     let keys = Keys::load(config)?;
     let name = keys.seat(keys.trust().clone()).map_or_else(|_| keys.directory_name(), |member| member.name());
     Ok(DataDirectory::recover(&config.node.dir, &name, &keys.identities()[0])?)

@@ -16,8 +16,8 @@ use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog, Transfer
 use quorate_types::{Members, Record};
 use std::sync::Arc;
 
-/// An open data directory, and this node's identity as a member of the epoch to which the log
-/// belongs.
+/// An open data directory, and this node's identity as a member. The identity is for the epoch of
+/// the directory's log.
 pub(crate) struct Loaded {
     pub(crate) member: LocalMember,
     pub(crate) metrics: Arc<Metrics>,
@@ -51,8 +51,8 @@ pub(crate) struct Previous {
     /// the stores, the caller can call `load` again. The second call may succeed, since it opens
     /// the stores afresh from disk.
     pub(crate) was_taken_over: bool,
-    /// A locked file that shows other processes that this node is running. See
-    /// [`DataDirectory::show_running`].
+    /// The node holds a lock on this file, so that other processes can tell that the node is
+    /// running. See [`DataDirectory::show_running`].
     pub(crate) running: Option<std::fs::File>,
     /// The socket for peers. All epochs share it.
     pub(crate) peer_socket: Option<std::net::UdpSocket>,

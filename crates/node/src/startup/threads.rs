@@ -129,7 +129,8 @@ pub(crate) fn start(
 
 /// L2: whether this node may vote with its store. A store is a data directory with its own id. If
 /// the member set names a store for this member, only the named store may vote. If the set names no
-/// store, any store may vote, except one that was created to replace a lost store.
+/// store, the node may vote. The exception is a store that replaces a lost one: it may vote only
+/// once the set names it.
 fn may_vote(member: &LocalMember, directory: &DataDirectory) -> bool {
     let named_store = member.trust.members().get(member.me).and_then(|own| own.store);
     let may_vote = directory.may_vote(named_store);

@@ -8,7 +8,8 @@ type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
 const TINY: TreeSizes = TreeSizes::TINY;
 
-/// Every third key is one of the ledger's own.
+/// The first byte cycles through three values, so that `StateKey::is_own` holds for every third
+/// key.
 fn key(number: u16) -> Vec<u8> {
     [&[u8::try_from(number % 3).unwrap()][..], &number.to_be_bytes()].concat()
 }
@@ -37,7 +38,7 @@ fn filled(keys: u16, length: usize) -> (MemoryLog, Tree, Model) {
     (log, tree.saved().unwrap(), model)
 }
 
-/// The sorted leaves that a peer fetches and verifies in slices.
+/// Fetches and verifies `tree` slice by slice, as a peer would. Returns the leaves, sorted.
 fn fetched(tree: &Tree, depth: usize) -> Vec<Leaf> {
     let header = Header { state_root: tree.root(), ..Header::for_tests(LedgerId([1; 32]), Seq::ZERO) };
     let mut assembly = Assembly::new(&header, tree.parts(depth).unwrap()).unwrap();
@@ -73,7 +74,7 @@ fn check(tree: &Tree, model: &Model) {
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// The keys get values of this length, or are removed.
+    /// Sets the listed keys to values of the given length. `None` removes the keys.
     Set(Vec<u16>, Option<usize>),
     Save,
     Reopen,

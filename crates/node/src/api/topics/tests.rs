@@ -23,7 +23,7 @@ fn batch(entries: u32) -> Arc<Batch> {
 }
 
 /// The transaction must be decoded and hashed only once. Repeating that work for each entry would
-/// cost a thousand times as much as reading the first entry.
+/// make reading all entries a thousand times as slow as reading one.
 #[test]
 fn the_entries_of_one_transaction_are_read_together() {
     let (stored, reads, mut last) = (batch(1_000), Cell::new(0), LastRead::default());

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 impl Metrics {
     /// Prepares the metrics for a new epoch in which the other members are `peers`. Removes the
-    /// metrics of members that have left, so that no alert fires for them. Creates counters at
-    /// zero, so that Prometheus sees the first increase.
+    /// metrics of members that have left, so that no alert fires for them. Creates each peer's
+    /// counters with the value zero. Prometheus would otherwise miss a counter's first increase.
     pub fn expect_peers<'n>(&self, peers: impl Iterator<Item = &'n str>) {
         let peers: BTreeSet<String> = peers.map(str::to_owned).collect();
         let mut known = self.peers.lock().unwrap_or_else(PoisonError::into_inner);

@@ -19,8 +19,8 @@ use std::convert::Infallible;
 use std::future::ready;
 use utoipa::IntoParams;
 
-/// How many blocks the node scans before the first block of a stream that begins in the past. The
-/// scanned blocks tell the node the expiry times of keys that are no longer in the state.
+/// If a stream begins with a past block, the node first scans this many blocks below that block.
+/// From them, it learns the expiry times of keys that have since left the state.
 const BLOCKS_BEFORE: u64 = 256;
 
 /// A block with its transactions and its signers. Ask for height 0 to get the newest block.
@@ -74,7 +74,8 @@ pub(super) async fn events(
         None => asked.from.map_or(newest + 1, |from| from.max(1)),
     };
     if service.is_pruned(Seq::new(first)) {
-        // The status 204 tells an EventSource not to connect again.
+        // Retrying cannot bring back a pruned block. The status 204 tells a browser's EventSource
+        // not to connect again.
         return if is_event_source(&headers) {
             Ok(StatusCode::NO_CONTENT.into_response())
         } else {

@@ -24,8 +24,8 @@ pub(super) struct Appended {
 }
 
 /// Returns the operations of `transaction` with their outputs. The result is empty unless the
-/// transaction committed and belongs to the application `kv`. A transaction of another application
-/// yields no operations, even if its payload would decode as operations.
+/// transaction committed and belongs to the application `kv`. The payload of any other application
+/// is ignored, even if it happens to decode as `kv` operations.
 pub(super) fn committed(
     transaction: &v1::Transaction,
     result: &TransactionResult,

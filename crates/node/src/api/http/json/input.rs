@@ -76,8 +76,8 @@ impl Encoding {
     }
 }
 
-/// The path and query of the next page of a list. `names` holds the query parameters whose values
-/// are keys or topics.
+/// The path and query of the next page of a list. `names` lists query parameters as (name, value)
+/// pairs. Each value is a key or a topic, and is encoded for the URL.
 pub(super) fn next_page(path: &str, names: &[(&str, &[u8])], limit: u32) -> String {
     let encoding = Encoding::of(names.iter().map(|(_, bytes)| *bytes));
     let names = names.iter().filter(|(_, bytes)| !bytes.is_empty());

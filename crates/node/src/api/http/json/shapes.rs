@@ -313,8 +313,8 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    /// Returns an error unless the transaction has committed. Used for requests with
-    /// `expect=committed`.
+    /// Returns `None` if the transaction has committed, and the HTTP error otherwise. Used for
+    /// requests with `expect=committed`.
     pub(super) fn not_committed(&self) -> Option<Problem> {
         let code: ErrorCode = self.code?.parse().unwrap_or(ErrorCode::Internal);
         let is_known = self.receipt.is_some();
