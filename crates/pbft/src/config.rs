@@ -36,9 +36,9 @@ pub struct Tuning {
     pub forward: Duration,
     /// How long a replica waits for requested blocks before it asks the next peer (T1).
     pub fetch: Duration,
-    /// How many waiting requests are enough for a block (N1). This number applies while at most one
-    /// block is uncommitted. Each further uncommitted block multiplies the number by four. If set
-    /// to zero, the primary never waits for more requests.
+    /// The primary stops collecting requests for a block once this many are waiting (N1). This
+    /// threshold applies while at most one block is uncommitted. Each further uncommitted block
+    /// multiplies the threshold by four. If set to zero, the primary never waits for more requests.
     pub gather_requests: usize,
     /// The primary proposes when no request has arrived for at least this long (N1).
     pub gather_quiet: Duration,
@@ -47,7 +47,8 @@ pub struct Tuning {
     pub gather_least: Duration,
     pub gather_most: Duration,
     /// The minimum time that a backup waits before it suspects the primary of being slow (V12).
-    /// This wait must exceed the time for which a primary collects requests.
+    /// This wait must exceed the time for which a primary collects requests, or backups would
+    /// suspect a correct primary.
     pub order_least: Duration,
     /// How many bytes a replica may send in answer to one STATUS (R1).
     pub repair_bytes: usize,

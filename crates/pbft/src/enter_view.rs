@@ -29,7 +29,7 @@ impl<S: Signer> Replica<S> {
             latest.filter(|held| held.view() == self.view.number()).cloned().collect();
         let strong = self.quorums().strong();
         if mutant(Mutant::CountViewChangeMessages) && candidates.len() > 1 {
-            // The deliberately injected bug m3 counts messages instead of distinct senders.
+            // The deliberately injected bug m3 fills the quorum with copies of one VIEW-CHANGE.
             while candidates.len() < strong {
                 candidates.push(candidates[0].clone());
             }
@@ -84,9 +84,8 @@ impl<S: Signer> Replica<S> {
             .map(|(seq, digest)| self.safety.sign(Statement::PrePrepare { view, seq, digest }, out).signature)
             .collect();
         let new_view = NewView { statement, proposals: signatures, view_changes: chosen };
-        // The NEW-VIEW that is broadcast names the VIEW-CHANGEs only by digest, because each member
-        // has already broadcast its full VIEW-CHANGE. A replica that lacks a VIEW-CHANGE sends
-        // FETCH (V8).
+        // Broadcast the NEW-VIEW with only the digests of the VIEW-CHANGEs. Their senders have
+        // already broadcast the full messages. A replica that lacks a VIEW-CHANGE sends FETCH (V8).
         let brief = NewView { view_changes: Vec::new(), ..new_view.clone() };
         self.enter_view(now, Arc::new(new_view), &reproposals, out);
         out.broadcast(Message::NewView(Arc::new(brief)));
@@ -257,8 +256,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// V8: whether the current view's NEW-VIEW re-proposed slot `seq`. A re-proposed batch is
-    /// exempt from the check of its timestamp against this replica's clock.
+    /// V8: whether the current view's NEW-VIEW re-proposed slot `seq`. This replica does not
+    /// compare the timestamp of a re-proposed batch with its own clock.
     pub(crate) fn is_reproposed(&self, seq: Seq) -> bool {
         let Some(new_view) = self.view.new_view() else { return false };
         let Statement::NewView { view, min, proposals, .. } = &new_view.statement.statement else {

@@ -3,10 +3,9 @@
 //!
 //! A replica learns the last slot of its epoch when it executes the block that changes the members.
 //! The last slot is the first checkpoint at or above that block. Members that do not know the last
-//! slot yet may vote on later slots, and even commit them. Such votes have no effect (F1), because
-//! a replica always learns the last slot before it could execute a later one. The reason is that a
-//! replica waits at each checkpoint until the checkpoint's block is executed. By then it knows
-//! whether the epoch ends there.
+//! slot yet may vote on later slots, and even commit them. But no replica executes those later
+//! slots (F1). At each checkpoint, a replica pauses execution until it has the result of the
+//! checkpoint's block. By then the replica knows whether the epoch ends at that checkpoint.
 
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
@@ -35,8 +34,9 @@ impl<S: Signer> Replica<S> {
 
     /// Discards the commits beyond the epoch's last slot, but keeps the prepared certificates of
     /// those slots. This replica must list the certificates in its VIEW-CHANGEs until it ends the
-    /// epoch, because other members may not know yet where the epoch ends. If the certificates were
-    /// omitted, those members could see two batches committed in one slot (V2, V7).
+    /// epoch, because other members may not know yet where the epoch ends. Without the
+    /// certificates, a new view could put a different batch into a slot that those members have
+    /// already committed (V2, V7).
     pub(crate) fn void_slots_beyond_end(&mut self) {
         let Some(last) = self.closes else { return };
         for (_, slot) in self.slots.range_mut(last.next()..) {
@@ -73,8 +73,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Stores this epoch's initial state, in case an earlier run stopped before storing it. New
-    /// members must start from that state. They cannot verify older states or blocks, whose
+    /// Stores this epoch's initial state, in case this replica's process stopped before storing it.
+    /// New members must start from that state. They cannot verify older states or blocks, whose
     /// certificates come from earlier epochs (T1).
     pub(crate) fn store_opening(&self, out: &mut Outbox) {
         let seq = self.config.members.after();
@@ -93,7 +93,7 @@ impl<S: Signer> Replica<S> {
         status: &Status,
         out: &mut Outbox,
     ) -> Verdict {
-        // The earlier STATUS of this peer is out of date, so this replica forgets it.
+        // The peer is not in this epoch now, so forget any STATUS stored for it.
         self.peers.status.remove(&from);
         if status.epoch > self.epoch() {
             self.peers.fetch.hint = Some(from);

@@ -55,9 +55,8 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// A9: adopts `timeouts` as the range for the view timeout. A timeout that is still at the
-    /// start of the old range moves to the start of the new range. Any other timeout is clamped to
-    /// the new range.
+    /// A9: adopts `timeouts` as the range for the view timeout. If the current timeout equals the
+    /// old minimum, it becomes the new minimum. Otherwise it is clamped to the new range.
     pub(crate) fn on_view_timeouts(&mut self, timeouts: ViewTimeouts) -> Verdict {
         let parameters = &mut self.config.parameters;
         let first = parameters.view_timeout();
@@ -68,7 +67,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// T1: drops the [overtaken](Self::overtaken) slots. This replica fetches them later as
-    /// certified blocks. Dropping the slots keeps them and their ATTESTs from piling up during
+    /// certified blocks. Otherwise the slots and their ATTESTs would pile up in memory during
     /// catch-up.
     pub(crate) fn drop_overtaken_slots(&mut self) {
         let overtaken = self.overtaken();
@@ -98,8 +97,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V1, V6: called when the oldest request has been executed. If this replica suspects the
-    /// primary, it withdraws the suspicion. The view timeout is halved after `checkpoint_every`
-    /// calls in a row that find no suspicion.
+    /// primary, it withdraws the suspicion. After `checkpoint_every` calls in a row without a
+    /// suspicion, this replica halves the view timeout.
     fn oldest_was_executed(&mut self, out: &mut Outbox) {
         if self.doubts_primary() {
             self.view.break_streak();
@@ -112,9 +111,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// N8, T1: handles a certified block from a peer. A block above the last executed one commits
-    /// its slot. If the block is executed already, this replica may still need the block's
-    /// certificate.
+    /// N8, T1: handles a certified block from a peer. If this replica has not executed the block
+    /// yet, it marks the block's slot as committed. Otherwise it uses only the block's certificate,
+    /// which it may still lack.
     pub(crate) fn on_block(&mut self, block: &std::sync::Arc<CheckedBlock>, out: &mut Outbox) -> Verdict {
         let seq = block.header.height;
         if seq <= self.progress.executed() {
@@ -145,9 +144,9 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Whether the queue of committed slots that await execution is full. Without a limit, slots
-    /// would pile up in a replica with a slow disk. While the queue is full, further slots are held
-    /// back. If the stable checkpoint moves past those slots, this replica later fetches them as
-    /// certified blocks (N9).
+    /// would pile up in a replica with a slow disk. While the queue is full, this replica adds no
+    /// slots to it. If the stable checkpoint moves past a slot that is not queued yet, this replica
+    /// later fetches the slot as a certified block (N9).
     pub(crate) fn execution_is_full(&self) -> bool {
         let most = self.config.parameters.window.max(2 * limits::FETCH_BLOCKS as u64);
         self.progress.committed().above(self.progress.executed()) >= most

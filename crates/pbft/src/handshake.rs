@@ -21,8 +21,8 @@ pub(crate) struct StartupHandshake {
     nonce: [u8; 32],
     pub(crate) complete: bool,
     replies: BTreeSet<ReplicaId>,
-    /// True if no earlier run has voted in this epoch. A primary then need not leave its view at
-    /// startup (V11).
+    /// True if this replica did not vote in this epoch before the current start. A restarted
+    /// primary normally leaves its view (V11), but need not do so if this field is true.
     pub(crate) first_start: bool,
 }
 
@@ -130,9 +130,9 @@ impl<S: Signer> Replica<S> {
 
     /// D6: whether this replica's own statement `signed` proves that part of the log was lost. A
     /// statement from a later epoch or a higher view always proves a loss. A vote of the current
-    /// view proves a loss if it is neither logged nor covered by a reservation. Votes for slots up
-    /// to [`Self::settled`] or `given_up` are an exception. They prove no loss, because the replica
-    /// drops them on purpose (F11).
+    /// view proves a loss if it is neither logged nor covered by a reservation. The exception is a
+    /// vote for a slot up to [`Self::settled`] or `given_up()`. The replica drops its votes for
+    /// those slots on purpose, so their absence proves no loss (F11).
     fn has_forgotten(&self, signed: &SignedStatement) -> bool {
         match signed.epoch.cmp(&self.epoch()) {
             Ordering::Greater => return true,
@@ -178,7 +178,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// D2: sends this replica's VIEW-CHANGE or votes again, for peers that missed them before the
-    /// restart. The bytes are the same as before.
+    /// restart. Each message is an exact copy of the original.
     fn resend_own(&self, out: &mut Outbox) {
         if !self.view.is_active() {
             if let Some(own) = self.view.own_view_change() {

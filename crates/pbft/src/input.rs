@@ -25,8 +25,8 @@ pub enum Input {
     PeerConnected { peer: ReplicaId },
     /// The result of [`crate::Effect::Execute`].
     Executed(ExecutedSlot),
-    /// The last executed block revoked the listed senders' right to send transactions (A). Their
-    /// pending requests would be void if they were ordered.
+    /// The last executed block revoked the listed senders' right to send transactions (A). A block
+    /// could still include their pending requests, but would not execute them.
     SendersRemoved(Vec<PublicKey>),
     /// Operators have changed the view timeouts of the ledger (A9). A replica starts with the
     /// timeouts of the genesis.
@@ -77,11 +77,12 @@ pub struct Recovered {
     /// The ledger time at which the executed state needs another block, if any (K6). Also names the
     /// epoch's last slot, if known (G1). `pending_work.closes` must not refer to an earlier epoch.
     pub pending_work: PendingWork,
-    /// This replica may have signed wrong headers up to this height. It signs no ATTEST or
-    /// CHECKPOINT at or below this height (K4).
+    /// The height up to which this replica may have signed wrong headers before the restart. The
+    /// replica signs no ATTEST or CHECKPOINT at or below this height (K4).
     ///
     /// If the replica has discarded a damaged state, this field is the height of the stable
-    /// checkpoint. Before the damage, the replica may have reported the blocks up to that height as
-    /// executed, and it has already dropped its votes for some of them (D4).
+    /// checkpoint. There are two reasons to use that height (D4). The replica may have reported the
+    /// blocks up to the checkpoint as executed. It has also dropped its votes for some of those
+    /// blocks.
     pub disputed: Seq,
 }

@@ -40,10 +40,11 @@ impl<S: Signer> Replica<S> {
         let n = usize::from(self.n());
         // The maximum number of slots that a replica keeps above its local checkpoint. The bound
         // covers six windows of votes and, during a catch-up, the blocks from four FETCH responses.
-        // Two of these responses may be waiting for execution. The blocks of the other two may be
-        // executed but still above the local checkpoint. The local checkpoint can lag by one
-        // response if only the last block of that response has a certificate. It can lag by one
-        // more if the replica restarted before the blocks were durable.
+        // The blocks of two responses may be waiting for execution. The blocks of two more may be
+        // executed already, because the local checkpoint can lag behind execution. The local
+        // checkpoint can lag by one response if only the last block of that response has a
+        // certificate. It can lag by a second response if the replica restarted before the blocks
+        // were durable.
         let held = 6 * window + 4 * limits::FETCH_BLOCKS;
         let attests =
             self.attestations.tallies.values().map(std::collections::BTreeMap::len).max().unwrap_or(0);

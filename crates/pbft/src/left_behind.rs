@@ -2,8 +2,8 @@
 //! view.
 //!
 //! A replica can leave view v just before the other members accept the NEW-VIEW for v. That replica
-//! then waits in v+1 and casts no votes in v. Once it has waited for the maximum view timeout, the
-//! others suspect v, so that all members meet in v+1.
+//! then waits in v+1 and casts no votes in v. Once the replica has waited for the maximum view
+//! timeout, the other members suspect v, so that all members meet in v+1.
 
 use crate::outbox::Outbox;
 use crate::replica::Replica;
@@ -14,9 +14,10 @@ use quorate_types::{Monotonic, Now, ReplicaId, Status, Suspicion, View};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How many views a replica may suspect on behalf of one waiting member. Once the cap is reached,
-/// the replica may suspect only one more view per interval (see [`INTERVAL_TIMEOUTS`]). The cap
-/// limits the harm that a faulty member can do by pretending to wait.
+/// The cap on how many views a replica may suspect because one particular member is waiting in the
+/// next view. Once the cap is reached, the replica may suspect only one more view per interval (see
+/// [`INTERVAL_TIMEOUTS`]). The cap limits the harm that a faulty member can do by pretending to
+/// wait.
 const MAX_VIEW_CHANGES: u32 = 4;
 /// How long a replica waits between suspicions once it has reached `MAX_VIEW_CHANGES` for a member.
 /// The wait is given in multiples of the maximum view timeout.

@@ -27,8 +27,8 @@ pub struct Outbox {
     /// (D7).
     urgent: bool,
     /// D7: this replica's PRE-PREPAREs and PREPAREs. They may be sent at once if a durable
-    /// reservation covers them. Each message is paired with the index at which it belongs in
-    /// `effects`.
+    /// reservation covers them. A message that must wait is inserted into `effects`, at the index
+    /// stored with the message.
     early: Vec<(usize, Message)>,
     effects: Vec<Effect>,
 }
@@ -54,7 +54,7 @@ pub enum Effect {
     MakeDurable {
         seq: Seq,
     },
-    /// K1: replace the stored state with the state as of block `seq`. Peers accept a state only
+    /// K1: replace the state on disk with the state after block `seq`. Peers accept a state only
     /// with its certificate (T1), so the host stores the certificate too. The replica does not wait
     /// until the state is stored. After a restart, the host loads the last stored state and
     /// executes the later blocks again.
@@ -206,8 +206,8 @@ pub struct Released {
 }
 
 /// D1: makes the records of all outboxes durable with one sync, then returns their effects in
-/// order. An outbox without records waits only for the records of earlier outboxes. Records on
-/// which no effect depends may wait for a later sync (D7).
+/// order. If an outbox has no records, its effects wait only for the records of earlier outboxes.
+/// Records on which no effect depends may wait for a later sync (D7).
 ///
 /// # Errors
 /// If the log fails. No effect is released, and the process must stop (D3).
@@ -228,9 +228,9 @@ pub fn release<L: Log>(log: &mut L, mut outboxes: Vec<Outbox>) -> Result<Release
             log.append(record)?;
         }
         urgent |= outbox.urgent;
-        // `released` must name only a durable reservation, and the sync is still to come. That is
-        // safe: recording a reservation always sets `urgent`, which forces the sync before this
-        // function returns.
+        // The caller treats the reservation in `released` as durable, but these records are not
+        // synced yet. Noting the reservation now is still safe. A reservation always sets `urgent`,
+        // so this function syncs the log before it returns.
         released.note(&outbox.records);
         released.effects.extend(outbox.effects);
     }
@@ -320,7 +320,7 @@ impl Outbox {
     }
 
     /// Adds an effect that is held back until the records of this outbox and all earlier outboxes
-    /// are durable. Hosts use this method for work that must come after the replica's own effects.
+    /// are durable. A host uses this method to queue its own work behind the replica's effects.
     pub fn push(&mut self, effect: Effect) {
         self.effects.push(effect);
     }

@@ -33,7 +33,7 @@ pub(crate) struct Peers {
     pub(crate) highest_vote: BTreeMap<ReplicaId, SignedStatement>,
     /// Each peer's highest VIEW-CHANGE or NEW-VIEW. Used to answer the peer's HELLO (D6).
     pub(crate) highest_view: BTreeMap<ReplicaId, SignedStatement>,
-    /// For each peer that has removed blocks: the first block that it still has.
+    /// Maps each peer that has pruned old blocks to the first block that it still has.
     pub(crate) pruned: BTreeMap<ReplicaId, Seq>,
     pub(crate) requested_batches: BTreeMap<Seq, Digest>,
     pub(crate) fetch: BlockFetch,
@@ -47,8 +47,8 @@ pub(crate) struct BlockFetch {
     pub(crate) next_peer: u16,
     /// Whether the input being handled has delivered a block.
     pub(crate) progressed: bool,
-    /// A peer that is so far ahead that this replica must fetch blocks. Resending the messages of
-    /// individual slots cannot close such a gap.
+    /// A peer that is so far ahead that this replica must fetch blocks. The gap is too large for
+    /// the peer to close by resending the messages of individual slots.
     pub(crate) hint: Option<ReplicaId>,
     /// The peer that was asked last.
     pub(crate) asked: Option<ReplicaId>,

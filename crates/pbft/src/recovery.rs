@@ -20,7 +20,7 @@ impl<S: Signer> Replica<S> {
     pub(crate) fn recover(&mut self, recovered: Recovered, now: Now, out: &mut Outbox) {
         let Recovered { records, executed, batches, certified, headers, pending_work, disputed } = recovered;
         // The first record of a log is the anchor. If the anchor is the only record, and no block
-        // of this epoch is executed, then no earlier run has signed a statement in this epoch.
+        // of this epoch is executed, then this replica has never signed a statement in this epoch.
         self.handshake.first_start =
             records.len() <= 1 && executed.0 == self.config.members.after() && disputed <= executed.0;
         let (seq, header, time) = executed;
@@ -217,8 +217,8 @@ impl<S: Signer> Replica<S> {
 
     /// C2, V10: puts the requests of recorded proposals back into the pool. If all members have
     /// lost power, the logs may hold the only copies of these requests. The replica cannot rely on
-    /// clients to send the requests again, because a client may have received its outcome before
-    /// the power cut.
+    /// clients to send the requests again, because a client that received its outcome before the
+    /// power cut has no reason to resend.
     fn hold_recorded_requests(&mut self, now: Now) {
         let end = self.closes.unwrap_or(Seq::MAX);
         for (seq, slot) in

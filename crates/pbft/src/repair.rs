@@ -126,7 +126,7 @@ impl<S: Signer> Replica<S> {
             Notice::Hello(hello) => self.on_hello(from, &hello, out),
             Notice::HelloReply(reply) => self.on_hello_reply(now, from, &reply, out),
             Notice::Pruned { first } => self.on_pruned(from, first),
-            // The host handles PING and PONG, to measure round trips.
+            // The replica ignores PING and PONG. The host uses them to measure round-trip times.
             Notice::Ping { .. } | Notice::Pong { .. } => Verdict::Ignored(Ignored::Unasked),
         }
     }
@@ -249,10 +249,10 @@ impl<S: Signer> Replica<S> {
         let same_view =
             status.view == self.view.number() && status.active && self.view.is_active() && self.can_vote();
         if let Some(held) = held.filter(|held| held.committed) {
-            // The peer has committed the slot, but perhaps in an earlier view. Other members may
-            // need the peer's COMMIT in the current view. The peer can send that COMMIT only after
-            // it has collected PREPAREs. So this replica resends its votes until the peer has
-            // enough PREPAREs.
+            // The peer has committed the slot, but perhaps in an earlier view. To commit the slot
+            // in the current view, other members may need a new COMMIT from the peer. The peer can
+            // send that COMMIT only after it has collected PREPAREs of the current view. So this
+            // replica resends its votes until the peer has enough PREPAREs.
             let enough = held.prepares.count_ones() as usize >= self.quorums().strong();
             return if enough || !same_view { 0 } else { self.resend_votes(to, seq, slot, Some(held), out) };
         }
@@ -317,8 +317,9 @@ impl<S: Signer> Replica<S> {
         spent
     }
 
-    /// Whether this member is responsible for resending the proposal for slot `seq` to peer `to`.
-    /// Each slot has f + 1 such relays, not counting `to`, so at least one relay is correct.
+    /// Whether this member is responsible for resending the proposal for slot `seq` to peer `to`. A
+    /// member with this duty is a relay. Each slot has f + 1 relays other than `to`, so at least
+    /// one relay is correct.
     fn relays(&self, to: ReplicaId, seq: Seq) -> bool {
         is_relay(self.me(), to, seq, self.n(), self.quorums().faults())
     }

@@ -61,8 +61,8 @@ pub struct Replica<S> {
     pub(crate) learner: bool,
     /// Whether this replica has stopped voting for ever (K4, N9).
     pub(crate) halted: bool,
-    /// The height up to which this run signs no headers, because an earlier run of this replica may
-    /// have signed wrong ones (K4).
+    /// This replica signs no headers up to this height, because it may have signed wrong headers
+    /// for those blocks before it restarted (K4).
     pub(crate) disputed: Seq,
     /// Whether this replica fetches certified blocks, or waits for a state (K5, T1).
     pub(crate) catching_up: bool,
@@ -73,11 +73,11 @@ pub struct Replica<S> {
     /// Startup sets it to the highest of three slots: the highest slot with a certificate in the
     /// log, the last slot of the previous epoch, and [`Self::given_up`].
     pub(crate) read_index_floor: Seq,
-    /// The present [`Position`], and when it last changed. If the position has not changed for a
-    /// long time although work is pending, this replica sends STATUS more often (R1).
+    /// The current progress counters ([`Position`]), and when they last changed. If they stay
+    /// unchanged for a long time while work is pending, this replica sends STATUS more often (R1).
     pub(crate) last_change: (Position, Monotonic),
-    /// Whether the input being handled has moved the window. If so, some buffered messages may have
-    /// come within the window (N2).
+    /// Whether the input being handled has moved the window. If so, the slots of some buffered
+    /// messages may now lie inside the window (N2).
     pub(crate) window_moved: bool,
 }
 

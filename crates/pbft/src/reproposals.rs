@@ -97,10 +97,10 @@ pub(crate) fn compute_reproposals(view_changes: &[Arc<ViewChange>]) -> Reproposa
 /// V7: selects q VIEW-CHANGEs, this replica's own among them. This replica must hold every batch
 /// that the selected VIEW-CHANGEs require it to re-propose.
 ///
-/// A certificate can name a batch that no member supplies. To keep the cluster from stalling, this
-/// function drops any VIEW-CHANGE that names a missing batch, and tries the VIEW-CHANGE of another
-/// member instead (F9). If too few VIEW-CHANGEs remain, the function returns the slots and digests
-/// of the missing batches.
+/// A prepared certificate can name a batch that no member supplies, and waiting for that batch
+/// would stall the cluster. So this function drops any VIEW-CHANGE that names a missing batch, and
+/// tries the VIEW-CHANGE of another member instead (F9). If too few VIEW-CHANGEs remain, the
+/// function returns the slots and digests of the missing batches.
 pub(crate) fn select_view_changes(
     me: ReplicaId,
     candidates: &[Arc<ViewChange>],

@@ -65,7 +65,7 @@ impl RecentSenders {
         self.current.insert(sender);
     }
 
-    /// Whether a sender other than `than` was active recently.
+    /// Whether any sender except `than` was active recently.
     fn has_others(&self, than: &PublicKey) -> bool {
         self.current.iter().chain(&self.previous).any(|sender| sender != than)
     }
@@ -90,8 +90,8 @@ pub(crate) struct RequestPool {
     ready: BTreeMap<PublicKey, BTreeSet<u64>>,
     /// All unproposed requests.
     all_ready: BTreeSet<u64>,
-    /// The senders that used up their share of the last batch. The set is left empty if these
-    /// senders make up half or more of the active senders.
+    /// The greedy senders: those that used up their share of the last batch. If at least half of
+    /// the active senders did so, no sender counts as greedy.
     greedy: BTreeSet<PublicKey>,
     /// The round-robin queue of senders. Each batch resumes where the previous one stopped.
     round: VecDeque<PublicKey>,
@@ -145,10 +145,10 @@ impl RequestPool {
     }
 
     /// Whether to blame the delay of request `id` on its sender's backlog rather than on the
-    /// primary. For this excuse, the sender must have more than [`MIN_SHARE_REQUESTS`] unproposed
-    /// requests. The primary must also have proposed one of the sender's requests less than
-    /// `within` ago. Each request is excused only a limited number of times, so that a faulty
-    /// primary cannot skip it forever.
+    /// primary. If so, the request is excused. Two conditions must hold. The sender must have more
+    /// than [`MIN_SHARE_REQUESTS`] unproposed requests. The primary must also have proposed one of
+    /// the sender's requests less than `within` ago. Each request is excused only a limited number
+    /// of times, so that a faulty primary cannot skip it forever.
     pub(crate) fn excuse(&mut self, id: &TransactionId, now: Monotonic, within: Duration) -> bool {
         let Some(request) = self.by_id.get(id).and_then(|order| self.requests.get_mut(order)) else {
             return false;
@@ -232,8 +232,8 @@ impl RequestPool {
         }
     }
 
-    /// Takes all requests out of their slots. The caller then assigns them again, for example after
-    /// a view change.
+    /// Marks all requests as unproposed. The caller then assigns them to slots again, for example
+    /// after a view change.
     pub(crate) fn unassign_all(&mut self) {
         let in_slot = self.requests.iter().filter(|(_, request)| request.in_slot.is_some());
         for order in in_slot.map(|(order, _)| *order).collect::<Vec<_>>() {
@@ -241,9 +241,9 @@ impl RequestPool {
         }
     }
 
-    /// Gives the next turn to the sender of the oldest unproposed request. Backups suspect the
-    /// primary if this request waits too long (V10). With small batches and short-lived views,
-    /// plain round-robin might never reach that request.
+    /// Moves the sender of the oldest unproposed request to the front of the round-robin queue.
+    /// Backups suspect the primary if this request waits too long (V10). With small batches and
+    /// short-lived views, plain round-robin might never reach that request.
     fn oldest_goes_first(&mut self) {
         let oldest = self.all_ready.first().map(|order| &self.requests[order]);
         if let Some(sender) = oldest.map(|request| request.transaction.signed().transaction.sender)

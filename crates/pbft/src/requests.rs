@@ -67,8 +67,9 @@ impl<S: Signer> Replica<S> {
         groups.into_iter().map(Message::Forward).collect()
     }
 
-    /// C2: handles requests forwarded by peer `from`. Unless `from` is the primary, this replica
-    /// passes them on at once, as it does for its own clients.
+    /// C2: handles requests forwarded by peer `from`. This replica forwards the requests at once,
+    /// as it does those of its own clients. It skips the forwarding if `from` is the primary, or
+    /// during a view change.
     pub(crate) fn on_forward(
         &mut self,
         now: Now,
@@ -135,10 +136,10 @@ impl<S: Signer> Replica<S> {
         self.drop_expired(now);
     }
 
-    /// F15: removes expired requests. The cutoff is the ledger time, or the local time minus twice
-    /// the allowed clock skew, whichever is later. An expired request can never be executed. If it
-    /// stayed in the pool, the request timer would expire and this replica would suspect a correct
-    /// primary.
+    /// F15: removes expired requests. A request counts as expired if it has expired by ledger time.
+    /// It also counts as expired if, by the local clock, it expired more than twice the allowed
+    /// clock skew ago. An expired request can never be executed. If it stayed in the pool, the
+    /// request timer would expire and this replica would suspect a correct primary.
     pub(crate) fn drop_expired(&mut self, now: Now) {
         let by_clock = LedgerTime(now.wall.0).minus_millis(2 * self.config.parameters.max_clock_skew_ms);
         self.pool.remove_expired(self.progress.ledger_time().max(by_clock));

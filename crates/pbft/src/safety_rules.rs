@@ -16,8 +16,8 @@
 //! - one VIEW-CHANGE for each view (V2);
 //! - one ATTEST and one CHECKPOINT for each slot;
 //! - in an executed slot, votes only for the digest that was executed (N9);
-//! - after a restart, no PRE-PREPARE or PREPARE in a slot and view that an earlier run reserved,
-//!   except to repeat a vote that is in the log (D7).
+//! - no new PRE-PREPARE or PREPARE in a slot and view that this replica reserved before a restart
+//!   (D7). The replica may only repeat a vote that is in the log.
 //!
 //! Why D7 is safe: a prepared certificate has the primary's PRE-PREPARE and PREPAREs of q−1
 //! backups. If two certificates of one view and slot named different digests, some correct member
@@ -63,8 +63,8 @@ pub(crate) struct SafetyRules<S> {
     executed: BTreeMap<Seq, Digest>,
     /// D7: the latest reservation of this run.
     reserved: Option<Reservation>,
-    /// D7: the latest reservation of earlier runs. Under this reservation, those runs may have
-    /// signed votes that never reached the log.
+    /// D7: the latest reservation from before the restart. In the reserved slots, this replica may
+    /// have signed votes that never reached the log.
     inherited: Option<Reservation>,
 }
 
@@ -138,7 +138,8 @@ impl<S: Signer> SafetyRules<S> {
     }
 
     /// D7: whether this replica must sign no new PRE-PREPARE or PREPARE for slot `seq` in `view`.
-    /// The reason to abstain is that an earlier run may have sent one without logging it.
+    /// The replica abstains if it reserved the slot before a restart, because it may have sent a
+    /// vote there without logging it.
     pub(crate) fn abstains(&self, view: View, seq: Seq) -> bool {
         self.inherited.is_some_and(|inherited| inherited.reaches(view, seq))
             && !mutant(Mutant::PrepareReservedSlots)

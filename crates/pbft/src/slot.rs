@@ -45,8 +45,8 @@ pub(crate) struct Slot {
     pub(crate) commits: BTreeMap<ReplicaId, Vote>,
     /// The prepared certificate of the highest view. The log holds it.
     pub(crate) prepared: Option<PreparedCertificate>,
-    /// N7, N8: a commit certificate. Once the slot is committed, the log holds this certificate, or
-    /// a prepared certificate for the same batch.
+    /// N7, N8: a commit certificate. Once the slot is committed, the log holds either this
+    /// certificate or a prepared certificate for the committed batch.
     pub(crate) commit_certificate: Option<CommitCertificate>,
     /// T1: the slot's block and its certificate, if a peer sent them. The log holds both.
     pub(crate) block: Option<Arc<CheckedBlock>>,
@@ -114,8 +114,8 @@ impl Slot {
         self.prepared.as_ref().map(|certificate| certificate.digest)
     }
 
-    /// V9: the digest of a batch that this replica must fetch. A batch is needed if it is
-    /// committed, was proposed in `view`, or has a quorum of votes.
+    /// V9: the digest of a batch that this replica must fetch. The replica needs a batch that it
+    /// lacks if the batch is committed, was proposed in `view`, or has a quorum of votes.
     pub(crate) fn missing_batch(&self, view: View, strong: usize) -> Option<Digest> {
         let lacking = |digest: Digest| (!self.holds_batch(&digest)).then_some(digest);
         let certified = self.commit_certificate.as_ref().map(|certificate| certificate.digest);

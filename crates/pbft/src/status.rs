@@ -47,9 +47,9 @@ pub struct ReplicaStatus {
     pub needs_state: bool,
     /// The host is installing a fetched state (T3).
     pub installing: bool,
-    /// Whether this replica may report its executed height for linearizable reads (X1). A restarted
-    /// replica could report less than it attested before the restart. So it must first execute
-    /// every slot that had a certificate in its log (N9, F2).
+    /// Whether this replica may report its executed height for linearizable reads (X1). After a
+    /// restart, the executed height may be below a block that the replica has already attested. So
+    /// the replica must first execute every slot that had a certificate in its log (N9, F2).
     pub may_serve_read_index: bool,
 }
 

@@ -35,8 +35,8 @@ impl<S: Signer> Replica<S> {
         self.view.suspicion().is_some_and(Suspicion::is_of_primary)
     }
 
-    /// V1: withdraws a suspicion after progress. A suspicion stays as long as its cause persists.
-    /// Progress never clears a suspicion of proven misbehaviour.
+    /// V1: called after progress. Withdraws this replica's suspicion if its cause is gone. Never
+    /// withdraws a suspicion that rests on proof of misbehaviour.
     pub(crate) fn withdraw_suspicion(&mut self, out: &mut Outbox) {
         let lasts = |suspicion| match suspicion {
             Suspicion::Misbehaviour => true,
@@ -54,7 +54,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V1: suspects a silent primary, if requests wait at this replica. Forwards these requests to
-    /// all members, so that every member watches the primary.
+    /// all members, so that they too notice if the primary does not propose them.
     pub(crate) fn on_primary_silent(&mut self, now: Now, out: &mut Outbox) -> Verdict {
         if self.is_primary() || self.catching_up || self.pool.oldest().is_none() {
             return Verdict::Ignored(Ignored::Unasked);
@@ -108,9 +108,9 @@ impl<S: Signer> Replica<S> {
         }
         match wanted {
             // A late checkpoint is not the primary's fault, so allow the maximum view timeout. If
-            // even that timeout expires, a view change is needed. Members that missed proposals
-            // cannot execute those slots, and so cannot sign the checkpoint. A NEW-VIEW gives these
-            // members the proposals again.
+            // even that timeout expires, some members may have missed proposals. They cannot
+            // execute those slots, and so cannot sign the checkpoint. A view change then helps,
+            // because the NEW-VIEW repeats the proposals.
             Some(RequestTimer { work: TimedWork::Window(_), .. }) => {
                 let longest = self.config.parameters.view_timeout_max();
                 self.timers.set(Timer::Request, now.monotonic.plus(longest));

@@ -76,8 +76,8 @@ impl<S: Signer> Replica<S> {
         // the stable checkpoint is higher by now.
         self.attestations.start_at(seq.previous());
         self.keep_certificate(certificate, out);
-        // This replica cannot know which of its requests were executed in the blocks that it
-        // skipped. Clients that got no outcome submit their requests again.
+        // Empty the pool, because this replica cannot know which requests were executed in the
+        // blocks that it skipped. Clients that got no outcome submit their requests again.
         self.pool.clear();
         self.peers.forget_pruned();
         out.report(Report::StateInstalled { seq });

@@ -4,9 +4,9 @@
 //! expires. So this file sets a shorter limit: a multiple of the measured time from proposal to
 //! commit.
 //!
-//! Faulty members could try to raise the limit by slowing commits down. But they can delay the
-//! commits of at most f correct members, for two reasons. First, the correct members form a quorum
-//! on their own, so a commit needs no faulty member's vote. Second, if the primary withholds a
+//! Faulty members could try to raise the limit by slowing commits down. But at most f correct
+//! members would see slower commits, for two reasons. First, the correct members form a quorum on
+//! their own, so a commit needs no faulty member's vote. Second, if the primary withholds a
 //! proposal from a member, f + 1 other members relay the proposal to that member. Prime (Amir et
 //! al., DSN'08) and Aardvark (Clement et al., NSDI'09) set similar time limits for the primary.
 
@@ -46,14 +46,15 @@ pub(crate) struct Turnaround {
     timed: Option<(View, Seq, Monotonic)>,
     samples: u32,
     smoothed: Duration,
-    /// The worst recent commit time. It decays with each sample.
+    /// The worst recent commit latency. Each new sample lowers this value a little, unless the
+    /// sample is worse.
     worst: Duration,
     /// The times at which the most recent busy proposals were accepted (see
     /// `BUSY_BATCH_TRANSACTIONS`).
     busy: VecDeque<Monotonic>,
-    /// The base multiplier of the primary's time limit. Recent proposals in `busy` each add one to
-    /// this base. The base doubles whenever a view ends because the primary was slow. Without the
-    /// doubling, heavy load on all replicas could cause one view change after another.
+    /// The base multiplier of the primary's time limit. Each recent proposal in `busy` adds one to
+    /// the multiplier. The base doubles whenever a view ends because the primary was slow. Without
+    /// the doubling, heavy load on all replicas could cause one view change after another.
     multiplier: u32,
     /// When the wait for the primary began. `None` while the primary has nothing that it could
     /// propose.
@@ -124,7 +125,8 @@ impl Turnaround {
 
 impl<S: Signer> Replica<S> {
     /// V12: starts to measure the time from an accepted proposal to its commit, for one proposal at
-    /// a time. Skips a proposal that already has q COMMITs, because it would commit in no time.
+    /// a time. Skips a proposal that already has q COMMITs, because its near-zero latency would
+    /// distort the measurement.
     pub(crate) fn time_commit(&mut self, seq: Seq, transactions: usize, now: Now) {
         if transactions >= BUSY_BATCH_TRANSACTIONS {
             self.turnaround.busy.push_back(now.monotonic);
@@ -242,8 +244,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// N1: whether a correct primary would propose now. While `depth` proposals are uncommitted, a
-    /// primary must not propose more.
+    /// N1: whether a correct primary would propose now. A primary must pause while the number of
+    /// uncommitted proposals is at the limit set by the parameter `depth`.
     fn may_expect_proposals(&self) -> bool {
         if self.is_primary() || !self.may_time_primary() {
             return false;

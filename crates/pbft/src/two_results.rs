@@ -36,8 +36,8 @@ fn sides(tally: &Tally, weak: usize) -> Option<Vec<Vec<ReplicaId>>> {
 
 impl<S: Signer> Replica<S> {
     /// The lowest uncertified block with conflicting results. Later blocks build on it, so their
-    /// results conflict too. A halted replica returns `None`, because it has already reported why
-    /// it halted.
+    /// results conflict too. Returns `None` if this replica has halted, because the replica has
+    /// then already reported the cause.
     pub(crate) fn two_results(&self) -> Option<TwoResults> {
         let seq = self.two_results_at()?;
         let sides = sides(self.attestations.tallies.get(&seq)?, self.quorums().weak())?;

@@ -216,8 +216,8 @@ impl<S: Signer> Replica<S> {
     /// changing views forever.
     ///
     /// The request timer also expires if a faulty primary opens its view and then orders nothing.
-    /// So one expiry is not enough to double the timeout. The timer must also have expired in an
-    /// earlier view, with no new slot executed since then.
+    /// So one expiry is not enough to double the timeout. This replica doubles the timeout only if
+    /// the timer also expired in an earlier view, and no new slot has been executed since.
     fn judge_timeout(&mut self) {
         let Some(reproposed) = self.end_of_reproposals().filter(|_| self.view.is_active()) else { return };
         let timed_out = matches!(self.view.suspicion(), Some(Suspicion::RequestTimeout | Suspicion::BadTime));
@@ -253,8 +253,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// V8: keeps an invalid VIEW-CHANGE or NEW-VIEW as evidence. Such evidence alone starts no view
-    /// change.
+    /// V8: keeps an invalid VIEW-CHANGE or NEW-VIEW as evidence. The evidence does not make this
+    /// replica start a view change.
     pub(crate) fn report_invalid_view_statement(
         &mut self,
         signed: SignedStatement,

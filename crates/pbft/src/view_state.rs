@@ -147,8 +147,7 @@ impl ViewState {
         self.pending_new_view.take()
     }
 
-    /// V7: notes that a batch is missing. Returns true unless the batch was already noted as
-    /// missing.
+    /// V7: notes that a batch is missing. Returns true the first time that the batch is noted.
     pub(crate) fn miss_batch(&mut self, seq: Seq, digest: Digest) -> bool {
         self.missing_batches.insert(seq, digest) != Some(digest)
     }
@@ -214,7 +213,8 @@ impl ViewState {
     }
 
     /// A9: clamps the timeout to `first..=longest`, the range that operators have newly set.
-    /// `before` is the old initial timeout. A timeout that still equals `before` becomes `first`.
+    /// `before` is the minimum of the old range. If the timeout equals `before`, it becomes
+    /// `first`, the new minimum.
     pub(crate) fn fit_timeout(&mut self, before: Duration, first: Duration, longest: Duration) {
         let present = if self.timeout == before { first } else { self.timeout };
         self.timeout = present.max(first).min(longest);

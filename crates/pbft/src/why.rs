@@ -36,7 +36,8 @@ pub struct Waits {
     /// The members that suspect this view, and why. The list includes this replica if it suspects
     /// the view.
     pub suspicions: Vec<(ReplicaId, Suspicion)>,
-    /// The running timers that can end a wait, and the time left on each.
+    /// The running timers after which the replica stops waiting and acts, with the time left on
+    /// each.
     pub timers: Vec<(WaitTimer, Duration)>,
 }
 
@@ -116,9 +117,9 @@ impl<S: Signer> Replica<S> {
         if self.progress.executed() < self.progress.committed() {
             return wait(SlotStep::Execution, Vec::new());
         }
-        // An obligation is a block that the state needs at a certain ledger time (K6). The request
-        // timer starts for an obligation only at that time. So the replica expects a proposal only
-        // if the timer is running.
+        // `obligation` is the ledger time at which the state needs another block (K6). That time
+        // may lie in the future. The request timer starts only when the block is due, so expect a
+        // proposal only if the timer is running.
         let obliged = self.obligation.is_some() && self.timers.is_set(Timer::Request);
         let expected = self.pool.len() > 0 || self.highest_proposed() >= seq || obliged;
         let Some(slot) = self.slots.get(&seq) else {

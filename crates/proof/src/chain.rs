@@ -42,8 +42,8 @@ pub enum Fault {
     /// The header has the wrong parent.
     #[error("its header does not name the previous block as its parent")]
     Parent,
-    /// The header's time is wrong. It must be the batch's time or the previous block's time,
-    /// whichever is later.
+    /// The header's time is wrong. The correct time is the later of two: the batch's time and the
+    /// previous block's time.
     #[error("its time is not the later of its batch's time and the previous block's time")]
     Time,
     /// The batch does not match the header.
@@ -124,8 +124,8 @@ pub fn check_contents(
     blocks: &[(&Block, &[TransactionResult])],
 ) -> Vec<Result<CheckedContents, ChainError>> {
     let mut claims = Vec::new();
-    // A claim is a signature to verify. `places[i]` is the position, in its block, of the
-    // transaction that `claims[i]` came from.
+    // A claim is a signature to verify. `claims[i]` comes from one transaction, and `places[i]` is
+    // that transaction's position in its block.
     let mut places = Vec::new();
     let checked: Vec<_> = blocks
         .iter()
@@ -277,8 +277,9 @@ pub struct Totals {
 /// A chain of checked blocks that starts at the genesis or at a later certified block.
 ///
 /// The chain's memory use grows by 32 bytes for each block. The chain also keeps the id of each
-/// executed transaction until the transaction expires, to detect a second execution. After that the
-/// id is not needed, because the chain refuses every execution of an expired transaction (C1).
+/// executed transaction until the transaction expires, to detect a second execution. The chain can
+/// forget the id of an expired transaction, because it refuses to accept an execution after the
+/// expiry anyway (C1).
 #[derive(Clone, Debug)]
 pub struct Chain {
     time: LedgerTime,
@@ -372,8 +373,8 @@ impl Chain {
     }
 
     /// Removes and returns the header hashes of the blocks below [`Chain::certified`], in order.
-    /// The caller must keep the hashes: [`Chain::certify_with`] needs them to check a certificate
-    /// for one of these blocks.
+    /// The caller must keep the hashes. If a certificate for one of these blocks arrives later,
+    /// pass the block's hash to [`Chain::certify_with`].
     pub fn take_old_hashes(&mut self) -> Vec<Digest> {
         let count = self.certified.get().saturating_sub(self.hashes_from.get());
         self.hashes_from = self.hashes_from.plus(count);

@@ -16,8 +16,9 @@ use quorate_types::{
 pub struct Expiry {
     /// The transaction.
     pub transaction: SignedTransaction,
-    /// The proven state of the sender's session, which shows the numbers that are used. The proof
-    /// may instead show that the session does not exist. The block's time is after `valid_until`.
+    /// The proven state of the sender's session at one block. It shows which transaction numbers
+    /// are used. The proof may instead show that the session does not exist. The block's time must
+    /// be after the transaction's `valid_until`.
     pub state: ProvenState,
     /// The handovers from the first epoch to the block's epoch (G4).
     pub handovers: Vec<Handover>,

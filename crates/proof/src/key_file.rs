@@ -29,9 +29,11 @@ pub struct KeyRights {
     pub client: Option<String>,
     /// The name of the operator who has the key; `None` if no operator has it.
     pub operator: Option<String>,
-    /// What has happened to a client's key since its registration; `None` if nothing has changed.
+    /// The record of changes to a client's key since its registration; `None` if there were no
+    /// changes.
     pub record: Option<KeyRecord>,
-    /// What has happened to an operator's key since the genesis; `None` if nothing has changed.
+    /// The record of changes to an operator's key since the genesis; `None` if there were no
+    /// changes.
     pub operator_record: Option<OperatorRecord>,
 }
 
@@ -48,8 +50,8 @@ impl KeyRights {
     }
 
     /// Decodes the rights of `key` from `state`, which holds the leaves listed by
-    /// [`KeyRights::leaves_of`]. `genesis` is the initial registry mode, which applies until
-    /// operators change it.
+    /// [`KeyRights::leaves_of`]. `genesis` is the registry mode that the genesis sets. That mode
+    /// applies if `state` has no mode of its own, because operators have never changed it.
     ///
     /// # Errors
     /// If the number of leaves is wrong, or a leaf is malformed. Neither happens with a state that

@@ -3,8 +3,7 @@
 //!
 //! After reading a file, [`from_text`] serializes the proof again, and refuses the file if the two
 //! texts differ. Only white space and the order of fields may differ, since editors and JSON tools
-//! change them. So nobody can add a field to a valid file, or change one, without invalidating the
-//! file.
+//! change them. Adding or changing a field therefore always makes a valid file invalid.
 
 use crate::receipt::ReceiptError;
 use quorate_crypto::SparsePath;
@@ -178,8 +177,8 @@ impl CertificateFile {
         }
     }
 
-    /// Reads the certificate for `header`. The file's certificate omits the epoch, height and hash,
-    /// so they come from `header`.
+    /// Reads the certificate for `header`. The file does not store the certificate's epoch, height
+    /// or header hash, so this method derives them from `header`.
     fn read(&self, header: &Header) -> Result<BlockCertificate, ReceiptError> {
         let kind = match self.kind.as_str() {
             "attest" => CertificateKind::Attest,

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 pub type Nonce = [u8; 32];
 
 /// A member's signed statement that it has executed every block up to a height. A correct member
-/// signs a mark only if it has not yet attested any higher block.
+/// never signs a mark whose height is below a block that it has already attested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadMark {
     /// The member's epoch.
@@ -84,9 +84,9 @@ impl ReadIndex {
     /// The read index; `None` until a quorum has answered. The state at this height, or at a later
     /// one, contains every write that was acknowledged before the nonce was generated.
     ///
-    /// Within any quorum, the highest mark is a safe index. So this function takes the q lowest
-    /// marks and returns the highest of them. Once a quorum of correct members has answered, a liar
-    /// can no longer inflate the index.
+    /// The highest mark of any quorum is a safe index. This function picks the quorum with the q
+    /// lowest marks, and returns that quorum's highest mark. So once q correct members have
+    /// answered, a faulty member cannot raise the index by reporting a huge height.
     pub fn height(&self, trust: &TrustRoot) -> Option<Seq> {
         let members = trust.members();
         let mut marks: Vec<Seq> = self.marks.values().copied().collect();

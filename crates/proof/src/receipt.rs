@@ -57,7 +57,8 @@ pub enum ReceiptError {
     /// The certificate is for another header.
     #[error("the certificate is for another header")]
     OtherHeader,
-    /// A header does not name the header before it as its parent, or there are too many headers.
+    /// The headers in `links` do not form a chain of parents and children, or there are too many of
+    /// them.
     #[error("the headers between the block and the certificate do not form a chain")]
     BrokenChain,
     /// The certificate has too few valid signatures.
@@ -166,7 +167,8 @@ impl Receipt {
     /// share a certificate.
     ///
     /// `sent` is the transaction that the caller submitted, if available. If the receipt's
-    /// transaction equals `sent`, the sender's signature is not checked.
+    /// transaction equals `sent`, this method trusts the caller and skips the check of the sender's
+    /// signature.
     ///
     /// # Errors
     /// Returns the error from the first check that fails.

@@ -173,7 +173,7 @@ impl TrustRoot {
     /// checking the handover, if those members are known already.
     ///
     /// # Errors
-    /// If the handover does not end the last known epoch, or does not verify.
+    /// If an earlier handover is missing, or this handover does not verify.
     pub fn follow(&mut self, handover: &Handover) -> Result<bool, HandoverError> {
         let Handover { header, certificate, next } = handover;
         let known = self.members().epoch();
@@ -219,7 +219,7 @@ impl TrustRoot {
     }
 
     /// The members of the last known epoch, with the addresses that the genesis or the handover
-    /// lists for them. Addresses are hints, and no signature covers them.
+    /// lists for them. No signature covers the addresses, so treat them only as hints.
     pub fn seats(&self) -> &MemberSet {
         &self.sets.last().expect("the members of the genesis must be known").seats
     }
@@ -257,9 +257,9 @@ impl TrustRoot {
     }
 
     /// Whether `header` names the members that decide the next block, as M7 requires. An epoch's
-    /// final header names the members of the next epoch, and an epoch can end at any checkpoint.
-    /// While the next epoch is unknown, any checkpoint could therefore be the final block. In that
-    /// case, this method does not check which members a checkpoint's header names.
+    /// final header names the members of the next epoch, and an epoch can end at any checkpoint. So
+    /// until the next epoch's members are known, this method accepts any members in the header of a
+    /// checkpoint.
     pub fn names_members(&self, header: &Header) -> bool {
         let Some(own) = self.known(header.epoch).filter(|_| self.belongs(header.height, header.epoch)) else {
             return false;

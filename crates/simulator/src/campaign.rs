@@ -21,7 +21,8 @@ const MIN_SEEDS_FOR_SHARES: u64 = 1_000;
 /// occur.
 const MIN_SEEDS_FOR_PROBES: u64 = 20_000;
 
-/// Events, each with the minimum percentage of seeds in which it must occur.
+/// The events that a campaign must cover. Each must occur in at least the given percentage of
+/// seeds.
 const MIN_SHARES_PERCENT: [(&str, u64); 4] = [
     ("with a view change", 50),
     ("with a Byzantine member", 40),
@@ -43,8 +44,8 @@ pub struct Total {
     lies: BTreeMap<u16, u64>,
     probes: BTreeMap<String, u64>,
     states: Distinct,
-    /// How coverage grew. Each pair holds the number of seeds run so far and the estimated number
-    /// of distinct states that they reached.
+    /// How the number of explored states grew during the campaign. Each pair holds the number of
+    /// seeds run so far and the estimated number of distinct states that they reached.
     growth: Vec<(u64, u64)>,
     /// `millis` is the total running time in milliseconds. `jobs` is how many threads ran the
     /// latest part of the campaign.

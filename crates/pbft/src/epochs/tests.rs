@@ -76,8 +76,8 @@ fn g2_slots_committed_before_the_change_was_known_are_void() {
         assert_eq!(cluster.nodes[usize::from(member)].closed, [LAST]);
     }
     // V2: VIEW-CHANGEs still name the prepared batches above the last slot of the epoch. Some
-    // members may not know yet where the epoch ends. If the batches were omitted, those members
-    // could see two batches committed in one slot.
+    // members may not know yet where the epoch ends. If the batches were omitted, a new view could
+    // put a different batch into a slot that those members have already committed.
     let prepared = |cluster: &Cluster| {
         let replica = cluster.nodes[2].replica.as_ref().expect("the replica runs");
         replica.slots.range(LAST.next()..).filter(|(_, slot)| slot.prepared.is_some()).count()

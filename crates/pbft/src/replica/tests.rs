@@ -301,10 +301,10 @@ fn v8_a_new_view_of_a_distant_view_does_not_displace_the_pending_one() {
     assert_eq!(waiting(&cluster), Some(1));
 }
 
-/// Member 3 holds a proposal from view 0 and is cut off during the view change. In view 1, the
-/// others commit the null batch in the same slot. Member 3 learns of the commit through the commit
-/// certificate. No member is faulty. Returns the commit certificate and two delayed PREPAREs for
-/// the view 0 proposal.
+/// Sets up this scenario: member 3 holds a proposal from view 0 and is cut off during the view
+/// change. In view 1, the others commit the null batch in the same slot. Member 3 learns of the
+/// commit through the commit certificate. No member is faulty. Returns the commit certificate and
+/// two delayed PREPAREs for the view 0 proposal.
 fn decided_without_member_3(cluster: &mut Cluster) -> (Message, [Message; 2]) {
     cluster.request(0, transaction(1, 0));
     let to_3 = |_, to, message: &Message| to == id(3) && matches!(message, Message::Proposal(_));

@@ -69,8 +69,8 @@ fn t1_peers_without_the_blocks_are_not_asked_again() {
     let asked = std::cell::Cell::new(0);
     for _ in 0..20 {
         cluster.advance(Duration::from_millis(500));
-        // Member 3 learns from STATUS that all others are ahead, but must not ask the members that
-        // have removed the blocks.
+        // Member 3 learns from STATUS that all others are ahead. It must not request blocks from a
+        // member that has pruned them.
         cluster.deliver_if(|from, to, message| {
             if matches!(message, Message::Notice(Notice::Fetch(Fetch::Blocks { .. }))) && from == id(3) {
                 assert_eq!(to, id(2), "only member 2 may still have the blocks");
@@ -120,9 +120,9 @@ fn t3_a_state_at_the_stable_checkpoint_is_installed() {
     cluster.assert_safe();
 }
 
-/// The stable checkpoint advances while a state is being fetched. The installed state must become
-/// the local checkpoint nevertheless. Otherwise the old local checkpoint would remain. The replica
-/// could then discard no old records until it had executed another certified block.
+/// The stable checkpoint advances while a state is being fetched. The fetched state must still
+/// become the local checkpoint once it is installed. With the old local checkpoint, the replica
+/// would have to keep its old log records until it had executed another certified block.
 #[test]
 fn t3_a_state_below_the_stable_checkpoint_becomes_the_local_one() {
     let mut cluster = behind(12);

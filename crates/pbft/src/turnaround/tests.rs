@@ -143,8 +143,8 @@ fn v12_a_slot_passed_over_is_timed() {
     assert_eq!(cluster.status(1).suspicion, Some(Suspicion::Slow), "slot 11 is missing");
 }
 
-/// While `depth` proposals are uncommitted, the primary must not propose more. So no member
-/// suspects it.
+/// The parameter `depth` limits the number of uncommitted proposals. No member may suspect a
+/// primary that pauses at this limit.
 #[test]
 fn v12_a_primary_that_may_not_propose_is_not_timed() {
     let mut cluster = experienced();

@@ -87,7 +87,7 @@ fn all_members_find_two_results_after_lost_attests() {
     assert!((0..4).all(|member| cluster.executed(member) == 2 && reported(&cluster, member).is_empty()));
     let all_know = |cluster: &Cluster| (0..4).all(|member| known(cluster, member) == Some((2, vec![2, 2])));
     assert!(cluster.run_until(Duration::from_secs(3), all_know), "{:?}", cluster.waits(0));
-    // Later blocks build on block 2 and raise no alarm of their own.
+    // Later blocks inherit the conflict from block 2, so they are not reported separately.
     cluster.request(0, transaction(1, 2));
     cluster.run_until(Duration::from_secs(3), |_| false);
     for member in 0..4 {
@@ -152,8 +152,8 @@ fn a_certificate_ends_the_alarm() {
         for from in [2, 3] {
             let _ = cluster.hand(from, 0, Message::Vote(signed(from, statement.clone())));
         }
-        // Once block 1 is certified, the alarm moves to block 2. Once block 2 is certified, no
-        // alarm is left.
+        // Once block 1 is certified, member 0 reports the conflicting results of block 2. Once
+        // block 2 is certified, no conflict is left.
         assert_eq!(known(&cluster, 0), (seq == 1).then(|| (2, vec![2, 2])));
     }
     assert_eq!(reported(&cluster, 0).iter().map(|(seq, _)| *seq).collect::<Vec<_>>(), [1, 2]);
@@ -173,7 +173,7 @@ fn the_first_block_with_two_results_is_reported_even_if_late() {
     assert_eq!(known(&cluster, 0), Some((1, vec![3, 3])));
 }
 
-/// With f = 0, two members with different results are enough to raise the alarm.
+/// With f = 0, a replica reports a conflict as soon as two members attest different results.
 #[test]
 fn two_members_that_differ_raise_an_alarm() {
     let mut cluster = Cluster::new(2);

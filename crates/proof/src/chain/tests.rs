@@ -143,8 +143,8 @@ fn a_block_must_match_its_header() {
     assert_eq!(contents(&without, &[]).expect_err("the batch is missing"), Fault::BatchDigest);
 }
 
-/// A forger can compute matching hashes and roots. Only the signatures of clients reveal the
-/// forgery.
+/// A forger can compute matching hashes and roots. But the forger cannot sign for a client, so the
+/// signature check catches a forged transaction.
 #[test]
 fn a_transaction_without_its_senders_signature_is_refused() {
     let trust = trust();

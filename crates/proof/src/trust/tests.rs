@@ -104,8 +104,8 @@ fn g4_members_are_followed_from_the_genesis_epoch_by_epoch() {
     assert_eq!(gap, Err(HandoverError::Gap { found: 1, known: 0 }));
 }
 
-/// A client may learn of the next epoch while it collects marks. The client must then discard the
-/// marks from the old epoch.
+/// A client may learn of the next epoch while it collects read marks (`ReadMark`). The client must
+/// then discard the marks from the old epoch.
 #[test]
 fn x1_marks_of_two_epochs_make_no_quorum() {
     let mut trust = trust();
@@ -231,8 +231,9 @@ fn g4_members_cannot_certify_blocks_outside_their_epoch() {
     let genesis = trust();
     let mut trust = genesis.clone();
     trust.follow(&handover(&genesis, 0)).expect("good");
-    // First, members of epoch 0 certify a block after the end of their epoch. Then, members of
-    // epoch 1 certify a block before epoch 1 begins.
+    // Two certificates must be refused. In the first, members of epoch 0 certify a block after the
+    // end of their epoch. In the second, members of epoch 1 certify a block before their epoch
+    // begins.
     let late = receipt(&genesis, last(&genesis, 0).next(), 0);
     assert!(late.verify(&genesis).is_ok(), "without the handover, the genesis members look current");
     assert_eq!(late.verify(&trust).unwrap_err(), ReceiptError::OtherMembers);

@@ -61,8 +61,8 @@ fn wrong_leaves(mut state: StateLeaves, way: u64) -> Option<StateLeaves> {
     Some(state)
 }
 
-/// Corrupts `slice`. A `proof_way` from 0 to 3 corrupts the proof. Any other value corrupts the
-/// leaves, and `way` selects how.
+/// Corrupts `slice`. If `proof_way` is 0 to 3, it selects how to corrupt the proof. Otherwise `way`
+/// selects how to corrupt the leaves.
 fn wrong_slice(mut slice: StateSlice, way: u64, proof_way: u64) -> Option<StateSlice> {
     match proof_way {
         0 => slice.from = flipped(slice.from),

@@ -1,5 +1,5 @@
-//! Behaviour 37: the replica keeps using its old key after a key rotation. With each vote it sends
-//! a contradicting vote signed with the old key (G4).
+//! Behaviour 37: the replica keeps using its old key after a key rotation. For each of its votes,
+//! the replica also sends a contradicting vote, signed with the old key (G4).
 //!
 //! A member that still accepted the old key would count both votes, or would treat the pair as
 //! evidence of equivocation.

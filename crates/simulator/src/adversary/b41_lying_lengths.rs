@@ -15,7 +15,7 @@ impl Behaviour for LyingLengths {
     fn bytes(&mut self, liar: &mut Liar, mut bytes: Vec<u8>) -> Vec<u8> {
         const NUMBER: usize = 8;
         // Lengths and counts take 8 bytes, and are small in honest messages. So any 8 bytes that
-        // begin with six zeros are probably a length or a count.
+        // begin with six zero bytes are probably a length or a count.
         let small: Vec<usize> = bytes
             .windows(NUMBER)
             .enumerate()

@@ -1,6 +1,6 @@
 //! Behaviour 55: the primary gives its proposals almost the oldest timestamp that backups accept
-//! (N2). The next honest proposal then makes ledger time jump forward. Leases run on ledger time,
-//! so those granted in the backdated blocks expire early.
+//! (N2). The next honest proposal then makes ledger time jump forward. Leases expire by ledger
+//! time, so the jump shortens any lease that was granted in a backdated block.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Batch, LedgerTime, Message, ReplicaId};

@@ -1,6 +1,6 @@
-//! Byzantine replicas. Each runs the honest engine, and so takes part in the whole protocol. A
-//! behaviour is one way to misbehave. A behaviour can replace, delay or re-sign the engine's
-//! messages, and can send additional messages.
+//! Byzantine replicas. Each runs the honest engine, the same code as a correct replica, and so
+//! takes part in the whole protocol. A behaviour is one way to misbehave. A behaviour can replace,
+//! delay or re-sign the engine's messages, and can send additional messages.
 //!
 //! Each behaviour has a number and its own file, which begins with a description. Behaviour 30 has
 //! two files. Some behaviours are implemented outside this module; docs/assurance.md lists them. If
@@ -69,7 +69,7 @@ pub type Held = (u64, Message);
 
 /// One Byzantine behaviour.
 pub(crate) trait Behaviour: std::fmt::Debug + Send {
-    /// The messages that `to` receives instead of `message`.
+    /// Returns the messages to send to member `to` in place of `message`.
     fn instead(&mut self, liar: &mut Liar, to: ReplicaId, message: Message) -> Vec<Held>;
 
     /// Returns the bytes to send in place of `bytes`, an encoded message.

@@ -272,8 +272,8 @@ fn publish_result(options: &Options, section: &str, text: &str) -> ExitCode {
     }
 }
 
-/// Runs `seed` with the configuration `draw` and returns the violated property, if any. A panic
-/// counts as a violation.
+/// Runs `seed` with the configuration given in `draw`, and returns the violated property, if any. A
+/// panic counts as a violation.
 fn failing(seed: u64, draw: &Draw) -> Option<String> {
     match catch_unwind(AssertUnwindSafe(|| run_draw(seed, draw))) {
         Ok(Ok(_)) => None,

@@ -45,9 +45,9 @@ impl Agreement {
         }
     }
 
-    /// Checks an installed state (T3). Some correct member must have executed the last block of
-    /// this state. This rule does not apply if more than `f` members are Byzantine: such a group
-    /// can certify a state on its own.
+    /// Checks an installed state (T3). The state must be the result of a block that some correct
+    /// member has executed. This rule does not apply if more than `f` members are Byzantine,
+    /// because they may get a false state certified.
     pub(crate) fn installed(
         &mut self,
         member: ReplicaId,

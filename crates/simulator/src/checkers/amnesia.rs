@@ -45,8 +45,8 @@ impl Amnesia {
         }
     }
 
-    /// Checks that `from` was allowed to sign `message`. The sender's HELLO must have been answered
-    /// by a quorum, counting the sender itself. Fewer answers might not reveal lost votes.
+    /// Checks that `from` was allowed to sign `message`. At least q − 1 peers must have answered
+    /// the HELLO of `from`. Fewer answers might not reveal lost votes.
     pub(crate) fn sent(
         &self,
         (from, start): (ReplicaId, u64),

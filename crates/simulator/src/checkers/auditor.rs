@@ -24,8 +24,8 @@ pub(crate) struct Auditor {
     /// For each member and slot, the member's COMMIT with the highest view.
     commits: BTreeMap<(ReplicaId, Seq), (View, Digest)>,
     offenders: BTreeSet<ReplicaId>,
-    /// Members that contradicted one of their own statements. ATTESTs do not count, since logs do
-    /// not keep them.
+    /// Members that contradicted a statement in their own log. Contradictory ATTESTs do not count
+    /// here, because ATTESTs are not logged.
     against_log: BTreeSet<ReplicaId>,
 }
 

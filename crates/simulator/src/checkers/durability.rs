@@ -12,7 +12,7 @@ use std::sync::Arc;
 const PROPERTY: &str = "D durable before sent";
 
 /// Checks that `records`, the sender's durable log, contains a record that allows sending
-/// `message`. A COMMIT also needs its prepared certificate and its batch.
+/// `message`. For a COMMIT, the log must also hold the prepared certificate and the batch.
 pub(crate) fn holds(from: ReplicaId, message: &Message, records: &[Record]) -> Result<(), Violation> {
     let Some(signed) = own_statement(from, message) else { return Ok(()) };
     // Slots at or below the stable checkpoint need no record. A restarted replica neither votes in
@@ -61,10 +61,10 @@ fn lacking_for_commit(signed: &SignedStatement, records: &[Record]) -> Option<&'
     if !records.iter().rev().any(certifies) {
         return Some("prepared certificate");
     }
-    // This check runs for every COMMIT and must be cheap. So it first looks for a proposal or block
-    // that states the digest, and trusts that statement. Only if there is none does it hash the
-    // batch records. `holds_batches` is stricter: it hashes the batches in proposals too, but runs
-    // only for a sample of messages.
+    // This check runs for every COMMIT and must be cheap. So it first looks for a logged proposal
+    // or block that names the digest, and assumes that the batch in that record matches. If no
+    // record names the digest, the check hashes the batch records. `holds_batches` is stricter: it
+    // hashes the batches in proposals too, but runs only for a sample of messages.
     let names = |record: &Record| match record {
         Record::Proposal(proposal) => match proposal.pre_prepare.statement {
             Statement::PrePrepare { seq: of, digest: named, .. } => (of, named) == (seq, digest),
@@ -217,9 +217,9 @@ fn allows(record: &Record, signed: &SignedStatement) -> bool {
     | Statement::NewView { view, .. } = signed.statement
         && view_of(record) > Some(view)
     {
-        // The statement needs no record of its own. After a crash, the replica would restart in a
-        // higher view, and would send no more PRE-PREPAREs, PREPAREs or NEW-VIEWs for the old view
-        // (N10, V7).
+        // `record` is from a higher view, so the statement needs no record of its own. After a
+        // crash, the replica would restart in that higher view, and would send no more
+        // PRE-PREPAREs, PREPAREs or NEW-VIEWs for the old view (N10, V7).
         return true;
     }
     match (&signed.statement, record) {
@@ -234,8 +234,8 @@ fn allows(record: &Record, signed: &SignedStatement) -> bool {
             Record::Vote(vote),
         ) => vote == signed,
         // The slot was prepared again in a higher view, so the old COMMIT needs no vote record.
-        // After a crash the replica starts in the higher view, and its VIEW-CHANGEs name the slot
-        // (V2, N10).
+        // After a crash the replica starts in the higher view, and its VIEW-CHANGEs still report
+        // the slot as prepared (V2, N10).
         (Statement::Commit { view, seq, .. }, Record::Prepared(later)) => {
             later.seq == *seq && later.view > *view
         }

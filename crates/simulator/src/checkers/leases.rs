@@ -84,8 +84,8 @@ impl Leases {
         Ok(())
     }
 
-    /// Checks that a holder does not rely on a lease for longer than the ledger guarantees. The
-    /// check applies even if no other client wants the lease.
+    /// Checks that a holder does not rely on a lease for longer than the ledger guarantees. Relying
+    /// on it for longer is a violation even if no other client asks for the lease.
     fn counted_on(
         &self,
         name: &[u8],

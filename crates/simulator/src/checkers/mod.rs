@@ -267,7 +267,8 @@ impl Checkers {
         self.read_index.certified(certificate);
     }
 
-    /// Checks the status of all running members at one moment.
+    /// Checks that a linearizable read would be safe at this moment. `members` holds the status of
+    /// every running member.
     pub(crate) fn seen_together(&mut self, members: &[ReplicaStatus]) {
         let checked =
             self.read_index.seen(&self.sets, &self.faulty, members, |epoch| self.reference.end(epoch));
@@ -351,8 +352,8 @@ impl Checkers {
 
     /// Records that a receiver rejects a message. This is a violation if the sender is correct.
     pub(crate) fn refused(&mut self, from: ReplicaId, why: &Malformed) {
-        // There is one exception. A receiver in another epoch does not know the sender's keys, so
-        // it rejects even correct messages.
+        // A rejection is no violation if the receiver is in another epoch. That receiver does not
+        // know the sender's keys, so it rejects even correct messages.
         let elsewhere = self.sets.len() > 1 && *why == Malformed::OtherEpoch;
         if !self.faulty.contains(&from) && !elsewhere {
             let what = format!("a message from {from} is rejected: {why}");
@@ -360,7 +361,7 @@ impl Checkers {
         }
     }
 
-    /// Reports that `member`'s log was missing records when it reopened. A faulty member may lose
+    /// Called when `member` reopens its log and records are missing. A faulty member may lose
     /// synced records, but a correct member must not. If the log failed to detect damage, that is a
     /// violation even for a faulty member.
     pub(crate) fn lost_records(&mut self, member: ReplicaId, lost: LostRecords) {

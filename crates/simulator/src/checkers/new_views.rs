@@ -16,7 +16,7 @@ pub(crate) struct NewViews {
 
 impl NewViews {
     /// Counts a COMMIT from any member. Once a quorum has sent COMMITs for one digest, checks that
-    /// digest against the accepted NEW-VIEWs of later views.
+    /// no accepted NEW-VIEW of a later view drops or replaces that digest.
     pub(crate) fn sent(
         &mut self,
         from: ReplicaId,

@@ -49,9 +49,10 @@ pub(crate) fn kept_waiting(bound: Duration, position: &str) -> Violation {
     Violation { property: "L4 changes take effect", what }
 }
 
-/// V13: how soon a replica must vote again after leaving its view too early. The replica may first
-/// wait for one timeout, and the view change may take a second one. To leave a margin, the bound is
-/// four timeouts. A timeout here means the maximum view timeout, measured on the slowest clock.
+/// V13: how soon a replica must vote again after leaving its view too early. The replica may wait
+/// alone in the next view for one timeout. The other members may then need another timeout to
+/// change views. To leave a margin, the bound is four timeouts. A timeout here means the maximum
+/// view timeout, measured on the slowest clock.
 pub(crate) fn bound_of_votes(parameters: &Parameters, slowest_clock: u64) -> Duration {
     Duration::from_millis(4 * parameters.view_timeout_max_ms * 1_000 / slowest_clock.max(1))
 }

@@ -62,9 +62,8 @@ fn m8_a_missing_certificate_does_not_hold_up_later_blocks() {
     cluster.assert_safe();
 }
 
-/// While the certificate of one block is missing, the replica keeps the certificates of blocks
-/// below and above it. The number of these certificates must stay within the bound that
-/// `Replica::sizes` states.
+/// A replica that lacks one block's certificate keeps the certificates of earlier and later blocks
+/// in memory. Their number must still stay within the bound in `Replica::sizes`.
 #[test]
 fn m8_certificates_stay_bounded_while_one_is_missing() {
     let mut cluster = Cluster::new(4);
@@ -164,7 +163,8 @@ fn window_filled_without_one() -> Cluster {
 /// A quorum has executed a full window above its stable checkpoint. Then the primary dies for good
 /// and the others restart. After that, members 1 and 2 hold a prepared certificate for each
 /// committed slot, but no commit certificate. To move the window, they need a CHECKPOINT from
-/// member 3. But member 3 has received no proposal, so they must first resend the proposals.
+/// member 3. But member 3 has received no proposal, so members 1 and 2 must first resend the
+/// proposals to member 3.
 #[test]
 fn r1_executed_slots_reach_a_member_after_their_primary_died() {
     let mut cluster = window_filled_without_one();

@@ -41,8 +41,9 @@ fn d7_a_lost_prepare_is_never_contradicted() {
     cluster.assert_safe();
 }
 
-/// After a restart one member abstains from PREPARE. The others go on, and that member may still
-/// send COMMIT for slots that the others have prepared.
+/// A restarted member abstains: it sends no new PREPARE in the slots that it reserved before the
+/// restart. The other members go on. The restarted member may still send COMMIT for slots that they
+/// have prepared.
 #[test]
 fn d7_one_abstaining_member_delays_nobody() {
     let mut cluster = Cluster::new(4);

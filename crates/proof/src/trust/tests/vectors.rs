@@ -35,9 +35,9 @@ fn good(trust: &TrustRoot) -> Vec<(&'static str, Receipt)> {
     ]
 }
 
-/// Invalid receipts, each of which breaks one rule. Their signatures are valid unless the rule is
-/// about signatures. So a verifier that skips a rule wrongly accepts one of these receipts, and
-/// fails the test.
+/// Invalid receipts, each of which breaks one rule. Their signatures are valid, except where the
+/// broken rule is about signatures. So if a verifier does not check some rule, it accepts one of
+/// these receipts and fails the test.
 fn bad(trust: &TrustRoot) -> Vec<(&'static str, Receipt)> {
     let good = receipt_with(trust, TransactionResult::Committed { output: vec![1] });
     let later = receipt(trust, last(trust, 1).next(), 2);
