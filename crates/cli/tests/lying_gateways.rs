@@ -133,9 +133,9 @@ fn forge(path: &str, encoded: &[u8], _: &[u8]) -> Option<Vec<u8>> {
             }
         }),
         "GetMark" => changed(encoded, |mark: &mut v1::Mark| mark.executed = 0),
-        // A local read has no proof, so a client cannot detect a forged value. So the liar changes
-        // `asked_ms` instead, and the client notices that the answer belongs to a different
-        // request.
+        // A local read has no proof, so a client could not detect a forged value. The liar
+        // therefore changes `asked_ms`, the timestamp that the answer must copy from the request.
+        // The client can detect that change.
         "ReadLocal" => changed(encoded, |read: &mut v1::ReadLocalResponse| read.asked_ms -= 1),
         "GetBlock" => changed(encoded, |block: &mut v1::Block| drop(block.txs.pop())),
         _ => None,
@@ -229,7 +229,8 @@ async fn a_client_notices_that_a_block_is_left_out() {
     assert!(liar.lies.load(Ordering::Relaxed) >= 1);
 }
 
-/// The liar always sends the first proof that it got, which is valid but old.
+/// The liar saves the first state proof that it forwards, and replays that proof for every later
+/// read. The proof is valid but old.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_current_read_refuses_an_old_proof() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
@@ -280,8 +281,8 @@ async fn x2_a_gateway_with_a_false_clock_cannot_make_an_old_block_look_new() {
     let of_now = Freshness { height: 0, max_age: Some(Duration::ZERO) };
     let old = alone.read_proven(&KEY, of_now).await.unwrap_err();
     assert!(matches!(old, ClientError::TooOld(_)), "{old}");
-    // However, a client with only one gateway does use that gateway's clock to set expiry times,
-    // because the client's own clock may be wrong.
+    // The expiry time of a transaction is different: the client computes it from the gateways'
+    // clocks, because its own clock may be wrong. It does so even if it knows only one gateway.
     let valid_until =
         |client: &Client| client.sign(&Operations::default()).unwrap().transaction.valid_until.0;
     assert!(valid_until(&alone) + 110_000 < valid_until(&among));
@@ -312,7 +313,7 @@ async fn x1_a_member_that_claims_future_blocks_does_not_delay_current_reads_for_
     let (among, _) = among_others_and_alone(&ledger, address).await;
     let start = Instant::now();
     // The client combines concurrent reads into shared requests. These 100 reads have too many keys
-    // for one request, so the client must split them.
+    // for one request, so the client must spread the reads over several requests.
     for read in futures_util::future::join_all((0..100).map(|_| among.read_current(&KEY))).await {
         assert_eq!(read.unwrap().kv(0).unwrap().value, b"1");
     }
@@ -330,8 +331,9 @@ async fn a_silent_gateway_does_not_delay_reads() {
     let honest = ledger.client().await.unwrap();
     assert!(honest.kv().put("a", "1").await.unwrap().done().is_some());
     // The test needs the client to try the silent gateway first. A client normally prefers the
-    // primary, so the silent gateway takes the primary's place in the list. But on a busy machine,
-    // the client may prefer a gateway that answered much sooner, so allow several attempts.
+    // primary, so the silent gateway takes the primary's place in the list. On a busy machine, the
+    // client may still prefer another gateway that answered much sooner. The test therefore makes
+    // several attempts.
     for _ in 0..20 {
         let status = honest.status().await.into_iter().find_map(|(_, status)| status.ok()).unwrap();
         let primary = usize::try_from(status.primary).unwrap();

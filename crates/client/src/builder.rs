@@ -239,8 +239,8 @@ impl Builder {
         let ledger = trust.ledger();
         let trust = Trust::new(trust);
         for index in handshake.answered {
-            // A gateway may lie about the epoch. `learn` therefore accepts a new epoch only with a
-            // proof of its membership.
+            // A gateway may lie about the epoch. `learn` therefore accepts a new epoch only if the
+            // gateway proves who that epoch's members are.
             trust.learn(&mut gateways[index].api(), handshake.epoch).await;
         }
         let session = match (&self.sessions, &self.key) {

@@ -9,7 +9,8 @@ use std::ops::RangeInclusive;
 pub(crate) const MAX_KEYS: usize = 64;
 
 /// The message of [`ClientError::TooLarge`] normally gives sizes in bytes. This table lists the
-/// exceptions. Each pair is a prefix of the error's `what` field, and the unit to print.
+/// other units. If the error's `what` field starts with the first string of a pair, the second
+/// string is the unit to print.
 const UNITS: [(&str, &str); 2] = [("the number of ", ""), ("the time ", " ms")];
 
 /// Formats the message of [`ClientError::TooLarge`].

@@ -49,8 +49,8 @@ pub struct Client {
     /// How long a call waits for the outcome of a transaction, or for the answers of a quorum.
     timeout: Duration,
     /// The overall time limit for a read that needs no quorum. Only [`Client::with_timeout`] sets
-    /// this limit. With `None`, each request to a gateway still has its own time limit, but the
-    /// call as a whole is unlimited.
+    /// this limit. `None` means that the read as a whole has no limit. Each request to a gateway
+    /// still has its own.
     read_timeout: Option<Duration>,
     /// How long a transaction stays valid after it is signed.
     valid_for: Duration,
@@ -132,8 +132,8 @@ impl Client {
         self.pool.clock.ahead_ms
     }
 
-    /// The current Unix time in milliseconds. Use it for decisions that lying gateways must not
-    /// influence (N11, X2).
+    /// The current Unix time in milliseconds. Lying gateways cannot shift this time, so use it for
+    /// decisions that they must not influence (N11, X2).
     pub(crate) fn now_ms(&self) -> u64 {
         self.pool.clock.trusted_ms()
     }

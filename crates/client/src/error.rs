@@ -89,7 +89,7 @@ pub enum ClientError {
     /// A session file cannot be used.
     #[error("{0}")]
     Session(#[from] SessionError),
-    /// No gateway answers. The string explains why at least one of the gateways failed.
+    /// No gateway answers. The string gives the cause of the failure for one or more gateways.
     #[error("no gateway answers: {0}")]
     Unreachable(String),
     /// The gateways serve another ledger.
@@ -167,7 +167,8 @@ impl From<TrustFileError> for ClientError {
     }
 }
 
-/// The value of `what` in [`ClientError::TooLarge`] if the whole transaction is too large.
+/// [`ClientError::TooLarge`] has this text in its `what` field if the whole transaction is too
+/// large.
 pub(crate) const TRANSACTION: &str = "the transaction";
 
 impl ClientError {

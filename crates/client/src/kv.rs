@@ -73,8 +73,8 @@ impl Kv<'_> {
     ///
     /// The expiry of a key also counts as a change. In that case the value is `None`, and
     /// [`crate::Change::is_expiry`] is true. The stream reports the expiry at the first block whose
-    /// state lacks the key. If `from` is in the past, the stream may miss the expiries of keys that
-    /// were set long before block `from`.
+    /// state lacks the key. If block `from` already exists, the stream may miss some expiries. This
+    /// affects only keys that were set long before that block.
     pub fn watch(&self, prefix: impl Into<Vec<u8>>, from: u64) -> Changes {
         self.client.changes(prefix.into(), from)
     }

@@ -34,7 +34,7 @@ use tokio::time::MissedTickBehavior;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest pause between two attempts to acquire a lease.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How many times a [`LeaseGuard`] renews its lease per lease duration.
+/// A [`LeaseGuard`] renews its lease this many times within one lease duration.
 pub const RENEWALS: u32 = 6;
 
 /// The old name of [`HeldLease`].
@@ -237,8 +237,8 @@ async fn renew(candidate: Candidate, mut held: HeldLease, latest: watch::Sender<
                 latest.send_replace(None);
                 return;
             }
-            // It is not known whether the renewal took effect. Even if it did not, the lease
-            // remains valid until its previous deadline.
+            // The client does not know whether the renewal took effect. Either way, the lease
+            // remains valid until its previous deadline, so keep trying.
             Err(_) => {}
         }
     }
@@ -317,8 +317,9 @@ impl Client {
         loop {
             match candidate.take().await? {
                 Taken::Held(held) if held.until() > Instant::now() => return Ok(candidate.keep(held)),
-                // The lease was granted, but the answer arrived after `held.until()`, so this
-                // candidate must not act yet. The next attempt renews the lease.
+                // The ledger granted the lease, but the answer arrived after the deadline
+                // `held.until()`. This candidate must not act until it has a new deadline. The next
+                // attempt renews the lease, and so provides that deadline.
                 Taken::Held(_) => tokio::time::sleep(MIN_POLL_INTERVAL).await,
                 Taken::By { lease, left } => candidate.wait(lease, left).await,
             }
@@ -390,10 +391,9 @@ impl Candidate {
         self.lasts.saturating_sub(margin(self.lasts, self.client.max_clock_skew()))
     }
 
-    /// Waits until the holder of `lease` has released it, or until the lease should have expired. A
-    /// new attempt to acquire the lease is then likely to succeed. `left` is the time remaining on
-    /// `lease`. While the candidate waits, it reads the lease every second. Such a read needs a
-    /// quorum of members, but no transaction.
+    /// Waits until `lease` is released or is due to expire. A new attempt to acquire the lease is
+    /// then likely to succeed. `left` is the time remaining on `lease`. While the candidate waits,
+    /// it reads the lease every second. Each read needs a quorum of members, but no transaction.
     pub async fn wait(&self, mut lease: Lease, left: Duration) {
         let (start, mut lasts) = (Moment::now(), left);
         loop {

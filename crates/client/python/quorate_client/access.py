@@ -34,9 +34,9 @@ class Access:
         Anyone who sees this value can read the ledger until the token expires.
         """
         now = time.time() + self.clock_ahead
-        # Sign a new token when half of the lifetime has passed. Also sign one when the local clock
-        # was set back, because gateways might then refuse the old token for expiring too far in the
-        # future.
+        # Sign a new token when half of the lifetime has passed. Also sign a new token when the
+        # local clock was set back. The old token then expires too far in the future, so gateways
+        # might refuse it.
         if not now + _TOKEN_LIFETIME_S / 2 <= self._until <= now + _TOKEN_LIFETIME_S:
             self._until = now + _TOKEN_LIFETIME_S
             until = int(self._until * 1_000)

@@ -58,11 +58,12 @@ _KV = "kv"
 # How long the client waits for an outcome before it also sends the transaction to another gateway.
 # The delay doubles with each attempt, up to `_MAX_RETRY_DELAY_S`.
 _RETRY_DELAY_S, _MAX_RETRY_DELAY_S = 1.0, 8.0
-# How long the client keeps retrying when gateways refuse a transaction number as outside the range
-# that the session accepts. A lagging gateway may refuse a valid number because it has not executed
-# the lower numbers yet.
+# How long the client keeps retrying when gateways say that a transaction's number is out of range.
+# The number may be valid: a lagging gateway refuses it until that gateway has executed the
+# session's earlier transactions.
 _WINDOW_DOUBT_S = 2.0
-# The longest pause that a gateway can request when it refuses a transaction.
+# A gateway that refuses a transaction can ask the client to pause before it retries. The client
+# pauses for at most this long.
 _MAX_REFUSAL_PAUSE_S = 1.0
 # How many transactions may be in flight at a time.
 _MAX_IN_FLIGHT = 1_024
@@ -173,8 +174,9 @@ class AsyncClient(Registry):
         # validity period therefore starts at the ledger's time or the local time, whichever is
         # later.
         now_ms = max(int((time.time() + self._clock_ahead) * 1_000), self._ledger_ms)
-        # The ledger's time may be a little behind the local clock, which makes the validity period
-        # look longer to the ledger. To stay within `max-validity`, use at most nine tenths of it.
+        # The ledger refuses a transaction that expires more than `max-validity` after the ledger's
+        # time. That time may be a little behind the local clock. To leave a margin, use at most
+        # nine tenths of `max-validity`.
         most = self._trust.genesis.max_validity_ms * 9 // 10
         until = now_ms + min(int(self.valid_for * 1_000), most)
         return Transaction(self._trust.ledger, key.public, session, number, until, app, data)
@@ -221,7 +223,8 @@ class AsyncClient(Registry):
     def _take(self) -> tuple[int, int]:
         """Takes a transaction number.
 
-        Starts a new session first if a much lower unused number blocks the current session.
+        The ledger refuses numbers that are far above an unused one. If this client has left such a
+        gap, the session is blocked, and this method starts a new session first.
         """
         session, number = self.session.take()
         if self._window.has_gap(self._own_key().public, session, number):
@@ -232,9 +235,9 @@ class AsyncClient(Registry):
     async def _number(self) -> tuple[int, int]:
         """Takes a number that the ledger accepts.
 
-        If the session is blocked, starts a new session. The client must detect a blocked session
-        before it signs. A transaction that has been sent may be executed even if gateways refuse
-        it. Signing its operations again in a new session could therefore execute them twice.
+        If the session is blocked, starts a new session. The client checks before it signs, because
+        waiting for a refusal would be unsafe. A refused transaction may still be executed. If the
+        client then signed the same operations in a new session, they could be executed twice.
         """
         session, number = self._take()
         if number >= self._trust.genesis.session_window and await self._is_blocked(session, number):
@@ -243,9 +246,9 @@ class AsyncClient(Registry):
         return session, number
 
     async def _is_blocked(self, session: int, number: int) -> bool:
-        # Treat a session as blocked once it has been idle for half of `evict_after_ms`. The ledger
-        # forgets idle sessions. It would then expect the numbers to start at 0 again, and would
-        # refuse a high `number`.
+        # The ledger forgets a session that is idle for `evict_after_ms`. It then expects the
+        # numbers to start at 0 again, and refuses a high `number`. To be safe, treat the session as
+        # blocked after half of that time.
         if time.monotonic() > self._last_used + self._trust.genesis.evict_after_ms / 2_000:
             return True
         # Other processes may share a stored session. They may have left a number unused, or the
@@ -279,7 +282,7 @@ class AsyncClient(Registry):
             return None
 
     def _fault(self, signed: SignedTransaction) -> str | None:
-        """The error code of a defect that makes `signed` permanently invalid; `None` if there is no such defect."""
+        """Returns an error code if `signed` can never be valid on this ledger, or else `None`."""
         inner = signed.transaction
         if inner.ledger != self._trust.ledger:
             return _OTHER_LEDGER
@@ -535,9 +538,9 @@ class AsyncClient(Registry):
         """Returns the writes to `key`, newest first, each with its author and time.
 
         A quorum of members has signed every block that the client reads, so no gateway can leave
-        out or invent a write. The client reads all blocks between two writes, but no block below
-        the height `down_to`. To resume an earlier history, set `before` to the `height` and `index`
-        of the last write that you have.
+        out or invent a write. To find the next older write, the client reads every block back to
+        that write. It reads no block below the height `down_to`. To resume an earlier history, set
+        `before` to the `height` and `index` of the last write that you have.
         """
         return KeyHistory(self, key_bytes(key), before, down_to)
 

@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 _SILENCE_LIMIT_S = 2.0
 # The pause before all gateways are asked again.
 _RETRY_DELAY_S = 0.2
-# A stream that lasts less than this time counts as a failure of the gateway.
+# If a stream ends sooner than this, the client assumes that the gateway has failed.
 _SHORT_STREAM_S = 10.0
 # Errors for which retrying the same gateway is useless. For example, the gateway has pruned the
 # block, or the client's key has no right to read.
@@ -56,7 +56,9 @@ _LASTING = (
 
 
 class BlocksError(QuorateError):
-    """No gateway sends valid blocks. `is_removed` says whether all gateways have pruned the next block."""
+    """Raised if no gateway sends valid blocks. `is_removed` says whether all gateways have pruned
+    the next block.
+    """
 
     is_removed = False
 
@@ -91,9 +93,9 @@ class Entry:
 class Block:
     """A block whose transactions and results match its header.
 
-    If `signers` is empty, the block came without a certificate. `Client.block` returns a block
-    without a certificate as it is, unproven. The stream `Client.blocks` yields the block only after
-    a later block's certificate has proven it.
+    If `signers` is empty, the block came without a certificate. In that case, a block from
+    `Client.block` is unproven. A block from the stream `Client.blocks` is always proven, because
+    the stream waits for a later block's certificate.
     """
 
     header: Header
@@ -199,7 +201,7 @@ class Blocks:
         self._reading: asyncio.Future[Any] | None = None
         self._gateway, self._opened, self._had_token = client.honest_first()[0], 0.0, False
         # Keys that were set before the stream's first block can expire during the stream. `begin`
-        # fetches their expiry times, unless `_knows_expiries` is true.
+        # fetches their expiry times. It skips that step if `_knows_expiries` is true.
         self._expiries, self._knows_expiries = _Expiries(), self._next == 1 or not follows_expiries
         self._asking: asyncio.Future[list[tuple[bytes, int]]] | None = None
         self._asking_until = 0.0
@@ -232,7 +234,8 @@ class Blocks:
             others = [gateway for gateway in self._client.honest_first() if gateway not in failed]
             if not others:
                 # Nodes end all streams when the members change, and accept new streams a moment
-                # later. So the client retries until its timeout elapses.
+                # later. All gateways can therefore fail briefly at once, so the client retries
+                # until its timeout elapses.
                 if not may_return or time.monotonic() > begun + self._client.timeout:
                     ended = BlocksError(f"no gateway sends block {self._next}: {why}")
                     ended.is_removed = is_removed
@@ -360,7 +363,7 @@ class Changes:
         return self._blocks
 
     async def __anext__(self) -> tuple[int, Change]:
-        """Waits for the next change. Raises what `Blocks` raises."""
+        """Waits for the next change. Raises the same exceptions as `Blocks`."""
         blocks = await self.begin()
         while not self._found:
             block = await anext(blocks)

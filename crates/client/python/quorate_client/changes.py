@@ -247,7 +247,7 @@ class AccessProposal:
 
 @dataclass(frozen=True)
 class KeyRecord:
-    """What happened to a client's key after its registration.
+    """Records whether a client's key was replaced, removed or frozen after its registration.
 
     `first` is the client's first key. `changed` is the height of the block that last changed this
     key's status. `ends_ms` is the ledger time at which a replaced key becomes invalid.
@@ -286,7 +286,7 @@ class KeyRights:
     """What a key may do, according to the certified state after the block at `height`.
 
     `client` and `operator` are the names under which the key is registered. `record` says whether
-    and when the client was removed, frozen, or got another key.
+    and when the client was removed, was frozen, or replaced the key.
     """
 
     key: bytes

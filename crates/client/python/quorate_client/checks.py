@@ -27,13 +27,13 @@ from .transaction import (
     Release,
 )
 
-# The limits of versions 1 and 2 of the rules: docs/formats.md.
+# The limits that apply under versions 1 and 2 of the ledger's rules. See docs/formats.md.
 _MAX_OPERATIONS, _MAX_KEY_BYTES, _MAX_NAME_BYTES, _MAX_APP_BYTES = 1_024, 1_024, 255, 32
 _LEASE_MS, _EXPIRE_MS = (1_000, 86_400_000), (1, 315_360_000_000)
 _MAX_INTEGER = (1 << 64) - 1
 _OPERATIONS = (Put, Delete, Get, Cas, PutIfAbsent, Append, Acquire, Release, Guard, Holds, Expire)
-# For each field that names or describes something: what error messages call the field, and its
-# maximum size in bytes.
+# Maps each field that holds a name or description to a pair: the field's label in error messages,
+# and its maximum size in bytes.
 _NAMES = {
     "key": ("the key", _MAX_KEY_BYTES),
     "topic": ("the topic's name", _MAX_NAME_BYTES),

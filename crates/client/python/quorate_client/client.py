@@ -69,9 +69,10 @@ class _Loop:
 
     def run(self, work: Coroutine[Any, Any, _Found]) -> _Found:
         ended = threading.Event()
-        # Pass the result through this list, not through the future. An outcome emits
-        # `IgnoredOutcomeWarning` from `__del__`, which must run on the caller's thread. A future
-        # would keep the outcome alive, and the loop's thread might be the last to drop that future.
+        # Pass the result through this list, not through the future. The result may be an outcome,
+        # whose `__del__` can emit `IgnoredOutcomeWarning` only on the caller's thread. If the
+        # future held the outcome, the loop's thread might drop the last reference. `__del__` would
+        # then run on the wrong thread.
         found: list[_Found] = []
 
         async def watched() -> None:
@@ -103,7 +104,7 @@ class _Loop:
         return found.pop()
 
     def suspend(self, finish: Callable[[], Coroutine[Any, Any, None]]) -> bool:
-        """Runs `finish` and stops the thread, unless other work is running.
+        """Runs `finish` and stops the thread, if the loop is idle.
 
         Returns false if other work is running. New work restarts the thread.
         """
@@ -247,7 +248,7 @@ class Client:
         async def sign() -> SignedTransaction:
             return self._client.sign(operations)
 
-        # This runs on the thread of the loop, so that two threads never take the same number.
+        # Sign on the loop's thread, so that two threads never take the same transaction number.
         return self._loop.run(sign())
 
     def submit(self, signed: SignedTransaction, timeout: float | None = None) -> Outcome:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-# Once a quorum has answered, the client waits a little longer for stragglers. The wait is
-# `_STRAGGLER_FACTOR` times the time that the quorum took, clamped to the range `_STRAGGLER_WAIT_S`.
+# Once a quorum has answered, the client waits a little longer for stragglers. It multiplies the
+# time elapsed so far by `_STRAGGLER_FACTOR`, and clamps the result to the range
+# `_STRAGGLER_WAIT_S`.
 _STRAGGLER_FACTOR, _STRAGGLER_WAIT_S = 4, (0.02, 0.5)
 # The client compares its clock with the median of the gateways' clocks. If the difference exceeds
 # CLOCK_TOLERANCE_S, the client corrects for it. If the difference exceeds CLOCK_LIMIT_S, the client
@@ -38,9 +39,9 @@ def is_enough(clocks: list[float], gateways: int, faults: int, quorum: int, now:
     the client waits for a quorum of answers, and corrects the local clock using the median of the
     reported times.
 
-    A client that knows only a few gateways cannot count on `faults + 1` answers, because `faults`
-    gateways may be down. Such a client requires only `gateways - faults` agreeing clocks, but at
-    least one.
+    A client that knows at most `2 * faults` gateways cannot count on `faults + 1` answers, because
+    `faults` gateways may be down. Such a client requires only `gateways - faults` agreeing clocks,
+    but at least one.
     """
     agreeing = sum(abs(clock - now) <= CLOCK_TOLERANCE_S for clock in clocks)
     return agreeing >= max(min(faults + 1, gateways - faults), 1) or len(clocks) >= quorum

@@ -1,4 +1,4 @@
-"""Concurrent linearizable reads ask the members once and share the answer."""
+"""Lets concurrent linearizable reads share one request for the members' heights."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The address of a node's client API, and the TLS certificates for it."""
+"""Parses a gateway's address, and loads the TLS certificates for connecting to the gateway."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ import grpc
 from .errors import ClientError, InputError
 from .textfile import text_from
 
-# The largest answer is a block together with the outputs of its transactions.
+# This limit must fit the largest answer: a block with the outputs of its transactions.
 _MAX_MESSAGE_BYTES = 32 << 20
 # The port if an address names none.
 _DEFAULT_PORT = 7238
@@ -71,7 +71,9 @@ def _identity(path: str | Path) -> bytes:
 
 
 def _has_good_port(host: str) -> bool:
-    """Whether the address has a valid port or none. Without this check, gRPC would silently treat port 99999 as 34463."""
+    """Whether the address's port is valid. An address without a port also passes. Without this
+    check, gRPC would silently treat port 99999 as 34463.
+    """
     after = host.rpartition("]")[2]
     port = after.partition(":")[2]
     return after.count(":") != 1 or (port.isdecimal() and 0 < int(port) < 1 << 16)

@@ -72,8 +72,8 @@ def advice(code: str) -> str:
     return _CODES[code][1] if code in _CODES else f"see quorate explain {code}"
 
 
-# Why the ledger refuses a change of members, clients, operators or settings. The failed
-# transaction's output is an index into this list, counted from 1.
+# The reasons for which the ledger can refuse a change of members, clients, operators or settings.
+# The failed transaction's output is an index into this list, counted from 1.
 _REFUSALS = (
     "the sender is not an operator",
     "there is no such proposal, or it expired",

@@ -2,8 +2,9 @@
 
 gRPC does not work in a child that was forked while gRPC was running: calls would wait for ever. So
 before a fork, each `Client` without a running call closes its connections. Parent and child each
-reconnect on their next call. gRPC still runs during the fork if an `AsyncClient` is open or a call
-is in progress. Every client in the child then raises an exception immediately instead of hanging.
+reconnect on their next call. This module cannot stop gRPC if an `AsyncClient` is open or a call is
+in progress. In that case, every client in the child raises an exception immediately instead of
+hanging.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ def check() -> None:
 
 
 def _is_running() -> bool:
-    """Whether gRPC is running, judging by the polling thread that it uses for asyncio."""
+    """Whether gRPC is running. Looks for the polling thread that gRPC starts for asyncio."""
     return any("_poll_wrapper" in thread.name for thread in threading.enumerate())
 
 

@@ -41,7 +41,7 @@ class _Connection:
 @dataclass
 class Gateway:
     address: str
-    # Opens a connection, on the event loop that uses it.
+    # Opens a connection. Call this function on the event loop that will use the connection.
     connect: Callable[[], grpc.aio.Channel]
     access: Access | None = None
     invalid_answers: int = 0
@@ -127,8 +127,8 @@ class Gateway:
         finally:
             connection.waits -= waits
             # If the program keeps the exception, its traceback keeps the local variables alive.
-            # Delete `connection` and `ask`, because they would keep gRPC running. gRPC would then
-            # not work in a forked child: see forks.py.
+            # `connection` and `ask` would then keep gRPC running, which breaks gRPC in a forked
+            # child (see forks.py). So delete both variables.
             del connection, ask
         self.silent = False
         if found is None:

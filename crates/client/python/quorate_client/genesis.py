@@ -38,8 +38,8 @@ _UNITS_MS = {
 }
 _SIZES = {"": 1, "B": 1, "KiB": 1 << 10, "MiB": 1 << 20}
 _REGISTRY = {"closed": 0, "open": 1, "private": 2}
-# The default of each parameter, and its size in the hashed bytes. The hashed bytes contain the
-# parameters in this order.
+# Each parameter's default, and the size of its encoding in bytes. The genesis hash covers the
+# encoded parameters in this order.
 _PARAMETERS: dict[str, tuple[Any, int]] = {
     "block-max-txs": (2_000, 4),
     "block-max-bytes": ("1MiB", 4),
@@ -99,7 +99,7 @@ class Genesis:
     app: str = "kv"
 
     def remembers(self, valid_until_ms: int, time_ms: int) -> bool:
-        """Whether the ledger is sure to remember at `time_ms` that it executed a transaction.
+        """Whether the ledger must still have its record of an executed transaction at `time_ms`.
 
         `valid_until_ms` is the transaction's expiry time. The ledger records each execution in the
         sender's session. When the ledger removes an idle session, it forgets those executions.
@@ -107,7 +107,7 @@ class Genesis:
         return time_ms < max(valid_until_ms - self.max_validity_ms, 0) + self.evict_after_ms
 
     def excludes(self, valid_until_ms: int, used_at_ms: int) -> bool:
-        """Whether transaction B proves that transaction A has not executed and never will.
+        """Whether the execution of transaction B proves that transaction A never executes.
 
         The two transactions have the same session and number. A expires at `valid_until_ms`, and B
         executed at the ledger time `used_at_ms`.

@@ -58,7 +58,9 @@ class PastWrite:
 
 @dataclass(frozen=True)
 class Step:
-    """The net effect of one transaction on a key: the last write, and the time to live that was set after it."""
+    """The net effect of one transaction on a key: its last write, and any time to live that it set
+    after that write.
+    """
 
     index: int
     txid: bytes
@@ -117,7 +119,7 @@ class Walk:
 
 
 def last_write(leaf: bytes) -> int | None:
-    """The height of a key's last write, from its leaf in the state; `None` if the key can expire."""
+    """Reads the height of a key's last write from `leaf`; `None` if the key can expire."""
     reader = Reader(leaf)
     height, _, _ = reader.number(8), reader.number(4), reader.long()
     return height if reader.is_at_end() else None
@@ -193,8 +195,8 @@ class KeyHistory(History):
         except BlocksError as error:
             if not error.is_removed:
                 raise
-            # All gateways have removed the lowest of these blocks, but may still have the higher
-            # ones. So the next attempt reads only the upper half.
+            # All gateways have pruned the start of the range from `low` to `top`, but may still
+            # have the rest. The next attempt reads only the upper half of the range.
             if low == top:
                 return False
             self._run = (top - low + 1) // 2
@@ -236,8 +238,8 @@ class TopicHistory(History):
         low = max(top - self._page, 0)
         places = await read_places(self._client, self._topic, low, top)
         if places is None:
-            # All gateways that answer have removed the first of these entries, but may still have
-            # the newer ones. So the next attempt reads only the newer half.
+            # Every reachable gateway has pruned the entry at `low`, but may still have newer
+            # entries. The next attempt reads only the newer half of the page.
             self._page = (top - low) // 2
             return self._page > 0
         outcomes = await asyncio.gather(*(self._client.outcome(txid, _RECEIPT_WAIT_S) for txid in dict.fromkeys(places)))

@@ -20,7 +20,8 @@ from .textfile import TextFileError, read_text
 _CHARSET = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
 _BECH32M = 0x2BC830A3
 _PREFIX = "qpk"
-# A key has 52 digits with 5 bits each, of which the last 4 bits are zero. The checksum follows.
+# The text form of a key has 52 digits of 5 bits each, followed by the checksum. The key fills 256
+# of these 260 bits, and the last 4 bits are zero.
 _DIGITS, _PADDING_BITS, _CHECK_DIGITS = 52, 4, 6
 _PADDING = (1 << _PADDING_BITS) - 1
 _PREFIX_LETTERS = len(_PREFIX) + 1
@@ -98,7 +99,9 @@ def public_keys_from_texts(texts: Sequence[str]) -> list[bytes]:
 
 
 def check_public_key(key: bytes) -> bool:
-    """Whether `key` is strong, as the keys of members and clients must be. A signature under a weak key proves nothing."""
+    """Whether `key` is canonical and not of small order. Any other key is weak, and no member or
+    client may use it. A signature under a weak key proves nothing.
+    """
     return zip215.is_strong(key)
 
 

@@ -82,7 +82,7 @@ class Reader:
             raise LayoutError("a name is not UTF-8") from error
 
     def count(self, most: int) -> int:
-        """Reads a number of items. Refuses more than `most`."""
+        """Reads the item count of a list. Refuses a count above `most`."""
         found = self.number(4)
         if found > most:
             raise LayoutError("too many items")

@@ -37,10 +37,10 @@ _SKEW_FACTOR = 4
 # `_MAX_REFUSALS` refusals in a row.
 _POLL_INTERVAL_S, _RETRY_DELAY_S, _MAX_REFUSALS = 1.0, 0.2, 3
 _MAX_ABOUT_BYTES = 255
-# How often a holder checks whether the machine was suspended, and the shortest suspension that it
-# notices. The holder detects a suspension by comparing two clocks. It cannot read both at the same
-# instant, and the delay between the readings looks like a short suspension.
-# `_SHORTEST_SUSPENSION_S` filters out this noise.
+# Every `_CLOCK_INTERVAL_S`, a holder checks whether the machine was suspended. The holder detects a
+# suspension by comparing two clocks. It cannot read both at the same instant, and the delay between
+# the readings looks like a short suspension. The holder therefore ignores differences below
+# `_SHORTEST_SUSPENSION_S`.
 _CLOCK_INTERVAL_S, _SHORTEST_SUSPENSION_S = 0.2, 0.05
 
 
@@ -75,8 +75,8 @@ def _suspended() -> float:
     """The total time that this machine has spent suspended since boot, in seconds.
 
     `time.monotonic` stands still during a suspension, but ledger time does not. Only Linux has a
-    clock that shows the difference. The result changes only when the machine has been suspended
-    again.
+    clock from which the client can compute the time spent suspended. The result changes only when
+    the machine has been suspended again.
     """
     global _known_suspended_s
     clock = getattr(time, "CLOCK_BOOTTIME", None)
@@ -136,8 +136,8 @@ class Held:
             self.fence = lease.fence
             margin = _margin(self._ledger.trust.genesis)
             # The ledger counts the lease's duration from the block's time. If a lying primary
-            # backdates the block, the lease ends early. So also limit the holder's deadline by
-            # `expires_ms`.
+            # backdates the block, the lease ends early. The holder's deadline must therefore also
+            # come before `expires_ms`, the end that the ledger recorded.
             kept = lease.expires_ms / 1_000 - wall - margin / 2
             self._until = asked + min(self._lasts - max(margin, self._lasts / 5), kept)
             self._suspended_before = suspended

@@ -118,7 +118,7 @@ async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> 
 
 
 async def read_expiring(reading: Reading, height: int) -> tuple[list[Any], int]:
-    """Returns the keys that will expire, and the time of the state that lists them.
+    """Reads from one state the keys that will expire. Returns the keys and the state's time.
 
     That state is at `height` or later.
 
@@ -174,7 +174,8 @@ async def read_places(reading: Reading, topic: bytes, start: int, end: int) -> l
 
 
 async def read_access(reading: Reading, kind: str | None, name: str, height: int) -> list[Any]:
-    """All pages of a list of clients, operators or proposals, from a state at this height or a later one.
+    """Reads all pages of a list of clients, operators or proposals. The pages come from a state at
+    `height` or later.
 
     If `kind` is `None`, the result is one page, which has the settings.
     """

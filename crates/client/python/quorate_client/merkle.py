@@ -23,7 +23,7 @@ def _bind(count: int, top: bytes) -> bytes:
 
 
 def _split(count: int) -> int:
-    """The largest power of two below the count."""
+    """The largest power of two below `count`."""
     return 1 << (count - 1).bit_length() - 1
 
 
@@ -50,7 +50,7 @@ class Path:
     siblings: tuple[bytes, ...]
 
     def holds(self, leaf: bytes, expected: bytes) -> bool:
-        """Whether the leaf is at this position under the expected root."""
+        """Whether this path leads from `leaf` to the root `expected`."""
         if not 0 <= self.index < self.count < 1 << 32:
             return False
         # For each split, from the top down: whether the leaf is on the right side.

@@ -15,7 +15,7 @@ def name_leaves(key: bytes) -> list[bytes]:
 
 
 def names_in(keys: list[bytes], leaves: list[bytes | None]) -> dict[bytes, str]:
-    """The names of keys, from the leaves that `name_leaves` lists for each of them."""
+    """Finds the names of `keys` in `leaves`, which must be in the order of `name_leaves`."""
     found = {}
     for key, *four in zip(keys, *(leaves[kind::4] for kind in range(4)), strict=True):
         name = _name(*four)

@@ -193,8 +193,8 @@ class Failed(_NotCommitted, _Proven):
 class Superseded(_NotCommitted, _Proven):
     """Another transaction with the same sender, session and number was executed.
 
-    So the submitted transaction can never be executed. The receipt is that of the other
-    transaction.
+    So the submitted transaction can never be executed. `receipt` belongs to the transaction that
+    was executed.
     """
 
     code = _SUPERSEDED
@@ -254,7 +254,8 @@ class Refused(_NotCommitted):
 class Unknown(_NotCommitted):
     """The timeout passed. The transaction may still commit until it expires.
 
-    Submitting the same transaction again is safe: `signed` is that transaction, if the client has it.
+    It is safe to submit the same transaction again. `signed` holds the transaction if the client
+    has a copy.
     """
 
     txid: bytes

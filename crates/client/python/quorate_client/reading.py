@@ -161,15 +161,15 @@ class Reading:
                 if rest is None and is_enough(clocks, len(asked), members.faults, members.quorum, time.time()):
                     rest = time.monotonic() + straggler_wait(time.monotonic() - begun)
         finally:
-            # The remaining requests finish in the background. The client thus still learns whether
-            # the slow gateways answer at all.
+            # Let the remaining requests finish in the background, so that the client still learns
+            # which of the slow gateways are down.
             self._greeted = set(left)
         return found
 
     async def _learn(self, gateway: Gateway, epoch: int) -> None:
         """Learns the members of an epoch.
 
-        If the gateway cannot prove who the members are, nothing changes.
+        If the gateway cannot prove who the members are, the trust root stays unchanged.
         """
         if epoch <= self._trust.epoch:
             return
@@ -358,8 +358,8 @@ class Reading:
                 if waited_for_all:
                     raise
                 # No gateway has reached the read index, so a member may have lied about its height.
-                # From now on, wait for more than a quorum of answers. The client can then leave out
-                # the highest answers, and still have a quorum.
+                # From now on, wait for more than a quorum of answers. The client can then ignore
+                # the highest reported heights, and still have a quorum.
                 self._wait_for_all = True
                 found = await self._get(key, await self._batcher.height(), 0, _BLOCK_WAIT_S)
         return replace(found, guarantee="current")
@@ -378,7 +378,9 @@ class Reading:
             raise ClientError(too_few) from None
 
     async def _known_height(self) -> int:
-        """The lowest height to accept in an answer; 0 if the client knows fewer gateways than a quorum."""
+        """Returns the read index, so that the caller can refuse answers from older states. Returns
+        0 if the client knows too few gateways to ask a quorum.
+        """
         return await self._current_height() if len(self.gateways) >= self._trust.members.quorum else 0
 
     async def newest(self, key: bytes) -> tuple[int, bytes | None]:
@@ -472,8 +474,8 @@ class Reading:
         return expiry
 
     async def _read(self, keys: list[bytes], at_least: int, not_before_ms: int, wait: float) -> _Read:
-        """Reads keys of the state at a block that is new enough, from the first gateway that proves
-        them.
+        """Reads `keys` from the state of a block that is new enough. Takes the first answer with a
+        valid proof.
         """
         request = message("ProveStateRequest")(
             keys=keys, at_least=at_least, not_before_ms=not_before_ms, wait_ms=int(wait * 1_000), asked_ms=_now_ms()
@@ -514,8 +516,8 @@ class Reading:
         """Streams every block from this height on.
 
         The stream yields existing blocks immediately, and new blocks as they are committed.
-        `Block.expired` lists the keys that expired. That list can be incomplete for keys that were
-        set before block `start`: the stream misses those that expired before it was opened.
+        `Block.expired` lists the keys that expired. The stream can miss a key that was set before
+        block `start` and expired before this call.
         """
         if not isinstance(start, SupportsIndex):
             raise InputError(f"the first height must be int, not {type(start).__name__}")
@@ -532,8 +534,8 @@ class Reading:
         return Changes(self, as_bytes(prefix, "the prefix"), start)
 
     async def expiring(self, before: int) -> list[tuple[bytes, int]]:
-        """Returns the keys that are due to expire, as of the start of block `before`. Each key
-        comes with its expiry time.
+        """Returns the keys that were set before block `before`, and will expire in that block or
+        later. Each key comes with its expiry time.
         """
         found, time_ms = await read_expiring(self, before - 1)
         with contextlib.suppress(ClientError, ProofError):

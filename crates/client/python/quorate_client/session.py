@@ -145,20 +145,22 @@ class StoredSession(Session):
 
 
 class SessionWindow:
-    """The window of a session: the ledger accepts only numbers close to the lowest unused one.
+    """Tracks a session's window: the range of transaction numbers that the ledger accepts.
 
-    A number in flight is still unused, so gateways refuse numbers that are too far above it. The
-    client therefore holds each transaction back until its number fits in the window.
+    The window starts at the lowest unused number. A number stays unused while its transaction is in
+    flight, so gateways refuse numbers that are too far above it. The client therefore holds each
+    transaction back until its number fits in the window.
 
-    A number stays unused if, for example, its transaction is signed but never sent. The window
-    cannot move past that gap, so the session is blocked permanently. The client then needs a new
-    session.
+    A number stays unused for ever if, for example, its transaction is signed but never sent. The
+    window cannot move past that gap, so the session is blocked permanently. The client then needs a
+    new session.
     """
 
     def __init__(self, window: int) -> None:
         self._window, self._moved = window, asyncio.Event()
         self._in_flight: dict[tuple[bytes, int], list[int]] = {}
-        # The numbers that this client has taken but has not yet seen the ledger use.
+        # The numbers that this client has taken. Each stays here until the client learns that the
+        # ledger has used it.
         self._taken: dict[tuple[bytes, int], list[int]] = {}
         # For each session, the last known end of its window. The ledger accepts lower numbers.
         self._open: dict[int, int] = {}
@@ -166,7 +168,7 @@ class SessionWindow:
         self._looking = asyncio.Lock()
 
     def on_another_loop(self) -> SessionWindow:
-        """A copy for another event loop, without transactions in flight."""
+        """Returns a copy for another event loop. The copy has no transactions in flight."""
         copy = SessionWindow(self._window)
         copy._taken = self._taken
         return copy
@@ -214,7 +216,7 @@ class SessionWindow:
     async def enter(self, transaction: Transaction) -> AsyncIterator[None]:
         """Waits until the number is in the window.
 
-        Until the body ends, the transaction counts as in flight.
+        The transaction counts as in flight until the `async with` block ends.
         """
         session, number = (transaction.sender, transaction.session), transaction.number
         numbers = self._in_flight.setdefault(session, [])

@@ -49,7 +49,9 @@ class StatePath:
     end: tuple[bytes, bytes] | None
 
     def holds(self, root: bytes, key: bytes, value: bytes | None) -> bool:
-        """Whether the key has this value under the root; `None` means that the key is absent."""
+        """Whether this path proves that `key` has `value` in the tree with `root`. A `value` of
+        `None` means that the key is absent.
+        """
         place = _place(key)
         if len(self.siblings) > _MAX_PATH:
             return False

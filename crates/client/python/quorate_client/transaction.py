@@ -126,7 +126,8 @@ class Release:
 class Guard:
     """Fails if the lease with this fencing token has ended.
 
-    Put it first in a transaction: then the other operations take effect only under the lease.
+    Put it first in a transaction: the other operations then take effect only while the lease is
+    held.
     """
 
     name: bytes

@@ -111,7 +111,9 @@ class Handover:
 
 @dataclass(frozen=True)
 class Trust:
-    """The genesis and the known members of each epoch. `follow` returns a new object."""
+    """The genesis and the known members of each epoch. A `Trust` never changes: `follow` returns a
+    new one.
+    """
 
     genesis: Genesis
     sets: tuple[MemberSet, ...]
@@ -195,7 +197,9 @@ class Trust:
         return valid
 
     def holds_mark(self, member: int, epoch: int, nonce: bytes, executed: int, signature: bytes) -> bool:
-        """Whether `member` of the last known epoch signed the height `executed` with `nonce`."""
+        """Whether `signature` is `member`'s signature over `nonce` and the height `executed`.
+        Accepts only members of the last known epoch.
+        """
         if epoch != self.epoch or member >= len(self.members.members):
             return False
         signed = tag("quorate/read-mark/v1") + self.ledger + u64(epoch) + nonce + u64(executed)

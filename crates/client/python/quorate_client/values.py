@@ -47,7 +47,9 @@ class ProvenValue:
 
 
 def stored(leaf: bytes, time_ms: int) -> tuple[bytes | None, int | None]:
-    """The value in a leaf of the state at this time, and the height of the block that set it."""
+    """Decodes a key's state leaf. Returns the value and the height of the block that set it, or
+    `(None, None)` if the key has expired by `time_ms`.
+    """
     reader = Reader(leaf)
     written, _, value = reader.number(8), reader.number(4), reader.long()
     expires = None if reader.is_at_end() else reader.number(8)

@@ -30,8 +30,8 @@ def test_an_open_stream_does_not_delay_an_epoch(net: Net) -> None:
             deadline = time.monotonic() + 30
             while {getattr(status, "epoch", 0) for status in client.status().values()} != {1}:
                 assert time.monotonic() < deadline, client.status()
-                # The epoch ends at the next checkpoint. Write, so that the ledger reaches that
-                # block.
+                # The epoch ends at the next checkpoint. Keep writing, so that the ledger reaches
+                # the checkpoint.
                 client.put("on", "")
     finally:
         done.set()

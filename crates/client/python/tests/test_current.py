@@ -1,4 +1,4 @@
-"""Concurrent linearizable reads ask the members once."""
+"""Concurrent linearizable reads share one request for the members' heights."""
 
 from __future__ import annotations
 
@@ -57,8 +57,8 @@ def test_a_cancelled_read_does_not_stop_the_others() -> None:
         await members.are_asked(1)
         members.may_answer.release()
         await members.are_asked(2)
-        # The second read runs the round for the others too. When the second read is cancelled, the
-        # third must take over.
+        # The second read runs the round on behalf of all waiting reads. When the second read is
+        # cancelled, the third must take over.
         second.cancel()
         members.may_answer.release()
         async with asyncio.timeout(5):

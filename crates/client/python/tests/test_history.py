@@ -12,7 +12,8 @@ from quorate_client.names import names_in
 def test_an_expiry_is_a_write_of_the_first_block_without_the_key() -> None:
     walk, sender = Walk(), bytes(32)
     put = ("put", b"1")
-    # The blocks, newest first, each with its time. At time 10, the key gets a time to live of 5 ms.
+    # Each block is a tuple of height, time and steps. The newest block comes first. At time 10, the
+    # key gets a time to live of 5 ms.
     blocks = [
         (3, 15, [Step(1, b"c", sender, put)]),
         (2, 14, []),

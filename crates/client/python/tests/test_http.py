@@ -21,8 +21,8 @@ def test_every_response_matches_the_description(net: Net, tmp_path: Path) -> Non
     # `wait_ms` to 0, so that the node does not wait for such an outcome.
     (tmp_path / "schemathesis.toml").write_text("[parameters]\nwait_ms = 0\n", encoding="utf-8")
     # Skip /v1/events, because that stream never ends; tests/cluster/http.rs tests it. Also allow
-    # nodes to refuse requests that match the schema, because the schema cannot describe which bytes
-    # are a valid transaction.
+    # nodes to refuse a request that matches the schema. The schema cannot say which bytes form a
+    # valid transaction, so a matching request can still be invalid.
     options = [
         "--exclude-path",
         "/v1/events",

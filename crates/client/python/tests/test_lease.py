@@ -67,8 +67,8 @@ def test_a_suspended_machine_loses_the_lease_at_once(net: Net, monkeypatch: pyte
 def test_a_wrong_clock_does_not_block_forever(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
     """If this machine's clock is wrong by more than a minute, the client uses the gateways' clocks.
 
-    If the error is smaller, the client uses its own clock. If that clock is fast, a short lease can
-    look expired as soon as it is granted. The client must then give up instead of trying forever.
+    A smaller error goes uncorrected. A fast local clock can therefore make a short lease look
+    expired as soon as it is granted. The client must then give up instead of trying forever.
     """
     right = time.time
     genesis, key = net.directory / "genesis.toml", net.directory / "keys" / "client.pem"

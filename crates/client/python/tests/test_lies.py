@@ -238,7 +238,9 @@ def _replay(old: Any) -> Change:
 
 @pytest.mark.parametrize("replayed", [False, True], ids=["forged", "replayed"])
 def test_lies_about_how_far_a_member_has_executed(net: Net, replayed: bool) -> None:
-    """A client that believed a falsely low height could take an old state for the current one."""
+    """A liar reports too low a height. If the client believed that height, it could mistake an old
+    state for the current one.
+    """
     honest = gateways(net)
     with connect(net) as client:
         client.put("now", "1")
@@ -264,7 +266,9 @@ def test_lies_about_how_far_a_member_has_executed(net: Net, replayed: bool) -> N
 
 @pytest.mark.parametrize("order", list(permutations(range(3))))
 def test_a_liar_cannot_hide_that_no_block_is_new_enough(net: Net, order: tuple[int, ...]) -> None:
-    """Callers handle `TooOldError` specially. The client must raise it whatever the order of the answers."""
+    """Callers handle `TooOldError` specially. The client must therefore raise that error, in
+    whatever order the gateways answer.
+    """
     says = [TooOldError("older"), ProofError("forged"), NoAnswer("silent")]
 
     async def ask(gateway: Gateway) -> None:

@@ -1,4 +1,4 @@
-"""Client APIs behind TLS, which keeps the traffic private."""
+"""Gateways that serve clients over TLS, which keeps the traffic private."""
 
 from __future__ import annotations
 

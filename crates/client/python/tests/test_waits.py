@@ -28,7 +28,8 @@ def test_300_calls_that_wait_do_not_block_others(monkeypatch: pytest.MonkeyPatch
             assert all(isinstance(outcome, Unknown) for outcome in await asyncio.gather(*waiting))
 
     with answering(example_genesis().ledger, known) as address, socket.create_server(("127.0.0.1", 0)) as proxy:
-        # The client must not send its requests to a company's proxy. This proxy would never answer.
+        # The client must ignore any HTTP proxy in its environment. The proxy in this test never
+        # answers, so a request through it would fail.
         monkeypatch.setenv("http_proxy", f"http://127.0.0.1:{proxy.getsockname()[1]}")
         monkeypatch.setenv("no_proxy", "")
         asyncio.run(run(address))

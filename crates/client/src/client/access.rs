@@ -151,8 +151,8 @@ impl Access<'_> {
     }
 
     /// Waits until every responsive gateway has executed the block at `height`. Those gateways then
-    /// know all changes up to that block. Returns the addresses of any gateways that are still
-    /// behind when the client's timeout elapses.
+    /// enforce every change of access rights up to that block. Returns the addresses of any
+    /// gateways that are still behind when the client's timeout elapses.
     pub async fn settle(&self, height: u64) -> Vec<String> {
         let ask = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
         let settled = self.client.pool.gateways.iter().map(|gateway| async move {

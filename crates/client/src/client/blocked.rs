@@ -1,10 +1,10 @@
 //! Detects when the ledger would refuse a session's next transaction number.
 //!
-//! [`crate::submit`] detects a refusal in advance only if this client has left a number unused. A
-//! refusal has two other possible causes. First, another process that shares the session may have
-//! left a number unused. Second, the ledger may have removed the session after a long idle period.
-//! To detect these two cases, the client reads the session's state from the ledger from time to
-//! time.
+//! The ledger refuses numbers that are far above an unused one. [`crate::submit`] notices if this
+//! client has left a number unused, but misses two other cases. First, another process that shares
+//! the session may have left a number unused. Second, the ledger may have removed the session after
+//! a long idle period. To detect these two cases, the client reads the session's state from the
+//! ledger from time to time.
 
 use super::Client;
 use crate::read::{Freshness, read_keys};
@@ -28,8 +28,8 @@ pub(super) struct Answer {
 
 impl Client {
     /// Whether the ledger would refuse the number of `transaction`, which the client has not sent
-    /// yet. The ledger refuses a number if a much lower one is unused. This check treats numbers
-    /// that the client has in flight as used.
+    /// yet. The ledger refuses a number if a much lower one is unused. A number whose transaction
+    /// is in flight does not count as unused, because the ledger will use it soon.
     pub(super) async fn is_blocked(&self, transaction: &Transaction) -> bool {
         let width = u64::from(self.trust().genesis().parameters.session_window);
         let (session, number) = (transaction.session, transaction.number);
@@ -41,8 +41,8 @@ impl Client {
         if number.get() < width || number.above(lowest) >= width {
             return false;
         }
-        // Only one check runs at a time. While the client waits for the ledger's answer, it sends
-        // other transactions unchecked.
+        // Only one check runs at a time. If another check is waiting for the ledger's answer, skip
+        // this check and let the client send `transaction`.
         let Ok(mut known) = self.window_answer.try_lock() else { return false };
         let holds = |known: &Answer| {
             known.session == session && number.get() < known.until && known.at.elapsed() < ANSWER_LASTS

@@ -13,7 +13,7 @@ impl Client {
         self.pool.statuses().await
     }
 
-    /// What each gateway says it is waiting for.
+    /// Asks each gateway what its replica is waiting for.
     pub async fn waits(&self) -> Vec<(String, Result<v1::Waits, String>)> {
         self.pool.ask_all(|mut api: Api| async move { api.get_waits(v1::GetWaitsRequest {}).await }).await
     }
@@ -48,9 +48,9 @@ impl Client {
     /// Asks every gateway to declare that its software supports the next version of the rules.
     ///
     /// Each member records the declaration in its store. From then on, only software that supports
-    /// the declared version can open the store. `approvals` holds the signatures of operators. If
-    /// the ledger has no operators, a member instead requires an approval that is signed with that
-    /// member's own vote key.
+    /// the declared version can open the store. `approvals` holds the signatures with which
+    /// operators authorize the declaration. If the ledger has no operators, each member requires a
+    /// signature from its own vote key instead.
     pub async fn declare_rules(
         &self,
         target: &RaiseTarget,

@@ -12,9 +12,9 @@ use std::time::Duration;
 const STATE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Client {
-    /// Fetches the list of state parts for a checkpoint higher than `above`. Passes each answer to
-    /// `accept`, and returns the first result that is not `None`. This function itself checks only
-    /// the encoding of the answers.
+    /// Asks the gateways to list the parts of a checkpoint's state. The checkpoint's height must be
+    /// greater than `above`. Passes each answer to `accept`, and returns the first value that
+    /// `accept` returns in a `Some`. This function itself checks only the encoding of the answers.
     ///
     /// # Errors
     /// If no gateway sends an answer that passes `accept`. If any gateway reports that it has no

@@ -26,8 +26,8 @@ impl Client {
     /// Signs and submits `operations` as a transaction for the `kv` application. Waits until the
     /// outcome is known or the client's timeout elapses.
     ///
-    /// If the transaction expires without being executed, or its number cannot be used, the client
-    /// signs and submits the operations again. The client signs again only if the earlier
+    /// The client signs and submits the operations again in two cases: the transaction has expired,
+    /// or its number cannot be used. In both cases, the client first makes sure that the earlier
     /// transaction can never be executed. The operations are therefore executed at most once.
     ///
     /// ```no_run
@@ -94,8 +94,8 @@ impl Client {
     }
 
     /// Submits a signed transaction. `replaceable` means that the caller can sign the payload again
-    /// with a different number. The client withholds a replaceable transaction if the ledger would
-    /// refuse its number.
+    /// with a different number. If the ledger would refuse the number of a replaceable transaction,
+    /// the client does not send the transaction.
     async fn submit_until(
         &self,
         transaction: SignedTransaction,
@@ -256,8 +256,8 @@ impl Client {
             let turn = end.saturating_duration_since(begun).min(place.turn());
             let outcome = self.ask_outcome_once(gateway, id, turn).await;
             let is_known = !matches!(outcome, Ok(Outcome::Unknown { .. }) | Err(ClientError::Unreachable(_)));
-            // Also stop if the request ended without an outcome before `turn` was over. The gateway
-            // did not wait as requested, so asking it again would make this a busy loop.
+            // Also stop if the gateway had no outcome but answered before `turn` was over. That
+            // gateway does not wait as requested, so asking it again would cause a busy loop.
             if is_known || begun.elapsed() < turn || Instant::now() >= end {
                 return outcome;
             }
@@ -285,8 +285,8 @@ impl Client {
         self.pool.trust.learn(&mut gateway.api(), epoch_of(&answer)).await;
         let bad = |why| ClientError::BadAnswer { endpoint: endpoint.clone(), why };
         match answer.result {
-            // The client may not have a copy of the transaction to compare with. So verify the
-            // sender's signature in the receipt too.
+            // The client might have no copy of the transaction to compare with the receipt. So also
+            // verify the sender's signature on the transaction in the receipt.
             Some(v1::outcome::Result::Receipt(receipt)) => outcome_of(receipt, &self.pool.trust, id, None)
                 .inspect_err(|_| gateway.record_invalid_answer())
                 .map_err(bad),
@@ -299,8 +299,8 @@ impl Client {
         }
     }
 
-    /// Checks `transaction` locally for a defect that makes it permanently invalid on this ledger.
-    /// Returns the defect's error code, or `None` if there is no such defect.
+    /// Returns an error code if `transaction` can never be valid on this ledger, or else `None`.
+    /// The check is local and sends no request.
     pub fn static_fault(&self, transaction: &SignedTransaction) -> Option<ErrorCode> {
         permanent_fault(&self.trust(), transaction)
     }

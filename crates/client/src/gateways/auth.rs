@@ -133,7 +133,8 @@ mod tests {
         let key = Ed25519Signer::from_seed(&[1; 32]);
         let mut credentials = Credentials::new(&key, LedgerId([2; 32]), false);
         assert!(!has_token(&mut credentials, "GetBlock"));
-        // All gateways share the credentials.
+        // Each gateway holds a clone of the credentials. Enabling tokens on one clone enables them
+        // on all.
         assert!(credentials.clone().send());
         assert!(has_token(&mut credentials, "GetBlock"));
         assert!(!has_token(&mut credentials, "GetStatus"));

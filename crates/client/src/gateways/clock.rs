@@ -54,10 +54,10 @@ impl Clock {
     /// Records the ledger time that gateways report, but only if `time` is ahead of the local
     /// clock. The ledger can be ahead if, for example, the members' clocks were set back.
     ///
-    /// Ignoring a `time` that is behind the local clock has one drawback. If the gateways' clocks
-    /// are slow, the client adjusts its signing time to them. The signing time can then be so far
-    /// behind the ledger's time that a new transaction has already expired. The client then learns
-    /// the ledger's time from the proof of expiry.
+    /// Ignoring an earlier `time` has one drawback. If the gateways' clocks are slow, the client
+    /// follows them and starts each validity period too early. An ignored `time` cannot correct
+    /// that start, so a new transaction may already be expired. The client recovers, because the
+    /// proof of expiry shows the ledger's time.
     pub(crate) fn observe_reported(&self, time: LedgerTime) {
         if time.0 > wall_ms() {
             self.observe_ledger(time);
@@ -73,8 +73,8 @@ impl Clock {
     /// local time or at the ledger's time, whichever is later. The ledger's time is later if the
     /// clocks of the members were set back.
     ///
-    /// Here the client corrects its clock even if fewer than a quorum of gateways reported theirs.
-    /// That is safe, because a wrong correction affects only the validity period.
+    /// This method corrects the local time even if fewer than a quorum of gateways reported their
+    /// clocks. That is safe, because a wrong correction affects only the validity period.
     pub(crate) fn signing_ms(&self) -> u64 {
         let ledger_ms = self.ledger_ms.load(Ordering::Relaxed);
         wall_ms().saturating_add_signed(self.ahead_ms).max(ledger_ms)

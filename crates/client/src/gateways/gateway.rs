@@ -21,8 +21,9 @@ const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// one permit. The limit is below 200, because a node serves at most 200 calls on one connection at
 /// a time. Any further call would stall until a running call finishes.
 const WAITING_PLACES: usize = 150;
-/// How long a call may hold its permit while it waits for an outcome. The call that takes the last
-/// free permit gets only `SHORT_TURN`, because other calls may be queued for a permit.
+/// How long a call may hold its permit while it waits for an outcome. Once the last free permit is
+/// taken, further calls must queue. The call that takes the last permit therefore releases it after
+/// only `SHORT_TURN`.
 const TURN: Duration = Duration::from_secs(2);
 const SHORT_TURN: Duration = Duration::from_millis(200);
 /// How long the client waits before retrying a request whose connection broke.

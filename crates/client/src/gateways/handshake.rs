@@ -121,10 +121,10 @@ fn no_gateway(gateways: &[Gateway], answers: Answers, trust: &TrustRoot) -> Clie
     }
 }
 
-/// Chooses the gateway to ask first. A ready primary is best, because any other gateway must
-/// forward transactions to the primary. Failing that, picks the first ready gateway in `of_ledger`,
-/// or simply the first if none is ready. A gateway may lie about the primary, but a wrong choice
-/// only makes the client slower.
+/// Chooses the gateway to ask first. The primary is best, because any other gateway must forward
+/// transactions to it. But the primary must be ready, which means in the state `normal`. The second
+/// choice is the first ready gateway in `of_ledger`. If none is ready, picks the first gateway. A
+/// gateway may lie about the primary, but a wrong choice only makes the client slower.
 fn preferred(of_ledger: &[(usize, &v1::Status)]) -> usize {
     let statuses = of_ledger.iter().map(|(_, status)| *status);
     let newest = statuses.filter(|status| status.active).max_by_key(|status| status.view);

@@ -25,8 +25,8 @@ pub(crate) fn straggler_wait(took: Duration) -> Duration {
 }
 
 /// The recent response times. If the first gateway has not answered within the 95th percentile of
-/// these times, the client also asks a second one. Hedging costs 5 % more requests. In return, a
-/// caller does not have to wait for a slow gateway.
+/// these times, the client also asks a second one. The client thus sends about 5 % more requests.
+/// In return, a caller does not have to wait for a slow gateway.
 #[derive(Debug, Default)]
 pub(crate) struct HedgeDelay(Mutex<VecDeque<Duration>>);
 

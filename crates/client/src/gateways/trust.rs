@@ -59,7 +59,8 @@ impl Trust {
     /// Like [`Receipt::verify`], but skips the signature checks for a cached certificate. Attaches
     /// all handovers between the genesis and the receipt's epoch, so that the receipt can be
     /// checked offline. `sent` is the transaction that this client submitted, if any. If the
-    /// receipt holds exactly `sent`, the transaction's signature is not checked again.
+    /// receipt's transaction equals `sent`, this method also skips the check of the sender's
+    /// signature.
     pub(crate) fn verify(
         &self,
         receipt: &mut Receipt,

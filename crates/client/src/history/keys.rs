@@ -84,9 +84,9 @@ impl KeyHistory {
     }
 
     /// Returns the lowest height that the history covers so far. [`KeyHistory::next`] has returned
-    /// every write at this height or above. If the history has ended and this height is above 1,
-    /// the client did not read the older blocks. Either every reachable gateway has pruned them, or
-    /// [`KeyHistory::down_to`] excluded them.
+    /// every write at this height or above. The history can end at a height above 1. In that case,
+    /// either every reachable gateway has pruned the older blocks, or [`KeyHistory::down_to`]
+    /// excluded them.
     pub fn complete_from(&self) -> u64 {
         let read = self.found.front().map(|next| next.height).or(self.top);
         read.map_or(u64::MAX, |height| height + 1)
@@ -188,7 +188,7 @@ impl Steps {
 }
 
 impl Step {
-    /// Records how `operation` affects the key given in `of`.
+    /// Records how `operation` affects one key. `of` is that key.
     fn take(&mut self, operation: Operation, output: &OperationOutput, of: &[u8]) {
         let existed = *output == (OperationOutput::Done { existed: true });
         let (key, kind, value) = match operation {

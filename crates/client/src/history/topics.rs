@@ -84,8 +84,8 @@ impl TopicHistory {
         }
     }
 
-    /// The index of the last entry that [`TopicHistory::next`] returned. If the history has ended
-    /// and this index is above 0, no reachable gateway keeps the older entries.
+    /// The index of the last entry that [`TopicHistory::next`] returned. The history can end at an
+    /// index above 0. In that case, no reachable gateway keeps the older entries.
     pub fn complete_from(&self) -> u64 {
         let unread = self.found.front().and_then(|next| next.entry).map(|next| next + 1);
         unread.or(self.end).unwrap_or(u64::MAX)
@@ -108,7 +108,8 @@ impl TopicHistory {
             if let Some(found) = in_order(begin..end, try_join_all(outcomes).await?, &self.topic) {
                 return Ok(found);
             }
-            // The receipts do not match this gateway's list. From now on, ask this gateway last.
+            // The receipts show that this gateway listed the wrong transactions. From now on, ask
+            // this gateway last.
             self.client.distrust(&endpoint);
         }
         let why = format!("no gateway sent proof of entries {begin} to {} of the topic", end - 1);

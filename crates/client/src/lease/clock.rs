@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 /// How often [`suspension`] looks at the clocks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
-/// The shortest suspension that the client reacts to. Shorter ones accumulate until they reach this
-/// threshold. The client detects a suspension by comparing two clocks. It cannot read both at the
-/// same instant, and the delay between the readings looks like a short suspension. The threshold
-/// filters out this noise.
+/// The shortest suspension that the client reacts to. The client also reacts once several shorter
+/// suspensions add up to this threshold. The client detects a suspension by comparing two clocks.
+/// It cannot read both at the same instant, and the delay between the readings looks like a short
+/// suspension. The threshold filters out this noise.
 const SHORTEST_SUSPENSION: Duration = Duration::from_millis(50);
 
-/// A point in time that also records how long the machine had been suspended in total.
+/// A point in time, together with the total time that the machine had spent suspended by then.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Moment {
     at: Instant,

@@ -104,8 +104,9 @@ impl VerifiedBlock {
     }
 
     /// The keys that this block's transactions set or deleted, in order. If a transaction changes a
-    /// key several times, only the last change counts. The result omits expired keys: only earlier
-    /// blocks show when a key is due to expire. Use [`crate::Kv::watch`] to see expiries too.
+    /// key several times, only the last change counts. The result omits keys that expired in this
+    /// block, because their expiry times were set in earlier blocks. Use [`crate::Kv::watch`] to
+    /// see expiries too.
     pub fn changes(&self) -> Vec<Change> {
         let mut changes: Vec<Change> = Vec::new();
         for (index, id, operations) in self.committed() {

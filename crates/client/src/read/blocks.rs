@@ -19,8 +19,8 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(2);
 /// How long a gateway may take to open a stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// If a stream ends after running at least this long, the client reconnects to the same gateway.
-/// Such an end need not be a fault: nodes end streams when the members change, and when the
-/// stream's access token expires.
+/// Even a correct gateway ends a stream when the members change, or when the stream's access token
+/// expires.
 const MIN_STREAM_TIME: Duration = Duration::from_secs(10);
 
 /// A stream of blocks without gaps or repetitions, whatever the gateways do.

@@ -15,9 +15,9 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// A watch that starts in the past also reads this many blocks before its start. A key may have
-/// been set before the start, and have expired between the start and now. The watch must report
-/// that expiry. The key is gone from the current state, so only the earlier blocks show its expiry
+/// A watch that starts in the past also reads this many blocks before its start. Suppose that a key
+/// was set before the start, and has expired since the start. The watch must report that expiry.
+/// But the key is gone from the current state, so only the blocks before the start show its expiry
 /// time.
 const EARLIER_BLOCKS: u64 = 256;
 /// How long the client waits to learn which keys will expire. The limit keeps a gateway from
@@ -31,7 +31,8 @@ pub struct Changes {
     /// The height of the first block whose changes the caller wants.
     from: u64,
     prefix: Vec<u8>,
-    /// The blocks, and the keys that will expire. `None` until the first call of [`Changes::next`].
+    /// The stream of blocks, and the expiry times of the watched keys. `None` until the first call
+    /// of [`Changes::next`].
     following: Option<(Blocks, Expiries)>,
     /// The task that computes the value of `following`.
     beginning: Option<JoinHandle<(Blocks, Expiries)>>,

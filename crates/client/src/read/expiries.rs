@@ -7,7 +7,8 @@ use quorate_types::{LedgerTime, Operation, OperationOutput, TransactionId};
 use std::collections::{BTreeSet, HashMap};
 
 impl Change {
-    /// The `index` of an expiry. Every other change has the index of the transaction that made it.
+    /// The value of `index` that marks a change as an expiry. In every other change, `index` is the
+    /// position of the transaction in its block.
     const EXPIRED: u32 = u32::MAX;
 
     fn expiry(key: Vec<u8>) -> Self {

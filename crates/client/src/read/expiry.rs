@@ -26,9 +26,8 @@ pub(crate) async fn read_expiry(pool: &Pool, signed: &SignedTransaction) -> Resu
     let trust = pool.root();
     let handovers = trust.handovers_to(read.state.certificate.epoch);
     let expiry = Expiry { transaction: signed.clone(), state: read.state, handovers };
-    // `read_state` has verified the state, so the gateway answered correctly. The next check fails
-    // if that state does not prove the expiry. The client does not blame the gateway for that
-    // failure.
+    // Check that the state proves the expiry. If it does not, the gateway is not to blame:
+    // `read_state` has already verified the gateway's answer.
     expiry.verify_without_certificate(&trust).map_err(ClientError::NotExpired)?;
     Ok(expiry)
 }

@@ -44,8 +44,8 @@ pub(crate) struct ReadBatcher {
     /// The caller that holds this lock runs the round for all waiting reads.
     round: tokio::sync::Mutex<()>,
     /// Set when no gateway has reached the read index, which suggests that a member lied about its
-    /// height. Later rounds then wait for more than a quorum of answers. The client can then leave
-    /// out the highest answers, and still have a quorum.
+    /// height. Later rounds then wait for more than a quorum of answers. The client can then ignore
+    /// the highest reported heights, and still have a quorum.
     wait_for_all: AtomicBool,
 }
 
@@ -139,8 +139,8 @@ fn group(waiting: Vec<Waiting>) -> Vec<Vec<Waiting>> {
 
 /// Asks the members for the read index (X1). The state at that height includes every write
 /// acknowledged before this call. If `wait_for_all` is true, keeps collecting answers after a
-/// quorum has answered. If all correct members answer, a lying member then cannot inflate the
-/// result.
+/// quorum has answered. The extra answers let the client ignore the highest reported heights. So
+/// once all correct members have answered, a liar cannot inflate the result.
 pub(crate) async fn read_index(pool: &Pool, wait_for_all: bool) -> u64 {
     loop {
         let mut nonce = Nonce::default();

@@ -24,7 +24,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How many entries the client asks for at once.
 #[expect(clippy::cast_possible_truncation, reason = "the limit is 1,000")]
 const LIMIT: u32 = limits::MAX_LIST_ENTRIES as u32;
-/// The page limit for listing expiring keys. Only a lying gateway sends more pages.
+/// The client reads at most this many pages of expiring keys. Only a lying gateway sends more.
 const MAX_EXPIRING_PAGES: usize = 100_000;
 
 /// A key with its value, from [`crate::Kv::list`].
@@ -231,8 +231,9 @@ fn next_page(list: &List<'_>, whole: &ReadLocalResponse) -> Query {
     }
 }
 
-/// Checks the assembled list `whole` as far as possible. For a topic, also drops from `whole` any
-/// entries that were appended after the client read the topic's leaf.
+/// Checks the list `whole`, which the client has assembled from pages. Not every list can be proven
+/// complete. For a topic, also drops from `whole` any entries that were appended after the client
+/// read the topic's leaf.
 fn check(list: &List<'_>, whole: &mut ReadLocalResponse) -> Result<(), &'static str> {
     match list {
         List::Keys(prefix) => {

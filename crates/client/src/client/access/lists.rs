@@ -1,7 +1,8 @@
 //! The lists of clients, operators and proposals, as gateways report them.
 //!
 //! The client reads each list page by page from a single gateway. Nothing proves that the list is
-//! complete, but a wrong list does no harm: the ledger checks every change again.
+//! complete. A wrong list does no harm, because the ledger checks every proposed change against its
+//! own state.
 
 use super::Access;
 use crate::error::ClientError;
@@ -137,8 +138,8 @@ impl Access<'_> {
         found.proposals.into_iter().map(proposal).collect()
     }
 
-    /// Reads all pages of a list. `list` takes a key, and returns the request for the page that
-    /// follows that key.
+    /// Reads all pages of a list. `list` builds the request for one page. Its argument is the key
+    /// after which the page starts.
     async fn whole(&self, list: impl Fn(Vec<u8>) -> Option<List>) -> Result<v1::Access, ClientError> {
         let client = self.client;
         // Ask for the settings first. The answer shows whether the client may read, and whether the

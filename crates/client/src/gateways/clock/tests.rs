@@ -21,8 +21,8 @@ fn validity_counts_from_the_clock_if_the_ledger_is_idle() {
     assert!(clock.signing_ms() >= before);
 }
 
-/// The local clock is right, but the only gateway's clock is two minutes slow. The client follows
-/// the slow clock until a proof shows the ledger's time.
+/// The local clock is right, but the only gateway's clock is two minutes slow. The client computes
+/// validity periods from the slow clock, until a proof of expiry shows the ledger's time.
 #[test]
 fn a_gateways_clock_counts_until_a_transaction_has_expired() {
     const MINUTES_MS: u64 = 120_000;
