@@ -1,6 +1,6 @@
 //! These tests measure times or rates, so each must run while no other test does. The test runner
-//! starts tests in alphabetical order, and this module's name sorts first. So these tests run
-//! first, and need not wait for a long test to finish.
+//! starts tests in alphabetical order, and the name `alone` sorts first. So these tests start
+//! before any long test that they would have to wait for.
 
 mod old_image;
 mod rates;

@@ -26,9 +26,9 @@ fn refused(net: &Net<'_>, node: &str) -> String {
 
 const CHECKPOINT_EVERY: u64 = 16;
 
-/// Starts a testnet, and sends it transactions for a while. Returns when all replicas have executed
-/// the same blocks and have stored the state of the last checkpoint. The second condition is needed
-/// because a replica stores that state in the background, some time after executing the blocks.
+/// Starts a testnet, and sends it transactions for a while. Waits until all replicas have executed
+/// the same blocks. Also waits until they have stored the state of the last checkpoint, which they
+/// do later, in the background.
 fn at_rest(place: &Place) -> Net<'_> {
     let net = place.testnet(&["--checkpoint-every", &CHECKPOINT_EVERY.to_string()]);
     // Wait for a number of transactions rather than for a fixed time. In a fixed time, a slow
@@ -77,7 +77,7 @@ fn a_stored_ledger_is_verified_with_nothing_but_the_genesis() {
     std::fs::write(&file, &whole).unwrap();
     verified(&net, "node1", &[]);
 
-    // Verification with the genesis of another ledger fails.
+    // `verify` must fail if it is given the genesis of another ledger.
     place.succeed(&["testnet", "new", "other", "--base-port", "0"]);
     let other = place.path("other/genesis.toml");
     let output = net.run(&["-o", "json", "-q", "--genesis", other.to_str().unwrap(), "verify", "node1"]);

@@ -135,8 +135,9 @@ fn a_damaged_or_empty_backup_is_refused() {
     net.up();
 }
 
-/// A ledger with few transactions may have no checkpoint for weeks. A backup of a node must still
-/// contain every confirmed transaction that the node has. This holds even if the node was killed.
+/// A ledger with few transactions may have no checkpoint for weeks. Even without a checkpoint, a
+/// backup must contain all of the node's confirmed transactions. So must the backup of a node that
+/// was killed.
 #[test]
 fn a_young_ledger_is_backed_up_and_restored() {
     let place = Place::beside_others(180);

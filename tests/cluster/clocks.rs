@@ -37,8 +37,8 @@ impl SharedClock {
     }
 }
 
-/// The clocks of all machines were ahead when the ledger was created, and have since been
-/// corrected.
+/// The genesis has a creation time in the future, as if all clocks had been ahead and were
+/// corrected later. The ledger must still accept transactions.
 #[test]
 fn a_ledger_whose_time_is_ahead_takes_transactions() {
     let place = Place::beside_others(119);

@@ -136,8 +136,8 @@ fn every_command_runs_against_a_live_testnet() {
         assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
         run.insert(command.to_owned());
     }
-    // The remaining commands count as run, because other tests cover them. by_hand.rs runs `node
-    // init` and `node run`. recording.rs runs `debug replay` and `debug show`.
+    // Mark the remaining commands as tested, because other tests run them. by_hand.rs runs
+    // `node init` and `node run`. recording.rs runs `debug replay` and `debug show`.
     run.extend(["node init", "node run", "debug replay", "debug show"].map(str::to_owned));
     // members.rs tests changes of members.
     let changes = [
@@ -227,8 +227,8 @@ fn documents_match_their_schemas() {
         vec!["explain", "list"],
         vec!["schema"],
         vec!["version"],
-        // `testnet chaos` must come last. It injects link faults, which would still show up in the
-        // output of the next commands.
+        // `testnet chaos` must come last. It injects link faults, which would affect the output of
+        // any later command.
         vec!["testnet", "chaos", "--for", "1s", "--load", "20"],
     ] {
         check(&place, &net.json(&arguments));

@@ -161,10 +161,11 @@ fn operators_leave(net: &Net<'_>) {
     assert_eq!(names(&people["operators"]), ["operator"]);
 }
 
-/// A thief writes with the shop's key, then rotates it to a key that only the thief holds.
-/// Meanwhile, two of the shop's programs are taking orders. The operator admits a new client with a
-/// new key and removes the old client. One program is restarted with the new key. The other program
-/// switches keys when the ledger refuses the old key.
+/// A thief steals the key of the client `shop` and writes with it. The thief then replaces that key
+/// with one that only the thief holds. Meanwhile, two of the shop's programs are taking orders. To
+/// lock the thief out, the operator registers a new client for the shop and removes the old client.
+/// One program is restarted with the new client's key. The other program switches to that key when
+/// the ledger refuses the stolen key.
 async fn a_leaked_key_is_replaced(net: &Net<'_>) -> (Vec<Receipt>, Arc<TrustRoot>) {
     let public = new_key(net, "shop2.pem");
     let open = async |file: &str| {

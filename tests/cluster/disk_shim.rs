@@ -110,8 +110,8 @@ impl DiskShim {
         }
         // The folder `names` contains one list for each simulated directory. The list records the
         // directory's unsynced creations, renames and removals. The shim keeps each removed or
-        // replaced file as a link in `names`, so that the change can be undone. Sorting the entries
-        // puts each list before the links that belong to it.
+        // replaced file as a link in `names`, so that the change can be undone. Sort the entries of
+        // `names`, so that each list comes before its links.
         let mut entries: Vec<PathBuf> =
             std::fs::read_dir(&self.names).unwrap().map(|entry| entry.unwrap().path()).collect();
         entries.sort();
@@ -135,8 +135,8 @@ fn take_names_back(lines: &Path, folder: &Path) -> usize {
     let kept = |id: &str| PathBuf::from(format!("{}.{id}", lines.display()));
     for line in text.lines().rev() {
         let words: Vec<&str> = line.split(' ').collect();
-        // Ignore errors. The shim records each change before making it, so a killed process may
-        // never have made the change.
+        // Ignore errors. There may be nothing to undo: the shim records a change before making it,
+        // and the process may have been killed in between.
         let _ = match words[..] {
             ["+", name, _] => std::fs::remove_file(folder.join(name)),
             ["-", name, id] => std::fs::rename(kept(id), folder.join(name)),

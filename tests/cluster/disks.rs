@@ -30,7 +30,7 @@ type Damage = fn(&Path, usize);
 
 /// How many leading bytes of `bytes` form complete frames. `file` is the number in the file's name
 /// (docs/formats.md). Log files are preallocated and reused, so a file may end with stale frames
-/// from its earlier use.
+/// from its earlier use. Stale frames do not count: their checksums cover another file number.
 fn framed(bytes: &[u8], ledger: LedgerId, file: u64) -> usize {
     let mut end = 0;
     while let Some(head) = bytes.get(end..end + 12) {
@@ -174,8 +174,8 @@ fn every_damaged_file_is_repaired_or_named() {
     ];
     let ledger = trust(&net.dir()).ledger();
     // If the kill interrupted a compaction of the log, the image still has the old log beside the
-    // new one. In that case the replica can fall back on the old log, which is complete. So it may
-    // resume voting however badly the new log is damaged.
+    // new one. In that case the replica can fall back on the old log, which is complete. So the
+    // replica may resume voting, whatever the damage to the new log.
     let mut between_two_logs = numbered(&image.join("wal")).len() > 1;
     let mut results = Vec::new();
     for (name, file) in files {
@@ -199,8 +199,8 @@ fn every_damaged_file_is_repaired_or_named() {
                     assert!(error.contains("segment") || error.contains("the log"), "{error}");
                 }
                 ("the log", Fate::Follows) => {}
-                // The replica cannot tell a truncated log from a log whose last write a crash
-                // interrupted, so it starts. The peers then tell the replica about votes that it
+                // To the replica, a truncated log looks as if a crash had interrupted the last
+                // write. So the replica starts. The peers then tell the replica about votes that it
                 // has lost (D6). If a stable checkpoint covers all lost votes, the loss is
                 // harmless, and the replica votes again.
                 ("the log", Fate::Votes)

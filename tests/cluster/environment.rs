@@ -27,7 +27,8 @@ fn ordinary_environments_stop_no_command() {
     let warning = said(net.command(&["status"]).env("QUORATE_ENDPOINT", "a:1"));
     assert!(warning.contains("did you mean QUORATE_ENDPOINTS?"), "{warning}");
 
-    // Commands that sign nothing need neither the key nor the session.
+    // Commands that sign nothing must work without a key file, and without a home directory in
+    // which to keep a session.
     let missing = ["-k", "missing.pem"];
     for command in [&["status"][..], &["kv", "list"], &["block", "show"]] {
         let text = said(net.command(&[&missing, command].concat()).env("HOME", "/dev/null"));

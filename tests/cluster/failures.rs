@@ -145,9 +145,9 @@ fn a_replica_whose_log_does_not_sync_stops_with_74() {
 }
 
 /// Node2 is not the primary, but every quorum needs it because node3 is down. Each sync of node2's
-/// log takes 200 ms. Node2 must sync before it votes, so every write must take at least 200 ms.
-/// Node2 votes twice per write, but one sync can cover both its PREPARE and its COMMIT. So the test
-/// cannot require 400 ms.
+/// log takes 200 ms. Node2 must sync before it votes, so every write must take at least 200 ms. The
+/// minimum is not 400 ms, because one sync can cover both of node2's votes, the PREPARE and the
+/// COMMIT.
 #[test]
 fn commits_wait_for_log_syncs() {
     const SLOW: Duration = Duration::from_millis(200);

@@ -138,8 +138,8 @@ impl Net<'_> {
 
     fn up_with(&self, options: &[&str]) {
         self.place.succeed(&[&["testnet", "up", "net", "--detach"], options].concat());
-        // The supervisor logs "ready" once its own transaction has committed, so this word shows
-        // that the ledger works.
+        // The testnet's supervisor sends a transaction, and logs "ready" once that transaction has
+        // committed. So "ready" means that the ledger works.
         let log = self.dir().join("supervisor.log");
         until("the testnet is ready", || {
             std::fs::read_to_string(&log).is_ok_and(|text| text.contains("ready in"))

@@ -171,8 +171,9 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
     assert!(asked >= 15, "{asked}");
 }
 
-/// Checks how the replica at `address` answers HTTP requests for missing blocks. The replica must
-/// lack block 1 and the first entry of the topic `log`, but have that topic's second entry.
+/// Checks how the replica at `address` answers HTTP requests for missing blocks. The caller must
+/// pass a replica that lacks block 1. Of the topic `log`, the replica must have the second entry
+/// but not the first.
 pub(crate) fn old_blocks_are_missing(address: &str) {
     for path in ["/v1/topics/log", "/v1/blocks/1", "/v1/events?from=1"] {
         let answer = ask(address, &format!("GET {path}"), "");
@@ -186,8 +187,8 @@ pub(crate) fn old_blocks_are_missing(address: &str) {
     let first = ask(address, "GET /v1/topics/log", "").json();
     assert!(first["detail"].as_str().unwrap().contains("entries from 1 on"), "{first}");
     assert_eq!(ask(address, "GET /v1/topics/log?from=1", "").json()["entries"][0]["index"], 1);
-    // The replica can never serve events from the missing blocks. It responds with status 204,
-    // which stops an EventSource from reconnecting.
+    // The replica can never serve events from the missing blocks, so a retry would be useless.
+    // Status 204 tells a browser's EventSource not to reconnect.
     let headers = format!("Host: {address}\r\nAccept: text/event-stream\r\n");
     let mut text = String::new();
     send(address, "GET /v1/events?from=1", &headers, "").read_to_string(&mut text).unwrap();

@@ -130,7 +130,7 @@ async fn clients_lose_their_rights_while_they_use_them() {
     let mut rights = Rights::new();
     for (name, how) in [("mallory", "remove"), ("trent", "freeze")] {
         let (key, added) = admit(&net, name);
-        // All gateways know the key when the command returns.
+        // The client can write at once: when `admit` returns, all gateways know the new key.
         let insistent = Insistent::start(&net, &key).await;
         until("the client has written", || insistent.committed.load(Ordering::Relaxed) > 50);
         let reader = Reader::start(&net, &format!("{name}.pem"));

@@ -50,8 +50,9 @@ mount -t proc proc "$root/proc"
 echo "$pid"
 exec chroot "$root" cat > /dev/null"#;
 
-/// Shell code that runs before and after a test's commands. The code restores and saves selected
-/// exported variables, so that they persist between calls as in a single interactive shell.
+/// Two pieces of shell code. The first runs before a test's commands and restores some exported
+/// variables. The second runs afterwards and saves them. So the variables persist between calls, as
+/// in an interactive shell.
 const SESSION: (&str, &str) = (
     "cd\n[ ! -e /session ] || . /session\n",
     "\nexport -p | grep -E 'QUORATE|CLOCK_AHEAD|LD_PRELOAD' > /session || true",

@@ -314,7 +314,7 @@ fn every_replica_is_replaced_and_every_key_changed_while_one_is_down() {
     let mut gateways: Vec<String> = apis.collect();
     let mut nodes = Nodes(Vec::new());
     net.succeed(&["testnet", "kill", "3"]);
-    // All new nodes run from the start, so that clients know their addresses.
+    // Start all new nodes first, so that the test can give their addresses to the clients.
     for (index, name) in NAMES.iter().enumerate() {
         gateways.push(newcomer(&net, &mut nodes, name, &host(index)));
     }

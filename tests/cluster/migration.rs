@@ -1,6 +1,7 @@
-//! Migrates the stored ledgers that have format 1. Each migration runs many times. The test kills
-//! the node in each run, one disk write later than in the run before. Finally, the test downgrades
-//! the ledgers to format 1 again. The top of `upgrades.rs` says how to build the old program.
+//! Migrates the stored ledgers that have format 1. The test repeats each migration many times, and
+//! kills the node partway through. Each kill comes one disk write later than the previous kill.
+//! Finally, the test downgrades the ledgers to format 1 again. The top of `upgrades.rs` says how to
+//! build the old program.
 
 use crate::disk_shim::DiskShim;
 use crate::harness::{Net, Place, copy, until};

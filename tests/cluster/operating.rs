@@ -65,8 +65,8 @@ fn copied(from: &Path, to: &Path, names: &[&str]) {
     }
 }
 
-/// A command that succeeds only if all four members vote. (`status` requires that the ledger can
-/// tolerate the failure of one more replica.)
+/// A command that succeeds only if all four members vote. (`status` succeeds only if the ledger
+/// could survive one more failure. With four members, that requires all four.)
 pub(crate) const ALL_VOTE: &str = "quorate -q status";
 
 /// Sets up four members with TLS, each on its own machine, as a single organisation would. Before

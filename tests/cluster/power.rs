@@ -48,8 +48,8 @@ fn d1_power_cuts_lose_no_acknowledged_transaction() {
 }
 
 /// The disks of all replicas sync slowly. The replicas are killed under load and started again, and
-/// a moment later the power fails. The power cut undoes all unsynced writes and directory changes,
-/// including those made before the restart.
+/// a moment later the power fails. A kill does not lose unsynced data, so the power cut also undoes
+/// unsynced writes and directory changes from before the restart.
 #[test]
 fn d4_a_power_cut_soon_after_a_restart_loses_no_acknowledged_transaction() {
     const SYNC_MS: u64 = 20;

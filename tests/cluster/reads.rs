@@ -25,8 +25,8 @@ fn a_proven_read_needs_no_transaction() {
     let forged = std::fs::read_to_string(net.dir().join("state.json")).unwrap();
     std::fs::write(net.dir().join("state.json"), forged.replacen("\"key\": \"", "\"key\": \"00", 1)).unwrap();
     assert_eq!(net.run(&["receipt", "verify", "state.json"]).status.code(), Some(6));
-    // If `receipt verify` printed the key `posing` unchanged, the output would look like the proof
-    // of a lease. So the command must quote and escape the key.
+    // This key imitates the text that `receipt verify` prints for a lease. The command must quote
+    // and escape the key, so that nobody mistakes the output for the proof of a lease.
     let posing = r#"job" fence 99"#;
     net.succeed(&["kv", "put", posing, "x"]);
     net.succeed(&["kv", "get", posing, "--consistency", "current", "--receipt", "posing.json"]);

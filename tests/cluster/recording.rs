@@ -73,8 +73,8 @@ fn recordings_under_load_and_a_kill_replay_byte_for_byte() {
     let bytes = std::fs::read(&recorded[0]).unwrap();
     let starts = frames(&bytes);
     // The offsets below rely on this layout: frames come in pairs, an event and then its outcome.
-    // The first event is the startup of the protocol core, and each later event is an input. Replay
-    // accepts a recording whose last frame is truncated.
+    // The first event is the startup of the protocol core, and each later event is an input. A
+    // truncated last frame does not count as damage: replay accepts it.
     let refused = |name: &str, damaged: &[u8]| {
         let path = place.path(name);
         std::fs::write(&path, damaged).unwrap();
@@ -85,8 +85,8 @@ fn recordings_under_load_and_a_kill_replay_byte_for_byte() {
     let mut outcome = bytes.clone();
     outcome[next - 1] ^= 1;
     refused("outcome", &outcome);
-    // Remove 20 inputs in a row, at several places. Removing a single input, such as a PING, might
-    // not change any other outcome and so could go undetected.
+    // Remove 20 inputs in a row, at several places. Replay might miss the removal of a single
+    // input, such as a PING, because the later outcomes might stay the same.
     for from in (42..122).step_by(4) {
         let without = [&bytes[..starts[from]], &bytes[starts[from + 40]..]].concat();
         refused("without", &without);

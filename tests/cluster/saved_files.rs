@@ -65,7 +65,8 @@ fn a_genesis_comes_from_files_as_people_pass_them_on() {
     assert!(error["what"].as_str().unwrap().contains("passphrase"), "{error}");
     assert!(!place.path("empty.pem").exists());
 
-    // Commands must not read this file to its end: 1 TB does not fit into memory.
+    // The user names a 1 TB file by mistake. Commands must refuse it without reading all of it into
+    // memory.
     std::fs::File::create(place.path("video.mp4")).unwrap().set_len(1 << 40).unwrap();
     std::fs::set_permissions(place.path("video.mp4"), std::fs::Permissions::from_mode(0o600)).unwrap();
     for command in [["genesis", "check"], ["key", "show"]] {

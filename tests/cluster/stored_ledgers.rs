@@ -89,7 +89,7 @@ fn a_ledger_of_format_1_without_its_first_blocks_opens_and_goes_on() {
     commits_new_transactions(&net);
 }
 
-/// The ledger has sealed block files, several index files and a topic.
+/// This stored ledger contains a topic, several index files, and block files that are sealed.
 #[test]
 fn a_ledger_of_format_3_opens_whole_and_goes_on() {
     let place = Place::beside_others(108);

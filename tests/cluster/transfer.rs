@@ -52,7 +52,7 @@ fn t1_a_replica_recovers_though_its_peers_have_pruned_the_blocks() {
     until("the replica has as many blocks as the others", || all_equal(&net));
     let log = std::fs::read_to_string(net.dir().join("node3/node.log")).unwrap();
     assert!(log.contains("state_installed"), "{log}");
-    // Node3 votes again: without node1, a quorum needs node3.
+    // Check that node3 votes again. With node1 down, nothing commits without node3.
     net.succeed(&["testnet", "kill", "1"]);
     net.json(&["kv", "put", "late", "2"]);
     let read = net.json(&["kv", "get", "early"]);

@@ -190,8 +190,9 @@ async fn an_early_raise_does_not_fork_the_ledger() {
 
 /// Before, during and after the upgrade, a client sends an operation and a key that only the next
 /// rules version allows. These transactions get into blocks while some replicas still run the older
-/// program. (A Byzantine primary could always put them there.) Both programs must compute the same
-/// result: the transactions fail until the rules version is raised.
+/// program. (A real ledger must cope with that, because a Byzantine primary can propose any
+/// transaction.) Both programs must compute the same result: the transactions fail until the rules
+/// version is raised.
 #[test]
 #[ignore = "needs the program of a newer version: see the top of this file"]
 fn operations_of_the_next_rules_fail_until_the_raise() {
@@ -229,8 +230,9 @@ fn operations_of_the_next_rules_fail_until_the_raise() {
     assert_eq!(mixed.net.fail(&["verify", "node0", "--replay"], 9)["code"], "Q0808");
 }
 
-/// A member can go back to the old program until it declares itself ready for the new rules. If the
-/// raise of the rules version fails and expires, the member can go back despite its declaration.
+/// A member can go back to the old program until it declares itself ready for the new rules. The
+/// declaration stops binding the member once the attempt to raise the rules version has failed and
+/// expired.
 #[test]
 #[ignore = "needs the program of an older version: see the top of this file"]
 fn a_member_can_downgrade_until_it_has_declared_itself_ready() {

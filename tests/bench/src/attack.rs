@@ -17,10 +17,10 @@ use std::time::{Duration, Instant};
 #[derive(Clone, Copy, Debug)]
 enum Attacker {
     None,
-    /// A thread that only keeps one core busy. It shows how much an attacker slows the ledger down
-    /// just by using the same machine.
+    /// A thread that only keeps one core busy. Every attacker takes CPU time from the replicas,
+    /// because they share a machine. The spinner measures that effect alone.
     Spinner,
-    /// Member 0, the primary of view 0.
+    /// The attacker is member 0, the primary of view 0.
     Member(&'static [u16]),
     /// A client that connects to member 0.
     Client(&'static [u16]),
@@ -176,8 +176,8 @@ fn measure(program: &Path, attack: &Attack, load: &Load, duration: Duration) -> 
         net.run(&["testnet", "up", ".", "--detach"])?;
     }
     let process = AttackerProcess::spawn(&byz, &net, attack.attacker)?;
-    // Retry the first write, because `testnet up --only` returns without waiting for the members to
-    // vote.
+    // The members may not be voting yet, because `testnet up --only` does not wait for them. So
+    // retry the first write.
     let start = Instant::now();
     while let Err(why) = net.run(&["--timeout", "30s", "kv", "put", "first", "one"]) {
         if start.elapsed() > Duration::from_secs(30) {

@@ -172,8 +172,8 @@ fn write(net: &Net<'_>, name: &str, text: &str) -> Result<(), String> {
     std::fs::write(net.place.path().join(name), text).map_err(|why| format!("{name}: {why}"))
 }
 
-/// Formats a table of medians and their spread. The last column shows the second ledger's figure
-/// divided by the first ledger's figure from the same run.
+/// Formats a table of medians and their spread. The last column compares the ledgers: for each run,
+/// it divides the second ledger's figure by the first ledger's.
 fn text([few, many]: [usize; 2], rows: Vec<Row>) -> String {
     let mut text =
         format!("| median (least–most) | {few} clients | {many} clients | ratio |\n|---|---|---|---|\n");

@@ -50,14 +50,14 @@ impl Contents {
         numbers
     }
 
-    /// Writes `count` random entries again, or as many as fit into one transaction. The keys keep
-    /// their values and get new revisions.
+    /// Rewrites `count` random entries in one transaction, or fewer if `count` entries do not fit.
+    /// The keys keep their values and get new revisions.
     pub(crate) async fn rewrite(self, client: &Client, count: usize) -> Result<(), String> {
         commit(client, puts((0..count.min(keys_in_one(self.size))).map(|_| self.random_entry()))).await
     }
 
-    /// Writes all entries, in the order of their keys, as an import would. The Merkle tree orders
-    /// keys by hash, so the writes still land in random parts of the tree.
+    /// Writes all entries, in the order of their keys, as an import would. This order is no easier
+    /// for the Merkle tree: the tree sorts keys by hash, so the writes land in random parts of it.
     pub(crate) async fn fill(self, client: &Client) -> Result<(), String> {
         let in_one = usize::try_from(self.keys / TRANSACTIONS)
             .unwrap_or(usize::MAX)

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 const ELECTION_TIME_LIMIT: Duration = Duration::from_secs(120);
 /// The script that an elected candidate runs. It appends the candidate's process id to the file
-/// `terms`, then sleeps. The candidate is the script's grandparent process, so the script reads the
-/// id from its parent's entry in `/proc`.
+/// `terms`, then sleeps. The candidate is the parent of the script's parent. So the script finds
+/// the candidate's id in `/proc`, in the entry of its own parent.
 const PROGRAM: &str =
     "read -r _ _ _ candidate _ < /proc/$PPID/stat; echo $candidate >> terms; exec sleep 100000";
 

@@ -99,8 +99,8 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
 }
 
 /// A table of medians, with one row for each testnet. The last column compares each testnet with
-/// the first one. Each comparison uses two runs from the same round, because the speed of a shared
-/// machine drifts over time.
+/// the first one. A round measures each testnet once. Only runs from the same round are compared,
+/// because the speed of a shared machine drifts over time.
 fn text(cases: &[Case<'_>]) -> String {
     let mut text = String::from("| ledger | tx/s (least–most) | p99, ms | CPU-s per 1,000 |");
     text += " of the first row (least–most) |\n|---|---|---|---|---|\n";

@@ -307,7 +307,7 @@ impl Net<'_> {
         Ok(())
     }
 
-    /// The last executed block, if it is the same for all `members`.
+    /// The height of the last executed block, if all `members` report the same height.
     fn common_height(&self, members: &[usize]) -> Option<u64> {
         let status = self.status().ok()?;
         let mut heights = members.iter().map(|member| status["nodes"][*member]["executed"].as_u64());
@@ -315,9 +315,9 @@ impl Net<'_> {
         heights.all(|height| height == Some(first)).then_some(first)
     }
 
-    /// Waits until `members` have executed the same blocks, and no new blocks follow. The second
-    /// condition matters because an attacker's transactions may still commit after the attack has
-    /// ended.
+    /// Waits until `members` have executed the same blocks, and no new blocks follow. Equal heights
+    /// alone are not enough, because an attacker's transactions may still commit after the attack
+    /// has ended.
     pub(crate) fn settle(&self, members: &[usize]) -> Result<(), String> {
         let before = Cell::new(None);
         self.wait_until("all members stay at the same block", START_TIME_LIMIT, |net| {
@@ -327,8 +327,8 @@ impl Net<'_> {
     }
 
     /// Waits until `members` have executed the same blocks, stops the testnet, and verifies their
-    /// files with `quorate verify`. Checks each ledger from the genesis onwards, replays the first
-    /// member's blocks, and compares that member's ledger with each of the other ledgers.
+    /// files with `quorate verify`. Checks each ledger from the genesis onwards. Also replays the
+    /// first member's ledger, and compares every other ledger with it.
     pub(crate) fn verify_ledgers(&self, members: &[usize]) -> Result<(), String> {
         self.settle(members)?;
         self.run(&["testnet", "down", "."])?;

@@ -91,9 +91,9 @@ pub(crate) fn occupied_mib(pid: u32, directory: &Path) -> f64 {
     let directory = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
     let descriptors = PathBuf::from(format!("/proc/{pid}/fd"));
     let is_inside = |link: &PathBuf| link.read_link().is_ok_and(|file| file.starts_with(&directory));
-    // Each link in `/proc` stands for an open descriptor, which the process may reuse for another
-    // file at any time. So check that the link points into `directory` both before and after
-    // reading the file's size.
+    // Each link in `/proc` stands for an open descriptor. The process may reuse a descriptor for
+    // another file at any time. So check twice that the link points into `directory`: before
+    // reading the file's size, and afterwards.
     let open = entries(&descriptors).filter(is_inside);
     let open = open.filter_map(|link| link.metadata().ok().filter(|_| is_inside(&link)));
     let files = entries(&directory).filter_map(|file| file.metadata().ok()).chain(open);

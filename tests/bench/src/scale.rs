@@ -39,8 +39,8 @@ const SITES: [Site; 2] = [
 /// much CPU as real ones on the machine described in `docs/performance.md`. The real clusters had
 /// four or seven replicas, and 60 to 200 transactions per block.
 ///
-/// `message_ns` includes the cost of verifying one vote. Votes arrive one by one, so replicas do
-/// not verify them in batches.
+/// `message_ns` includes the full cost of verifying one vote. Votes arrive one by one, so replicas
+/// cannot save time by verifying them in batches.
 fn fitted(bytes_per_second: u64) -> Costs {
     Costs {
         verify_ns: 9_000,
@@ -236,8 +236,8 @@ impl Run {
     fn transaction(&mut self, client: u32) -> SignedTransaction {
         let number = self.next[client as usize];
         self.next[client as usize] += 1;
-        // Use few keys to keep the simulation fast. The simulator checks results against a
-        // reference ledger, which copies its whole state for each block.
+        // The simulator checks results against a reference ledger, which copies its whole state for
+        // each block. Use few keys, so that these copies stay cheap.
         let key = format!("{}", client % 64).into_bytes();
         let put = Operations(vec![Operation::Put { key, value: vec![7; 128] }]);
         self.cluster.transaction(client as usize % 16, (u64::from(client / 16), number), 600_000, &put)

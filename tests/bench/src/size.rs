@@ -82,8 +82,8 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
         add("wiped member executes all blocks, s", ledger.refill()?);
         ledger.admit()?;
     }
-    // Run this check before the members prune their blocks. After pruning, few blocks are left, so
-    // the check would not catch a member that reads all its blocks at startup.
+    // The check `start` must catch a member that reads all its blocks at startup. So run the check
+    // before pruning, while the members still have many blocks.
     checks.run(Check::Start, start::check);
     checks.run(Check::Checkpoints, checkpoints::check);
     add("pause at a change of members, s", ledger.pause(contents)?);
@@ -117,8 +117,8 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
     ledger.note_peaks();
     net.run(&["testnet", "down", "."])?;
     checks.record("verify", (0..MEMBERS).try_for_each(|member| net.verify(member, &[]).map(drop)));
-    // Estimate that a migrated store is twice as large as a freshly fetched one, because about half
-    // of a migrated store's pages are no longer in use.
+    // The check needs an estimate of the store's size after the migration. About half of that
+    // store's pages are unused, so pass twice the size of a freshly fetched store.
     checks.run(Check::Migration, |ledger| migration::check(ledger, 2.0 * fresh_mib));
     Ok(figures)
 }

@@ -1,5 +1,5 @@
-//! Measures memory and disk during a long load at a fixed rate. Fails if the view changes without a
-//! fault (V11).
+//! Measures memory and disk during a long load at a fixed rate. The run injects no faults, so it
+//! fails if the view changes (V11).
 
 use crate::contents::Contents;
 use crate::net::Net;
@@ -109,7 +109,7 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
     Ok(text)
 }
 
-/// Overwrites random keys at a fixed rate. Returns a report with the same field names as that of
+/// Overwrites random keys at a fixed rate. Returns a report that uses the field names of
 /// `quorate tx bench`.
 async fn write_random_keys(net: &Net<'_>, contents: Contents, plan: &Plan) -> Result<Value, String> {
     let (clients, start) = (signing(net).await?, Instant::now());

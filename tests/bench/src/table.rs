@@ -28,8 +28,9 @@ fn median(samples: &[Sample], of: impl Fn(&Sample) -> f64) -> f64 {
     spread(samples.iter().map(of).collect()).0
 }
 
-/// Formats a table of medians, with one row per case. The table omits the spread, which the chart
-/// shows. Each run's figures are printed to stderr as the benchmark proceeds.
+/// Formats a table of medians, with one row per case. The table omits the minimum and maximum; the
+/// chart from `plot.rs` shows them. Each run's figures are printed to stderr as the benchmark
+/// proceeds.
 pub(crate) fn text(cases: &[Case], samples: &[Vec<Sample>]) -> String {
     let mut text =
         String::from("| case | tx/s | p50, ms | p99, ms | CPU-s per 1,000 |\n|---|---|---|---|---|\n");

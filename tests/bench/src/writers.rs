@@ -22,7 +22,7 @@ pub(crate) struct Sample {
     pub(crate) cpu: f64,
 }
 
-/// Clients that sign with different keys and share their connections.
+/// Creates [`KEYS`] clients, each with its own key. All of them use the same connections.
 pub(crate) async fn signing(net: &Net<'_>) -> Result<Vec<Client>, String> {
     let client = net.client().await?.with_timeout(WRITE_LIMIT);
     Ok((0..KEYS).map(|_| client.signing_as(Ed25519Signer::generate(), Session::random())).collect())

@@ -1,7 +1,7 @@
 //! Behaviour 36: an operator proposes new members with bad keys. The keys are weak, already in use,
-//! or owned by someone else (G5). The ledger must refuse each proposal. Otherwise the new member
-//! would join at once, because the proposal includes a READY statement and needs no further
-//! approval.
+//! or owned by someone else (G5). The ledger must refuse each proposal. A proposal needs no further
+//! approval, and its READY statement claims that the new member has caught up. So if the ledger
+//! accepted a proposal, the member would join at once.
 
 use crate::b40_malformed_frames::NEUTRAL;
 use crate::governance::{CallResult, GovernanceCaller};
@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_millis(20);
-/// The neutral element of the curve as a public key. Plain ZIP-215 verification would accept
-/// [`NEUTRAL`] as this key's signature on any message.
+/// The neutral element of the curve as a public key. Anyone can sign for this key: under the
+/// Ed25519 rules of ZIP-215 alone, [`NEUTRAL`] is its valid signature on every message.
 const WEAK: PublicKey = {
     let mut bytes = [0; 32];
     bytes[0] = 1;
@@ -33,7 +33,7 @@ enum Flaw {
     OneKeyForBoth,
     /// Only the proof of possession of the vote key is missing.
     NoProof,
-    /// Only the READY statement is wrong: it names a different store than the proposed member's.
+    /// Only the READY statement is wrong: it names a store that is not the proposed member's.
     OtherStore,
 }
 

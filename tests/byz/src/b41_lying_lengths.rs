@@ -1,7 +1,7 @@
 //! Behaviour 41: a member sends wrong lengths. A list's declared length may exceed its frame,
-//! exceed the available memory, or be negative when read as a signed integer. A frame or a
-//! connection preface may declare more bytes than the limit allows, or more than the member then
-//! sends.
+//! exceed the available memory, or be negative when read as a signed integer. The declared length
+//! of a frame or a connection preface may exceed the size limit, or exceed the number of bytes that
+//! follow.
 
 use crate::link::Dialler;
 use crate::outgoing::FrameLie;

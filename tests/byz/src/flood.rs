@@ -15,8 +15,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 /// The number of invalid transactions that a flood signs in advance and then repeats. Repeating
-/// them keeps the attack cheap. Signing each transaction afresh would cost the client as much CPU
-/// time as verifying it costs the gateway.
+/// them keeps the attack cheap. If the client signed each transaction afresh, it would use as much
+/// CPU time as the gateway that it attacks.
 const SIGNED_IN_ADVANCE: u64 = 1_024;
 /// The number of sessions in one flood. An attack runs four floods at each of four gateways, so it
 /// uses 1,024 sessions in total. That total is the session limit for one client.
@@ -91,8 +91,8 @@ impl Flood {
     }
 }
 
-/// Generates the transactions of a flood. Refused transactions are resent, because a gap in the
-/// transaction numbers would stall the session.
+/// Generates the transactions of a flood. Resends refused transactions, because a refusal leaves a
+/// gap in the session's transaction numbers, and a gap would stall the session.
 struct Supply {
     flood: Flood,
     place: Place,

@@ -70,8 +70,8 @@ impl GovernanceCaller {
                 self.number += 1;
                 CallResult::Unknown
             }
-            // Count only final refusals. If the gateway invites a retry, it is merely busy and has
-            // not decided whether the call is valid.
+            // Count only final refusals. A refusal with a retry delay only means that the gateway
+            // is busy. It does not say whether the call is valid.
             Some(outcome::Result::Refused(refused)) if refused.retry_after_ms == 0 => CallResult::Refused,
             _ => CallResult::Unknown,
         }

@@ -15,7 +15,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// The behaviours that this program implements itself, because the simulator's adversary cannot.
-/// These behaviours either act on frames and connections, or need a key that has been rotated out.
+/// Each of these behaviours either acts on frames and connections, or needs the member's old key
+/// after a key rotation.
 const FRAME_BEHAVIOURS: [u16; 5] = [37, 40, 41, 42, 54];
 
 fn key(config: &FileConfig, file: &str) -> Result<Ed25519Signer, ByzError> {

@@ -1,5 +1,5 @@
-//! Restores a replica from an old disk image, and uses recordings to check that the replica signs
-//! nothing afterwards.
+//! Restores a replica from an old disk image, and checks that it signs nothing afterwards. Each
+//! replica records its inputs in a file, so the test can see who sent which statements.
 
 use crate::harness::{Net, Place, all_equal, copy, until};
 use crate::recording::recordings;
@@ -108,7 +108,8 @@ fn d6_a_replica_with_an_old_disk_image_signs_nothing() {
         net.status().1["nodes"][restored]["state"] == "learner"
     });
 
-    // The other three are a quorum, and go on without the restored replica.
+    // Heal the links and start the fourth replica. The ledger then has a quorum without the
+    // restored replica, and commits again.
     net.succeed(&["testnet", "heal"]);
     net.succeed(&["testnet", "start", &down]);
     assert!(undecided.wait().unwrap().success());

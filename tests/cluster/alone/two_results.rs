@@ -7,8 +7,8 @@ use serde_json::Value;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-/// These replicas have a flipped bit in memory. So their results differ from those of the other
-/// replicas, as if they ran another version of an application.
+/// The replicas in whose memory the test flips a bit. They then compute wrong results, as if they
+/// ran another version of an application.
 const WRONG: [usize; 2] = [1, 3];
 
 /// Restarts the replicas in [`WRONG`]. Adds `line` to their configuration if `present` is true, and

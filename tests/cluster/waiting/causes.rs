@@ -58,8 +58,8 @@ fn replicas_that_are_down_are_named_with_the_blocked_slots() {
     net.succeed(&["testnet", "kill", "3"]);
     let put = Waiting::put(&net);
     // The two remaining replicas may stay in their view, or suspect the primary and wait in vain
-    // for a new view. In both cases `why` names the two missing replicas and the phase that needs
-    // them.
+    // for a new view. In both cases `why` names the two missing replicas, and the protocol phase
+    // that is stuck without them.
     let blocked = || {
         let (exit, document) = why(&net);
         let found = found(&document);

@@ -257,7 +257,8 @@ fn all_tools_say_the_same_about_each_fault() {
 
     restart(&dave, "dave", "");
     alice.until(ALL_VOTE);
-    // Only UDP is lost, so the client API still answers.
+    // Drop Dave's UDP packets, which cuts him off from his peers. His client API uses TCP, so it
+    // still answers.
     dave.run("ip rule add pref 10 ipproto udp blackhole");
     operator.expect(&[("a node is cut off", "dave")]);
     dave.run("ip rule delete pref 10");
@@ -300,8 +301,9 @@ fn all_tools_say_the_same_about_each_fault() {
         operator.expect(&[(fault, "dave")]);
     }
 
-    // A second machine has Bob's keys. This twin has a new data directory, so it never votes. It
-    // therefore cannot contradict the votes of Bob's real node, which can carry on afterwards.
+    // A second machine has Bob's keys. This twin has a new data directory, so it never votes. The
+    // twin therefore cannot contradict Bob's real node, and the real node can carry on once the
+    // twin is gone.
     let twin = network.machine("twin", "10.0.0.6");
     std::fs::create_dir(twin.home.join("bob")).unwrap();
     for file in std::fs::read_dir(bob.home.join("bob")).unwrap() {

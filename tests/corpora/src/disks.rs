@@ -26,8 +26,8 @@ pub(crate) fn disk_of(files: &Files) -> SimulatedDisk {
     disk
 }
 
-/// Picks a name from `files`, excluding the spare segment. Opening the log deletes the spare
-/// segment, so damaging that segment would test nothing.
+/// Picks a name from `files`, but never `spare.log`. Opening the log deletes that file, so damaging
+/// it would test nothing.
 fn name(files: &Files, cursor: &mut Cursor<'_>) -> Option<String> {
     let names: Vec<&String> = files.keys().filter(|name| *name != "spare.log").collect();
     (!names.is_empty()).then(|| names[cursor.below(names.len())].clone())

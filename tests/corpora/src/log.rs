@@ -1,6 +1,6 @@
 //! Fuzz target for the recovery of the log (D4). A damaged log must either refuse to open or return
 //! a prefix of the written records. Each frame records how far the log had been synced. If an
-//! undamaged frame shows that a record was synced, the prefix must include that record.
+//! undamaged frame shows that a record was synced, the log must return that record.
 
 use crate::cursor::Cursor;
 use crate::disks::{Files, disk_of, edit, files_of};

@@ -107,8 +107,8 @@ pub(crate) struct Member {
     /// The sent messages. The receiver is `None` for a broadcast.
     pub(crate) sent: VecDeque<(Option<ReplicaId>, Message)>,
     cache: Cache,
-    /// The latest durable reservation. It lets the member send a PRE-PREPARE or PREPARE without
-    /// waiting for the log to sync (D7).
+    /// The latest [`Reservation`] on disk. For the reserved slots, the member may send a
+    /// PRE-PREPARE or PREPARE without waiting for the log to sync (D7).
     reserved: Option<Reservation>,
 }
 

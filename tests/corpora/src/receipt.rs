@@ -38,8 +38,8 @@ pub(crate) fn real_genesis() -> Genesis {
 }
 
 /// The root of trust and two valid receipts of one transaction. `valid` has the certificate of the
-/// transaction's block. `linked` has the certificate of a descendant two blocks later, and the
-/// headers that lead to that descendant. All four members signed both certificates.
+/// transaction's block. `linked` has the certificate of the block two heights above, and the
+/// headers that link the two blocks. All four members signed both certificates.
 struct Fixture {
     trust: TrustRoot,
     valid: Receipt,

@@ -182,8 +182,8 @@ fn network_inputs(seeds: &mut Vec<Seed>) {
     seeds.push(("config", "environment".to_owned(), environment.into_bytes()));
 }
 
-/// Adds the seeds for targets that read their input as a list of steps. A step is an edit to a file
-/// or a receipt, or an input to a member. Also adds seeds that leave the files unedited.
+/// Adds the seeds for targets that read their input as a list of steps. A step edits a file, edits
+/// a receipt, or gives a member an input. Also adds seeds that leave the files unedited.
 fn sequences(seeds: &mut Vec<Seed>) {
     let mut random = Random::new(1);
     let mut some = |first: u8, count: usize| -> Vec<u8> {

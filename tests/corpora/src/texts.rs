@@ -33,8 +33,8 @@ pub fn texts(bytes: &[u8]) {
     }
 }
 
-/// A public key has exactly one lower-case encoding. Bech32m also allows the same text in upper
-/// case.
+/// Checks that a public key has only one encoding as text. The check ignores case, because bech32m
+/// also allows the same text in upper case.
 fn public_key_text(text: &str) {
     let Ok(key) = public_key_from_text(text) else { return };
     assert_eq!(public_key_to_text(&key), text.to_ascii_lowercase(), "a key has one text");

@@ -11,11 +11,12 @@
 //! it explores *moves*: a move is a sequence of silent stimuli followed by one visible stimulus.
 //!
 //! If several moves lead to the same state, the explorer needs only the short ones. To test a move,
-//! it takes each silent stimulus in turn, and either omits it or postpones it until after the
-//! visible stimulus. If such a variant reaches the same state, the move is redundant. The explorer
-//! does not assume that stimuli commute: it runs each variant on the core. Dropping the redundant
-//! moves loses no state that follows a visible stimulus: by induction on the length of a move,
-//! shorter moves reach the same state.
+//! the explorer builds two variants for each silent stimulus. One variant omits the stimulus, and
+//! the other postpones it until after the visible stimulus. If any variant reaches the same state
+//! as the move, the move is redundant. The explorer does not assume that stimuli commute: it runs
+//! each variant on the core. The explorer drops redundant moves, and still reaches every state that
+//! follows a visible stimulus. The proof is by induction on the length of a move: shorter moves can
+//! replace each dropped move.
 
 use crate::envelopes::EnvelopeId;
 use crate::fixtures::N;
@@ -75,7 +76,8 @@ struct NodeEntry {
     late: BTreeSet<EnvelopeId>,
 }
 
-/// The moves of a replica in one state, given the envelopes that can affect it.
+/// The moves that a replica can make from one state. They depend on which envelopes the replica can
+/// receive.
 struct Explored {
     moves: Arc<[Move]>,
     summary: Arc<Summary>,

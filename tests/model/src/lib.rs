@@ -22,14 +22,14 @@
 //! - A turn and the sync of its records are one step, unless a crash comes between them. This
 //!   simplification hides no behaviour: if a crash undoes a turn before the sync, other replicas
 //!   never see that turn.
-//! - In rows whose name contains `no decisions`, COMMITs are never delivered. The model then checks
-//!   the properties S1 and S9 against the COMMITs that were sent. It does not explore what a
-//!   replica does after committing a slot.
+//! - In rows whose name contains `no decisions`, COMMITs are never delivered. The model then uses
+//!   the sent COMMITs to check agreement (S1), and to check that view changes keep committed
+//!   batches (S9). It does not explore what a replica does after committing a slot.
 //! - All replicas start with one proof that the liar has equivocated. A replica keeps only its
 //!   first proof, so later proofs add no states to explore. Replicas still suspect the liar if it
 //!   equivocates again as primary.
-//! - For each prepared certificate in its VIEW-CHANGEs, the liar uses the PREPAREs of only one set
-//!   of q−1 backups, even if other sets are possible.
+//! - A prepared certificate needs PREPAREs from q−1 backups. When the liar builds a certificate for
+//!   a VIEW-CHANGE, it tries only one such set of backups.
 
 mod envelopes;
 mod explorer;

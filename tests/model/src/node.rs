@@ -62,10 +62,10 @@ impl Context {
         verify_one(&self.members, &TestVerifier, &self.cache, message).expect("the signatures are valid")
     }
 
-    /// The single-request batch that a primary proposes for a slot. `flavour` is 0 for a primary
-    /// with an even id and 1 for a primary with an odd id. It is added to the batch's time, because
-    /// the clocks of odd replicas run 1 ms ahead. That offset makes successive primaries propose
-    /// batches with different digests.
+    /// The single-request batch that a primary proposes for a slot. `flavour` says by how many
+    /// milliseconds the primary's clock is ahead: 0 if the primary's id is even, and 1 if it is
+    /// odd. The clocks differ so that successive primaries propose batches with different
+    /// timestamps, and thus different digests.
     pub(crate) fn batch(slot: u64, flavour: u64) -> Arc<Batch> {
         Arc::new(Batch { time: LedgerTime(WALL_CLOCK_MS + flavour), transactions: vec![transaction(slot)] })
     }
@@ -153,8 +153,9 @@ pub(crate) struct Node {
     crashes: u8,
     /// The complete NEW-VIEW that the replica recorded in the current turn.
     recorded_new_view: Option<Arc<NewView>>,
-    /// The highest reservation that became durable since the last start. It lets the replica send a
-    /// PRE-PREPARE or PREPARE without waiting for the log to sync (D7).
+    /// The highest [`Reservation`] that has reached the disk since the last start. For the reserved
+    /// slots, the replica may send a PRE-PREPARE or PREPARE without waiting for the log to sync
+    /// (D7).
     reserved: Option<Reservation>,
 }
 

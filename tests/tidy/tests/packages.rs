@@ -35,7 +35,8 @@ fn packages_contain_what_they_need() {
                 "{name} must be public: cargo does not package a crate that depends on a private one"
             );
             for other in package.dependencies.iter().filter(|other| other.name.starts_with("quorate")) {
-                // If a dev-dependency has no version, cargo leaves it out of the package.
+                // Only a dev-dependency may lack a version, because cargo then leaves it out of the
+                // published package.
                 let for_tests = other.kind == cargo_metadata::DependencyKind::Development;
                 let versioned = !other.req.comparators.is_empty();
                 assert!(versioned || for_tests, "{name}: {} has no version", other.name);

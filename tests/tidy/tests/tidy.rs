@@ -133,8 +133,8 @@ fn nothing_banned_is_in_the_sources() {
     }
 }
 
-/// The node and the simulator must change their stores through the functions in
-/// `storage/src/steps.rs`, so that the simulator tests the released code.
+/// The node and the simulator must both change their stores through the functions in
+/// `storage/src/steps.rs`. The simulator then tests the same code that a real node runs.
 #[test]
 fn node_and_simulator_share_the_storage_steps() {
     let mut files = Vec::new();

@@ -25,7 +25,8 @@ pub(super) struct Admitting {
     gateway: AdmissionControl,
     members: Members,
     transactions: Vec<SignedTransaction>,
-    /// A block of expired transactions. Executing the block checks them but does not apply them.
+    /// A block of expired transactions. A replica checks expired transactions but does not apply
+    /// them, so executing this block measures only the checks.
     block: Arc<HashedBatch>,
 }
 

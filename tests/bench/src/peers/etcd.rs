@@ -138,7 +138,7 @@ fn free_addresses(count: usize) -> Result<Vec<SocketAddr>, String> {
 
 fn node(place: &Path, number: usize, (client, peer): (&str, &str), cluster: &str) -> Result<Child, String> {
     let log = std::fs::File::create(place.join(format!("n{number}.log"))).map_err(|why| why.to_string())?;
-    // The system kills the node when this process ends.
+    // `setpriv` asks the kernel to kill the node when this process ends.
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", "etcd", "--name", &format!("n{number}"), "--data-dir"]);
     command.arg(place.join(format!("n{number}")));

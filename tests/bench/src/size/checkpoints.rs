@@ -43,8 +43,9 @@ pub(super) fn store_state(ledger: &Ledger<'_>) -> Result<(), String> {
         ledger.advance()?;
         Ok(ledger.net.status_of(0, "local_checkpoint").is_ok_and(|stable| stable >= executed))
     })?;
-    // The member writes states in the background, so the state of this checkpoint may not be on
-    // disk yet. Wait until the member finishes writing one more state.
+    // The member has reached a new checkpoint. But it writes states in the background, so that
+    // checkpoint's state may not be on disk yet. Wait until the member finishes writing one more
+    // state.
     store_next(ledger)
 }
 

@@ -15,8 +15,8 @@ use std::time::Instant;
 
 const BLOCKS: &str = "data/blocks";
 const STATE: &str = "data/state";
-/// How many keys the check normally reads in one pass. After flipping bytes in the state's pages,
-/// the check instead reads all keys until the member notices the damage.
+/// How many keys the check normally reads in one pass. If the check has damaged a `.pages` file,
+/// each pass reads all keys instead, until the member notices the damage.
 const SAMPLE: usize = 10_000;
 /// How many times a member may exit after its files were damaged. If it exits more often, the check
 /// concludes that the member cannot recover.
@@ -38,8 +38,8 @@ pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
 
 fn in_blocks(ledger: &Ledger<'_>) -> Result<(), String> {
     // The member caught up by fetching the state, so it has no old blocks that the check could
-    // damage. Turn its pruning off and commit new blocks, until the member has filled and sealed a
-    // block file.
+    // damage. Turn the member's pruning off. Then commit new blocks until the member has filled and
+    // sealed a block file.
     let config = ledger.net.path(CHANGED, "quorate.toml");
     let pruning = std::fs::read_to_string(&config).map_err(|why| why.to_string())?;
     let configure = |text: &str| {
@@ -63,8 +63,8 @@ fn in_blocks(ledger: &Ledger<'_>) -> Result<(), String> {
     ledger.catch_up().map(drop)
 }
 
-/// Flips more and more bytes until the member notices one. A flipped byte has no effect if its page
-/// is no longer in use.
+/// Flips more and more bytes until the member notices one. One flip may not be enough, because it
+/// may hit a page that is no longer in use.
 fn in_live_pages(ledger: &Ledger<'_>) -> Result<(), String> {
     for flips in [1, 32, 1_024, 32_768] {
         if round(ledger, (STATE, ".pages"), flips)? {
@@ -74,9 +74,9 @@ fn in_live_pages(ledger: &Ledger<'_>) -> Result<(), String> {
     Err("the member noticed no flipped byte in its pages".to_owned())
 }
 
-/// Stops the member, flips bytes in its files and restarts it. Then sends reads to the member until
-/// it is healthy. Returns whether the member logged damage. Without the restart, the member could
-/// answer from its cache and never see the damage.
+/// Stops the member, flips bytes in its files and restarts it. The restart empties the member's
+/// cache, which could otherwise hide the damage. Then sends reads to the member until it is
+/// healthy. Returns whether the member logged damage.
 fn round(ledger: &Ledger<'_>, (folder, ending): (&str, &str), flips: usize) -> Result<bool, String> {
     let net = &ledger.net;
     let (height, api) = (ledger.height()?, net.api(CHANGED)?);

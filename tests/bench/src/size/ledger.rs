@@ -20,8 +20,8 @@ pub(super) const MEMBERS: usize = 4;
 pub(super) const CHANGED: usize = 3;
 /// The command-line options for signing as the operator.
 const AS_OPERATOR: [&str; 4] = ["--key", "keys/operator.pem", "--timeout", "60s"];
-/// Members prune only whole block files. This setting makes the files small, so that the members
-/// can soon prune the blocks that filled the ledger with keys.
+/// Members prune only whole block files. This setting makes the files small. So once the benchmark
+/// has written all keys, the members can soon prune the blocks with those writes.
 const SMALL_BLOCK_FILES: &str = "block-file-mib = 1";
 
 pub(super) struct Ledger<'p> {
@@ -76,8 +76,8 @@ impl<'p> Ledger<'p> {
         Ok(())
     }
 
-    /// Polls until `condition` holds. `child` is the changed member's process. Fails if that
-    /// process ends first.
+    /// Polls until `condition` holds. Fails if `child`, the process of member [`CHANGED`], ends
+    /// first.
     pub(super) fn watch(
         &self,
         child: &mut Running,

@@ -1,4 +1,5 @@
-//! Sends writes that leave all values of the benchmark's `Contents` unchanged.
+//! Sends writes that create new blocks. The writes change none of the values in [`Contents`], so
+//! later checks still know which values to expect.
 
 use crate::contents::Contents;
 use crate::writers::put;

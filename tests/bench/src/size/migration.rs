@@ -13,8 +13,8 @@ const NEW_STORE: &str = "data/state";
 /// gives up after this many uninterrupted migrations.
 const MAX_MISSES: usize = 20;
 
-/// Repeats the migration until the total number of interruptions reaches the value of `--kills`.
-/// `store_mib` estimates the new store's size.
+/// Repeats the migration until the check has interrupted it `--kills` times in total. `store_mib`
+/// estimates the new store's size.
 pub(super) fn check(ledger: &Ledger<'_>, mut store_mib: f64) -> Result<(), String> {
     let (net, wanted) = (&ledger.net, ledger.plan.kills);
     let damaged = net.count_logged(CHANGED, "state_damaged");
@@ -48,8 +48,8 @@ pub(super) fn check(ledger: &Ledger<'_>, mut store_mib: f64) -> Result<(), Strin
     Ok(())
 }
 
-/// Starts the member, and kills it once the migration has advanced and the new store holds at least
-/// `mib` MiB. Returns whether the kill interrupted the migration.
+/// Starts the member, and waits for its migration to advance. Kills the member as soon as the new
+/// store also holds at least `mib` MiB. Returns whether the kill interrupted the migration.
 fn kill_at(ledger: &Ledger<'_>, mib: f64) -> Result<bool, String> {
     let net = &ledger.net;
     let progress =

@@ -4,8 +4,8 @@ use super::ledger::Ledger;
 use crate::contents::PREFIX;
 use quorate_client::v1::read_local_request::{KvList, Query};
 
-/// Reads without proofs. With proofs, the client library would reject a wrong answer, and the check
-/// might never see it.
+/// Reads without proofs, so that a wrong answer reaches the check. With proofs, the client library
+/// would reject the wrong answer first.
 pub(super) struct Reader<'l> {
     ledger: &'l Ledger<'l>,
     member: usize,

@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 /// small state needs this room, because a replica frees disk space only by deleting whole files of
 /// at least 16 MiB.
 const GROWTH_FLOOR_MIB: f64 = 48.0;
-/// How often the check tries to freeze the member. If the state is small, the member may finish
-/// fetching it before SIGSTOP arrives.
+/// How many times the check tries to freeze the member. An attempt fails if the member finishes
+/// fetching a small state before SIGSTOP arrives.
 const ATTEMPTS: usize = 20;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 

@@ -78,8 +78,9 @@ fn decoders_accept_only_the_honest_frame() {
     }
 }
 
-/// Scalars count modulo the group order, so adding the order gives another encoding of the same
-/// scalar. So if a verifier refuses the changed signature, the encoding must be the reason.
+/// `malleated` adds the group order to a signature's scalar, and must change nothing else. Modulo
+/// the group order, the scalar stays the same. So a verifier can refuse the changed signature only
+/// for its encoding.
 #[test]
 fn a_malleated_signature_differs_in_its_scalar_alone() {
     let signature = commit(&members(), 1).signature;

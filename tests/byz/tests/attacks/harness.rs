@@ -19,9 +19,9 @@ use std::time::{Duration, Instant};
 pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(60);
 /// The maximum resident memory of an honest process, in KiB.
 const MAX_RESIDENT_KIB: u64 = 256 * 1024;
-/// The maximum virtual memory of an honest process, in KiB. A wrong length in a message must not
-/// cause a large allocation. This limit catches such an allocation even if the process never
-/// touches the memory.
+/// The maximum virtual memory of an honest process, in KiB. This limit catches a process that
+/// trusts a wrong length in a message and allocates that much memory. Virtual memory grows even if
+/// the process never touches the allocation.
 const MAX_VIRTUAL_KIB: u64 = 768 * 1024;
 
 /// A lock that lets only one test run at a time. If several testnets ran at once, they would slow
@@ -259,7 +259,7 @@ impl Net {
     /// Tries to force a view change by pausing the primary. If the Byzantine member is primary,
     /// pauses the next primary instead. The paused member resumes once another honest member has
     /// reached a higher view, or after 4 seconds at the latest. The time limit is needed because
-    /// the view may never change while the Byzantine primary keeps running.
+    /// pausing the next primary may cause no view change: the Byzantine primary keeps running.
     pub(crate) fn force_view_change(&mut self, liar: usize) {
         const PAUSE_LIMIT: Duration = Duration::from_secs(4);
         let view = || self.endpoints().iter().filter_map(|one| position(one)).map(|status| status.view).max();

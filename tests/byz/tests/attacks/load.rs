@@ -10,7 +10,8 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// The longest permitted gap between two commits. V6 allows a gap of n − q + 2 view timeouts, each
-/// of at most 8 s. For seven members, that comes to 32 s. The remaining 8 s allow for round trips.
+/// of at most 8 s. With n = 7 and q = 5, that comes to 32 s. The remaining 8 s allow for round
+/// trips.
 const NEXT_COMMIT: Duration = Duration::from_secs(40);
 
 /// The state that clients share with the test.

@@ -27,8 +27,8 @@ fn one_member_equivocates() {
     net.verify_ledgers(load.stop());
 }
 
-/// Forces view changes until the Byzantine member has shown all behaviours in `ways`, but at most
-/// 20 times. One view change may not be enough, because some lies need the member to be the new
+/// Forces up to 20 view changes, and stops once the Byzantine member has shown all behaviours in
+/// `ways`. One view change may not be enough, because some lies need the member to be the new
 /// primary. The member is the primary only in views 1, 5, 9 and so on.
 fn with_view_changes(number: u8, checkpoint_every: u64, ways: &[u16]) {
     let liar = 1;
@@ -188,8 +188,8 @@ fn one_operator_proposes_bad_members() {
     load.progress(100);
     net.until_lied(&[36]);
     net.end_of_liar();
-    // `verify_ledgers` accepts only certificates signed by the genesis members, so its success also
-    // shows that the membership has not changed.
+    // This call also checks that the membership has not changed, because `verify_ledgers` accepts
+    // only certificates signed by the genesis members.
     net.verify_ledgers(load.stop());
 }
 

@@ -46,8 +46,8 @@ impl SentStatements {
     /// The member does not log its ATTESTs (table D). In a real ledger that is safe: a slot commits
     /// only one batch, so a restarted member attests the same block again. In this fuzz target,
     /// however, three members lie, and they can commit two batches in one slot. The member may then
-    /// attest a block with the first batch, lose that block in a crash, and attest a block with the
-    /// second batch.
+    /// attest a block with the first batch, and lose that block in a crash. After the restart, it
+    /// may attest a block with the second batch at the same height.
     pub(super) fn restarted(&mut self, tip: Seq) {
         self.statements.retain(|(kind, _, seq), _| *kind != StatementKind::Attest || *seq <= Some(tip));
     }

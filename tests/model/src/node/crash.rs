@@ -134,16 +134,16 @@ impl Node {
         self.turn(context, Input::Message { from: liar, message });
     }
 
-    /// Fills the replica's table of its peers' highest statements with votes and NEW-VIEWs from a
-    /// distant view. No later message can replace these entries, so the table stays constant. The
-    /// replica uses the table only to answer HELLOs, and the model delivers no HELLOs. A changing
-    /// table would only add states that behave alike.
+    /// A replica keeps a table of each peer's highest statements, only to answer HELLOs. The model
+    /// delivers no HELLOs, so changes to the table would only add states that behave alike. This
+    /// function therefore freezes the table. It fills the table with votes and NEW-VIEWs from a
+    /// view so high that no later message replaces them.
     pub(super) fn fill_peer_table(&mut self, context: &mut Context) {
         let me = self.me;
         for from in ReplicaId::all(N).filter(|other| *other != me) {
             let vote = Statement::Commit { view: DISTANT_VIEW, seq: Seq::new(1), digest: Digest::ZERO };
-            // Pick a view in which the sender is not the primary, so that the NEW-VIEW only fills
-            // the table.
+            // Pick a view in which the sender is not the primary. The replica then notes the
+            // NEW-VIEW in the table, but does not act on it.
             let view = if context.members.primary(DISTANT_VIEW) == from {
                 DISTANT_VIEW.next()
             } else {
