@@ -31,8 +31,9 @@ enum Change {
         /// Whether a sync of this write has failed. If so, later syncs skip the write.
         clean: bool,
     },
-    /// The file was truncated to this length. File systems journal truncations, so a later sync
-    /// makes this change durable even after a failed sync.
+    /// The file was truncated to this length. Unlike a write, a truncation is not affected by a
+    /// failed sync, because file systems record truncations in their journal. The next successful
+    /// sync makes the truncation durable.
     Truncate(usize),
 }
 
@@ -48,7 +49,8 @@ impl Change {
         }
     }
 
-    /// Returns what remains of this change after the bytes in `start..end` are overwritten.
+    /// Returns the pieces of this change that lie outside `start..end`, a range that a later change
+    /// overwrites.
     fn without(self, start: usize, end: usize) -> Vec<Self> {
         let Self::Write { offset, bytes, clean } = self else { return vec![self] };
         let piece = |from: usize, to: usize| {
@@ -135,8 +137,9 @@ impl SimulatedDisk {
 
     /// Cuts the power. `choose` decides which unsynced changes survive. If there are unsynced
     /// directory operations, `choose` is first called with their count. It is then called with the
-    /// length of each unsynced write, and with 1 for each unsynced truncation. Whenever `choose`
-    /// returns `n`, the first `n` of those operations or bytes survive.
+    /// length of each unsynced write, and with 1 for each unsynced truncation. Each call returns
+    /// how many survive: the first `n` directory operations, or the first `n` bytes of the write. A
+    /// truncation survives unless the call returns 0.
     pub fn crash(&self, mut choose: impl FnMut(usize) -> usize) {
         let mut files = self.files();
         let unsynced = std::mem::take(&mut files.unsynced_names);
@@ -174,7 +177,8 @@ impl SimulatedDisk {
         self.files().fail_at = Some(operation);
     }
 
-    /// Makes every later sync fail.
+    /// Makes every later sync fail. A failed sync marks the file's pending writes as clean, so no
+    /// later sync makes them durable.
     pub fn fail_syncs(&self) {
         self.files().fail_syncs = true;
     }
@@ -218,7 +222,8 @@ impl SimulatedDisk {
         self.files().syncs
     }
 
-    /// The number of bytes written so far. The zeros in new files do not count.
+    /// The number of bytes written so far. The count excludes the zeros with which a new file is
+    /// filled.
     pub fn written(&self) -> u64 {
         self.files().written
     }

@@ -77,7 +77,7 @@ impl StateStore {
     pub fn open(disk: Arc<dyn SharedDisk>, ledger: LedgerId, sizes: TreeSizes) -> io::Result<Self> {
         let mut by_name = disk.by_name();
         // The previous process may have been killed after replacing the manifest but before syncing
-        // the directory (D4).
+        // the directory. Sync it now, or a power cut could bring back the old manifest (D4).
         if !mutant(Mutant::TrustUnsyncedCheckpoint) {
             by_name.sync_directory()?;
         }
@@ -123,8 +123,8 @@ impl StateStore {
         self.stored.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// An empty tree. The store can commit only trees that derive from this one or from the stored
-    /// state.
+    /// An empty tree. A tree passed to [`StateStore::commit`] must be built from this empty tree or
+    /// from the stored state's tree.
     pub fn empty_tree(&self) -> &Tree {
         &self.empty
     }
@@ -160,8 +160,9 @@ impl StateStore {
         self.pages.unsynced_bytes() >= 1 << 20
     }
 
-    /// Syncs pages ahead of the next commit. Syncing them all during the commit would keep the disk
-    /// busy and delay log syncs. Only the thread that commits may call this method.
+    /// Syncs pages ahead of the next commit. Otherwise the commit would sync all pages at once,
+    /// which would keep the disk busy and delay syncs of the write-ahead log. Only the thread that
+    /// commits may call this method.
     pub fn sync_pages(&self) -> io::Result<()> {
         self.pages.sync()
     }
@@ -221,9 +222,9 @@ pub fn mark_damaged(disk: &dyn SharedDisk, why: &str) -> io::Result<()> {
 pub(crate) fn set_aside(shared: &dyn SharedDisk) -> io::Result<()> {
     let mut disk = shared.by_name();
     let names = disk.list()?;
-    // If the manifest is missing, an interrupted call may have renamed some files already. The
-    // existing `*.damaged` files may then be part of the state that this call sets aside, so keep
-    // them.
+    // Delete old `*.damaged` files only if the manifest is still there. This function renames the
+    // manifest first, so a missing manifest can mean that an earlier call was interrupted. The
+    // `*.damaged` files then belong to the current state, not to an older one.
     let manifest = names.iter().find(|name| *name == manifest::NAME);
     for name in names.iter().filter(|name| manifest.is_some() && name.ends_with(SET_ASIDE_SUFFIX)) {
         disk.remove(name)?;

@@ -1,5 +1,5 @@
-//! The state file: a state and its indexes in one redb database. Backups have such a file, and so
-//! do data directories before their [migration](crate::migration).
+//! The state file: a state and its indexes in one redb database. Backups use this format. So do old
+//! data directories, until their [migration](crate::migration) to a state store.
 
 mod buckets;
 mod reader;
@@ -168,8 +168,9 @@ fn folder_of(path: &Path) -> std::io::Result<RealDisk> {
 
 /// Makes the state file durable if it was not closed properly. A killed process may have left a
 /// commit that exists only in the page cache. redb syncs the file before it relies on such a
-/// commit. But if a sync had already failed in the killed process, syncing again skips the affected
-/// pages. There is no way to identify those pages, so this function rewrites the whole file.
+/// commit. That sync is not enough if an earlier sync failed in the killed process: the operating
+/// system then treats the unwritten pages as clean and skips them. There is no way to identify
+/// those pages, so this function rewrites the whole file.
 fn make_durable(path: &Path) -> Result<(), StateError> {
     if !path.exists() || !matches!(ReadOnlyDatabase::open(path), Err(DatabaseError::RepairAborted)) {
         return Ok(());

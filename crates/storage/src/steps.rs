@@ -61,11 +61,11 @@ pub fn state_to_store(
     }
 }
 
-/// Removes or seals old block files, and returns whether any were removed. A restart needs the
-/// blocks above `durable_state`, and the blocks that the replica must still certify or vote on.
-/// These blocks are neither removed nor sealed. Of the older blocks, the store keeps the newest
-/// `retain`. It also keeps all blocks above the height `held`. If `retain` is `None`, no blocks are
-/// removed.
+/// Removes or seals old block files, and returns whether any were removed. A restart need not read
+/// a sealed file; see [`BlockStore::seal`]. A restart needs the blocks above `durable_state`, and
+/// the blocks that the replica must still certify or vote on. These blocks are neither removed nor
+/// sealed. `retain` is the number of older blocks to keep in addition. The store also keeps all
+/// blocks above the height `held`. If `retain` is `None`, no blocks are removed.
 ///
 /// # Errors
 /// If the disk fails; the process must then stop (D3).
@@ -112,8 +112,8 @@ pub fn blocks_for_peer<D: Disk>(
     Ok(PeerBlocks::Blocks(found.into_iter().map(Arc::new).collect()))
 }
 
-/// A change that the caller must still apply to the block store. The change removes all blocks, and
-/// makes the store resume at the first height above a fetched state.
+/// A pending reset of the block store, which [`install`] hands to its caller. Applying the reset
+/// removes all blocks. The next block to store is then the one that follows the fetched state.
 #[derive(Debug)]
 pub struct BlockStoreRestart {
     header: Header,
@@ -139,8 +139,8 @@ impl BlockStoreRestart {
 ///
 /// # Errors
 /// If `replace_state` or `begin_blocks` fails, or the machine refuses the state. The process must
-/// then stop (D3). The machine refuses a state with unknown rules only after both stores have
-/// changed, so the caller should call [`Machine::check_rules_of`] first.
+/// then stop (D3). The machine refuses a state whose rules version this program does not know, but
+/// by then both stores have changed. To find out earlier, call [`Machine::check_rules_of`] first.
 pub fn install(
     fetched: Fetched,
     machine: &mut Machine,
@@ -183,7 +183,7 @@ pub fn read_fetched<D: Disk>(
     Ok(Fetched { header, certificate, state })
 }
 
-/// Stores a record of a state transfer.
+/// Saves the progress of a state transfer in the transfer file.
 ///
 /// # Errors
 /// If the disk fails; the process must then stop (D3).

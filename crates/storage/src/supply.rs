@@ -16,12 +16,13 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
-/// The maximum number of snapshots kept for peers. Each snapshot keeps old page files on disk.
+/// The maximum number of snapshots kept for peers. The limit saves disk space: old page files stay
+/// on disk as long as a snapshot uses them.
 const MAX_STATES: usize = 2;
 
-/// How long a slow peer needs to fetch a state of `bytes` bytes. A replica keeps the snapshot and
-/// all later blocks for that long. The period depends only on the size, so peers cannot extend or
-/// shorten it with their requests.
+/// How long a slow peer needs to fetch a state of `bytes` bytes. The replica that supplies the
+/// state keeps its snapshot of the state, and all later blocks, for that long. The time depends
+/// only on `bytes`, so peers cannot extend or shorten it with their requests.
 pub fn transfer_time(bytes: u64) -> Duration {
     const MIN_BYTES_PER_SECOND: u64 = 2_000_000;
     Duration::from_secs(bytes / MIN_BYTES_PER_SECOND)
@@ -100,11 +101,11 @@ impl StateSupply {
     }
 
     /// Answers `fetch`, or returns `None` if this replica cannot. For [`Fetch::StateParts`], the
-    /// answer lists the stored state's parts. That state must be certified, and above the height in
-    /// `fetch`. For [`Fetch::StateLeaves`], the answer contains the leaves of one part. The
-    /// requested state must be in `store` or in a snapshot. If the part is too large for a frame,
-    /// the answer is [`StateLeaves::too_large`]. The peer then requests the part in slices, with
-    /// [`Fetch::StateSlice`].
+    /// answer lists the stored state's parts. The replica sends the list only if that state is
+    /// certified and is above the height in `fetch`. For [`Fetch::StateLeaves`], the answer
+    /// contains the leaves of one part. The requested state must be in `store` or in a snapshot. If
+    /// the part is too large for a frame, the answer is [`StateLeaves::too_large`]. The peer then
+    /// requests the part in slices, with [`Fetch::StateSlice`].
     ///
     /// # Errors
     /// If a store cannot be read.
@@ -148,8 +149,9 @@ impl StateSupply {
         let Some((state, proof)) = stored else { return Ok(()) };
         let found = blocks.certified_header(state.height).map_err(SupplyError::Blocks)?;
         let Some((header, own)) = found else { return Ok(()) };
-        // Prefer a certificate of CHECKPOINTs to one of ATTESTs. Only CHECKPOINTs prove that a
-        // quorum has durably stored the blocks up to the state.
+        // Prefer the certificate in the state's proof to the block's own certificate, which may
+        // consist of ATTESTs. Only CHECKPOINTs prove that a quorum has durably stored the blocks up
+        // to the state.
         let known =
             proof.filter(|proof| proof.header == header && proof.certificate.header == header_hash(&header));
         let Some(certificate) = known.map(|proof| proof.certificate).or(own) else { return Ok(()) };

@@ -1,9 +1,9 @@
 //! The transfer file, which holds the state parts that a replica has fetched so far (T2). The
 //! replica keeps no other copy of them.
 //!
-//! The file is a sequence of entries. The first entry is a list of parts. Each further list of
-//! parts switches the transfer to a later state. All other entries are parts, or slices of large
-//! parts.
+//! The file is a sequence of entries. The first entry is a list of parts. If the replica switches
+//! to fetching a later state, it appends that state's list of parts. All other entries are parts,
+//! or slices of large parts.
 //!
 //! | bytes | field of an entry |
 //! |---|---|
@@ -12,8 +12,8 @@
 //! | 8 | the offset of the previous slice of the same part, or zero |
 //! | any | the message |
 //!
-//! A restarted replica verifies all entries again, so damage only forces it to fetch some parts
-//! again. The replica therefore rarely syncs the file.
+//! The replica rarely syncs the file, because lost or damaged entries do little harm. After a
+//! restart, the replica verifies all entries and fetches the missing parts again.
 
 use crate::disk::Disk;
 use quorate_codec::{Caps, decode_message, encode_message};
@@ -166,9 +166,10 @@ impl<D: Disk> TransferFile<D> {
         }
     }
 
-    /// Begins a state transfer. `parts` describes the state to fetch. Discards all earlier parts
-    /// except those in `kept`. If the kept parts fill at most half of the file, rewrites the file
-    /// to free the space of the discarded parts.
+    /// Begins a state transfer. `parts` describes the state to fetch. `kept` holds the indexes of
+    /// already fetched parts that the new transfer can reuse. All other fetched parts are
+    /// discarded. If the kept parts fill at most half of the file, rewrites the file to free the
+    /// space of the discarded parts.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).

@@ -20,8 +20,9 @@ const ROTATE: u8 = 7;
 /// limit, [`crate::rules::AccessRules::max_changes`].
 ///
 /// If a list exceeds `MAX_CHANGES` or contains an unknown kind of change, replicas record the
-/// transaction as malformed. All replicas must record the same result. So even a future release
-/// that can decode such a list must treat it as malformed, until the ledger moves to newer rules.
+/// transaction as malformed. All replicas must record the same result. So a future release that
+/// decodes longer lists or new kinds must still record them as malformed, until the ledger moves to
+/// newer rules.
 const MAX_CHANGES: usize = 10_000;
 
 /// A request from an operator or a client to change access rights.
@@ -90,7 +91,7 @@ pub enum AccessChange {
         /// The longest view timeout, in milliseconds.
         longest_ms: u64,
     },
-    /// Ends the named lease. Any client can then acquire the name.
+    /// Ends the lease with this name. Any client can then acquire the lease.
     EndLease(Vec<u8>),
 }
 
@@ -104,13 +105,14 @@ pub struct ViewTimeouts {
     pub longest_ms: u64,
 }
 
-/// The state leaf that records the history and status of a client key. A key without such a leaf
-/// has never been replaced, frozen or removed.
+/// The state leaf that records the history and status of a client key. If a key has no `KeyRecord`,
+/// it has never been replaced, frozen or removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRecord {
     /// The client's first key. It identifies the client.
     pub first: PublicKey,
-    /// The client's newest key. This field is up to date only in the record of the first key.
+    /// The client's newest key. Each key of a client has its own record, but the ledger keeps this
+    /// field up to date only in the first key's record.
     pub newest: PublicKey,
     /// This key's predecessor, if any.
     pub previous: Option<PublicKey>,
@@ -132,7 +134,8 @@ pub struct KeyRecord {
 /// The state leaf that records the owner and status of an operator key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OperatorRecord {
-    /// The first key of the person who owns this key. It identifies the person.
+    /// Identifies the person who owns this operator key. A person can have several keys, and is
+    /// identified by the first of them.
     pub person: PublicKey,
     /// The height of the block that removed the operator, if any.
     pub left: Option<Seq>,

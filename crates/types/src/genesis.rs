@@ -16,8 +16,8 @@ use std::time::Duration;
 
 pub mod address;
 
-/// The initial configuration of a ledger. The ledger id does not cover the members' addresses,
-/// because keys, not addresses, identify the members.
+/// The initial configuration of a ledger. The members' addresses do not affect the ledger id,
+/// because members are identified by their keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Genesis {
     /// The ledger's human-readable name.
@@ -138,8 +138,9 @@ pub struct Parameters {
     pub view_timeout_max_ms: u64,
     /// How far a batch's timestamp may be ahead of a backup's clock (N2).
     pub max_clock_skew_ms: u64,
-    /// The interval between empty batches. The primary proposes them when no requests are waiting
-    /// but the state needs a block, for example to let a key expire (K6).
+    /// The interval between empty batches. Ledger time advances only with blocks. So an idle
+    /// primary proposes empty batches when the state needs time to pass, for example to let a key
+    /// expire (K6).
     pub tick_ms: u64,
     /// How far a transaction's `valid_until` may be ahead of the block time (C1).
     pub max_validity_ms: u64,
@@ -248,8 +249,9 @@ impl Parameters {
         u64::from(limits::LINK_WINDOWS) * self.window
     }
 
-    /// Suppose that a transaction with the given `valid_until` was executed. Returns whether the
-    /// state at `time` is sure to still show that execution (C3, F5).
+    /// Returns whether the state at `time` is sure to show if a transaction was executed (C3, F5).
+    /// `valid_until` is the transaction's deadline. The state shows an execution only until the
+    /// ledger drops the transaction's session.
     ///
     /// The earliest possible execution is at `valid_until − max_validity_ms`. The ledger then keeps
     /// the session for at least `evict_after_ms`. So the result is `true` if `time` is before the
@@ -262,9 +264,11 @@ impl Parameters {
 
     /// Suppose that transactions A and B have the same session and number, A expires at
     /// `valid_until`, and B executed at ledger time `used_at`. Returns whether B's execution proves
-    /// that A has not executed and never will (C3). The proof holds only if the ledger cannot drop
-    /// the session between an execution of A and the execution of B, in either order. Dropping a
-    /// session makes its numbers usable again.
+    /// that A has not executed and never will (C3).
+    ///
+    /// A number can be used twice if the ledger drops the idle session between the two uses. So the
+    /// proof needs two conditions. If A ran first, the session must have lasted until B ran. And
+    /// after B ran, the session must last until A expires.
     pub fn excludes(&self, valid_until: LedgerTime, used_at: LedgerTime) -> bool {
         self.remembers(valid_until, used_at) && valid_until < used_at.plus_millis(self.evict_after_ms)
     }

@@ -25,8 +25,9 @@ pub enum Governance {
     Propose {
         /// The proposed change.
         change: Change,
-        /// The joining member's [`Ready`] message. Required to add a member if the proposer's own
-        /// approval is enough to make the change.
+        /// The joining member's [`Ready`] message. A change that adds a member needs the READY with
+        /// its final approval. So this field is required if the proposer's approval is the only one
+        /// needed.
         ready: Option<Ready>,
     },
     /// An operator approves a proposed change. When enough operators have approved, the ledger
@@ -51,8 +52,8 @@ pub enum Governance {
     },
 }
 
-/// A membership change (G0). The operator must always state `faults`, so that nobody lowers the
-/// fault tolerance by accident.
+/// A membership change (G0). `faults` has no default, so that a change cannot lower the fault
+/// tolerance by accident.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Change {
     /// The name of the member that leaves, if any.
@@ -102,8 +103,8 @@ pub struct Ready {
     pub signature: Signature,
 }
 
-/// Why the ledger refuses a membership change. The failed transaction outputs the reason as a
-/// one-byte code.
+/// Why the ledger refuses a membership change. The output of the failed transaction is this reason,
+/// encoded in one byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Refusal {
     /// The sender is not an operator.
@@ -137,12 +138,13 @@ pub enum Refusal {
     BadAddress,
     /// The READY is missing, belongs to another member, or is too old (G3).
     NotReady,
-    /// The member has changed its data directory too often in a short time (L2). The ledger
-    /// rate-limits such changes, since each one ends an epoch.
+    /// The member has changed its data directory too often in a short time (L2). The ledger limits
+    /// the rate because every change of directory ends an epoch.
     RecoveredTooOften,
     /// No client has the given key.
     NoSuchClient,
-    /// The client's key is also an operator's key. The operator must be removed first.
+    /// The change would affect a client whose key is also an operator's key. Remove the operator
+    /// first.
     StillOperator,
     /// Too few operators would be left to approve a change.
     TooFewOperators,
@@ -494,9 +496,9 @@ pub struct MemberSet {
 }
 
 impl MemberSet {
-    /// The members listed in `genesis`. Their addresses are left out, because the state must be the
-    /// same on all replicas. The genesis hash does not cover addresses, so the replicas' genesis
-    /// files may list different ones.
+    /// The members listed in `genesis`. The result omits their addresses. Addresses do not affect
+    /// the ledger id, so each replica's genesis file may list different addresses. The result is
+    /// part of the state, which must be the same on all replicas.
     pub fn of_genesis(genesis: &Genesis) -> Self {
         let seat = |member: &GenesisMember| Seat {
             member: Member {

@@ -21,7 +21,8 @@ pub struct Header {
     pub height: Seq,
     /// The hash of the previous header; zero for block 0.
     pub parent: Digest,
-    /// The parent's time or the batch's time, whichever is later (N11).
+    /// The time of this block: the previous block's time or the batch's time, whichever is later
+    /// (N11).
     pub time: LedgerTime,
     /// The digest of the block's batch.
     pub batch_digest: Digest,
@@ -89,7 +90,7 @@ pub struct PendingWork {
     pub closes: Option<Seq>,
 }
 
-/// Which statement the members have signed for a certificate.
+/// Whether a certificate consists of ATTESTs or of CHECKPOINTs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum CertificateKind {
     /// ATTEST.

@@ -53,8 +53,8 @@ impl Writer {
         self
     }
 
-    /// Writes `bytes` without a length prefix. The field must either have a fixed length or come
-    /// last.
+    /// Writes `bytes` without a length prefix. The field must have a fixed length or come last, so
+    /// that a reader can tell where it ends.
     pub fn fixed(&mut self, bytes: &[u8]) -> &mut Self {
         self.bytes.extend_from_slice(bytes);
         self
@@ -176,8 +176,8 @@ impl<'a> Reader<'a> {
         self.fixed(usize::try_from(len).map_err(|_| LayoutError::Short)?)
     }
 
-    /// Reads the length of a list. Fails if the length exceeds `most`, which bounds the memory that
-    /// the caller allocates. `what` names the list in the error.
+    /// Reads the length of a list. Fails if the length exceeds `most`, so that malformed input
+    /// cannot make the caller allocate a huge list. `what` names the list in the error.
     pub fn count(&mut self, most: usize, what: &'static str) -> Result<usize, LayoutError> {
         let count = usize::try_from(self.u32()?).map_err(|_| LayoutError::Invalid(what))?;
         if count > most {

@@ -1,7 +1,7 @@
 //! Leases. A lease reserves a name for one holder until a given ledger time. Each grant has a
-//! higher fencing token than the previous grant. So a resource that the lease protects needs no
-//! clock to reject former holders. The resource remembers the highest token that it has seen, and
-//! rejects lower tokens.
+//! fencing token, a number that is higher than that of the previous grant. A resource that the
+//! lease protects remembers the highest token that it has seen, and rejects lower tokens. The
+//! resource thus rejects former holders without using a clock.
 
 use crate::bytes::PublicKey;
 use crate::layout::{LayoutError, Reader, Writer};
@@ -22,8 +22,9 @@ pub fn margin(lasts: Duration, max_clock_skew: Duration) -> Duration {
 
 /// How long a holder may use its lease (N11). The holder measures the time on its own clock,
 /// starting when it sent the request. Usually the result is `lasts` minus the [`margin`]. However,
-/// a lying primary can backdate the block that grants the lease. The lease then expires earlier, so
-/// the result can be shorter.
+/// a lying primary can backdate the block that grants the lease. The lease then expires earlier. So
+/// the result is at most the time from `asked` to `expires`, minus twice `max_clock_skew`. `asked`
+/// is the holder's wall-clock time when it sent the request.
 pub fn holds_for(
     lasts: Duration,
     asked: LedgerTime,
@@ -59,8 +60,9 @@ pub struct Lease {
 }
 
 impl Lease {
-    /// The fencing token for a lease granted by transaction `index` of block `height`. Later
-    /// transactions always get higher tokens, since a block has fewer than 2^20 transactions.
+    /// The fencing token for a lease granted by transaction `index` of block `height`. The low 20
+    /// bits hold `index`, and the higher bits hold `height`. A block has fewer than 2^20
+    /// transactions, so later transactions always get higher tokens.
     pub fn fence_at(height: u64, index: u32) -> u64 {
         height << 20 | u64::from(index)
     }

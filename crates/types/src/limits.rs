@@ -30,14 +30,14 @@ pub const MAX_PARALLEL_PARTS: usize = 8;
 pub const STATE_PART_BYTES: usize = 64 * 1024;
 /// The maximum distance, in windows, between a block and the certificate that proves it (M8). A
 /// block without its own certificate relies on a later block's certificate, which is normally at
-/// most one window away. The exception is a replica that fetches several windows of blocks from
-/// peers that all lack the certificates for those blocks.
+/// most one window away. The distance can be larger when a replica fetches several windows of
+/// blocks, and none of its peers has certificates for those blocks.
 pub const LINK_WINDOWS: u32 = 4;
 /// The maximum number of headers that link a block to a later certificate. Only a ledger with the
 /// largest window, `MAX_WINDOW`, can reach this limit.
 pub const MAX_LINKS: u64 = LINK_WINDOWS as u64 * MAX_WINDOW;
-/// The maximum size of a transaction, including its signature. Four such transactions fit into
-/// `MAX_BATCH_BYTES`.
+/// The maximum size of a transaction, including its signature. Four transactions of this size fit
+/// into `MAX_BATCH_BYTES`.
 pub const MAX_TRANSACTION_BYTES: u32 = 256 * 1024;
 /// The maximum number of bytes that length fields add to each transaction in an encoded message.
 pub const TRANSACTION_ENCODING_BYTES: usize = 128;
@@ -47,8 +47,8 @@ pub const MAX_BATCH_TRANSACTIONS: u32 = 2_000;
 pub const MAX_BATCH_BYTES: u32 = 1024 * 1024;
 /// The maximum length of a lease holder's description of itself, in bytes.
 pub const MAX_ABOUT_BYTES: usize = 255;
-/// The allowed durations of a lease, in milliseconds of ledger time. Without the minimum, a lease
-/// could be shorter than the clock skew between members.
+/// The allowed durations of a lease, in milliseconds of ledger time. The minimum keeps a lease from
+/// being shorter than the clock skew between members.
 pub const LEASE_MS: RangeInclusive<u64> = 1_000..=86_400_000;
 /// The maximum length of an application's name, in bytes.
 pub const MAX_APP_BYTES: usize = 32;
@@ -82,8 +82,8 @@ pub const POOL_BYTES: usize = 64 * 1024 * 1024;
 /// The maximum number of forwarded requests from one peer in the request pool. The limit keeps a
 /// Byzantine peer from crowding out the replica's own clients (C2).
 pub const POOL_REQUESTS_PER_PEER: usize = 16_384;
-/// The maximum number of slots that one STATUS reports on (R1). The sender reports on later slots
-/// once it has executed some of the earlier ones.
+/// The maximum number of slots that one STATUS reports on (R1). Further slots appear in a later
+/// STATUS, once the sender has executed some of the reported slots.
 pub const STATUS_SLOTS: usize = 16;
 /// The maximum number of early messages that a replica buffers per peer (R2). A message is early if
 /// it is for a view or slot that the replica has not reached yet.
@@ -109,8 +109,8 @@ pub const GENESIS_FORMAT: u32 = 1;
 pub const PEER_FORMAT: u32 = 1;
 /// The format version of a new data directory. See [`MARKED_STORE_FORMAT`].
 pub const STORE_FORMAT: u32 = 1;
-/// The format version of a data directory that contains marks. A mark names a rules version that a
-/// program must support in order to open the directory.
+/// The format version of a data directory that contains marks. A mark keeps older programs out: it
+/// names a rules version, and only a program that supports this version may open the directory.
 pub const MARKED_STORE_FORMAT: u32 = 2;
 /// The format version of a data directory that stores the state in page files. This format also
 /// allows marks (see `MARKED_STORE_FORMAT`). A node migrates its directory to this format at

@@ -99,8 +99,8 @@ impl Members {
         self.after
     }
 
-    /// The proof of the stable checkpoint with which the epoch starts: the previous epoch's last
-    /// block, or block 0 in epoch 0.
+    /// The proof of the epoch's first stable checkpoint. In epoch 0, that checkpoint is block 0. In
+    /// later epochs, it is the previous epoch's last block.
     pub fn opening(&self) -> CheckpointProof {
         if self.epoch == Epoch::ZERO {
             CheckpointProof::Genesis

@@ -70,8 +70,8 @@ pub enum CheckpointProof {
     Opening(Seq),
 }
 
-/// A VIEW-CHANGE with its supporting certificates. The sender signs only the hashes of the
-/// certificates (V2).
+/// A VIEW-CHANGE with its supporting certificates. The signed statement contains only the hashes of
+/// the certificates, not the certificates themselves (V2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct ViewChange {
     /// The signed statement, which contains the hashes of the other two fields.
@@ -126,9 +126,9 @@ impl StateLeaves {
     const TOO_LARGE: u32 = 1 << 31;
 
     /// Creates a reply saying that part `index` is too large for one network frame. The receiver
-    /// should request the part in slices instead. The reply sets the top bit of `index`. Older
-    /// replicas do not support slices. To them, the changed index names a part that they never
-    /// requested, so they ignore the reply.
+    /// should request the part in slices instead. The reply is a `StateLeaves` with the top bit of
+    /// `index` set. An older replica, which does not support slices, reads this as the index of a
+    /// part that it never requested. So it ignores the reply.
     pub fn too_large(height: Seq, index: u32) -> Self {
         Self { height, index: index | Self::TOO_LARGE, leaves: Vec::new() }
     }
@@ -159,8 +159,8 @@ impl StateSlice {
     pub const MAX_DEPTH: usize = 256;
 }
 
-/// A message from one replica to another. On each connection, the messages follow a preface that
-/// identifies the format and the ledger.
+/// A message from one replica to another. Each connection begins with a preface that identifies the
+/// wire format and the ledger. The messages come after the preface.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Message {
     /// A PRE-PREPARE with its batch.
@@ -251,7 +251,7 @@ impl ViewChange {
 }
 
 impl PreparedCertificate {
-    /// The statement that the primary signed to produce `proposal`.
+    /// The PRE-PREPARE that the signature in `self.proposal` covers.
     pub fn pre_prepare(&self) -> Statement {
         Statement::PrePrepare { view: self.view, seq: self.seq, digest: self.digest }
     }

@@ -1,7 +1,8 @@
 //! A mutant is a deliberate bug that at least one test must catch. Only builds with the `mutants`
 //! feature can switch a mutant on. Releases never enable the feature.
 
-// Release profiles have no debug assertions, so this error keeps mutants out of releases.
+// Keep mutants out of releases: a build without debug assertions counts as a release, and fails to
+// compile with the `mutants` feature.
 #[cfg(all(feature = "mutants", not(debug_assertions)))]
 compile_error!("the feature `mutants` needs debug assertions: use the profile `dev` or `sim`");
 

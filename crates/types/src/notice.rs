@@ -62,12 +62,13 @@ pub struct Status {
     /// The members from which the sender has a VIEW-CHANGE for `view` or a higher view. Like every
     /// member set in this file, the field is a bitmap with one bit per member index.
     pub view_changes: u128,
-    /// The status of the slots that follow `executed`. The NEW-VIEW for `view` may re-propose a
-    /// slot that the sender has already executed. The list includes that slot too, until the sender
-    /// has sent its COMMIT for the slot in `view` (R1). The list is sorted by slot and has at most
-    /// [`crate::limits::STATUS_SLOTS`] entries.
+    /// The status of the slots that follow `executed`. The list also includes an executed slot if
+    /// the NEW-VIEW for `view` proposes that slot again. The slot stays in the list until the
+    /// sender has sent its COMMIT for the slot in `view` (R1). The list is sorted by slot and has
+    /// at most [`crate::limits::STATUS_SLOTS`] entries.
     pub slots: Vec<SlotStatus>,
-    /// The members from which the sender has a CHECKPOINT for its lowest uncertified checkpoint.
+    /// The members whose CHECKPOINT the sender has received. The field refers to the sender's
+    /// lowest checkpoint without a certificate.
     pub checkpoints: u128,
     /// The members from which the sender has an ATTEST for block `certified + 1`.
     pub attests: u128,
@@ -93,13 +94,14 @@ pub enum Suspicion {
     /// The primary has not proposed a request that has been waiting for several times the usual
     /// commit latency (V12).
     Slow,
-    /// A member has already moved on to the next view, and cannot vote in the current one (V13).
+    /// Another member waits in the next view, so its vote is missing in the current view. The
+    /// replica wants to join that member in the next view (V13).
     LeftBehind,
 }
 
 impl Suspicion {
-    /// Whether this reason blames the primary. `Abstention` and `LeftBehind` do not. Those two
-    /// reasons mean that the view may be short of voters even with a correct primary (D7, V13).
+    /// Whether this reason blames the primary. `Abstention` and `LeftBehind` do not. They mean that
+    /// too few members may be able to vote in the view, even if the primary is correct (D7, V13).
     pub fn is_of_primary(self) -> bool {
         !matches!(self, Self::Abstention | Self::LeftBehind)
     }
@@ -171,7 +173,8 @@ pub enum Fetch {
 }
 
 /// Asks peers to return statements that the asking replica signed earlier. A replica sends a HELLO
-/// every time it starts (D6). The answers show whether the replica's disk has lost votes.
+/// every time it starts (D6). If a returned statement is missing from the replica's log, its disk
+/// has lost votes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Hello {
     /// A random number that the replica draws at each start. The replica ignores answers with a

@@ -9,7 +9,7 @@ use crate::{LedgerTime, limits};
 pub const APP: &str = "kv";
 
 /// The kind byte of the trial operation, which sets a key to [`TRIAL_VALUE`]. The operation exists
-/// only in the trial rules, a version that upgrade tests use.
+/// only in the trial rules, an extra rules version for testing upgrades.
 #[cfg(feature = "trial-rules")]
 pub const TRIAL_KIND: u8 = 12;
 /// The value that the trial operation sets.
@@ -112,7 +112,8 @@ pub enum Operation {
 pub struct Operations(pub Vec<Operation>);
 
 /// The output of one operation in a committed transaction. A failed transaction has at most one
-/// output: the unexpected value or lease that made it fail.
+/// output. That output is the value or lease that the failing operation found instead of the
+/// expected one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum OperationOutput {
     /// The output of `Put`, `Delete`, `Cas`, `PutIfAbsent`, `Expire`, `Release` and `Guard`.

@@ -1,6 +1,6 @@
-//! A probe marks a rare event in the code. Simulations must hit every probe, so that they test the
-//! handling of each event. Only builds with the `probes` feature count the events. Releases never
-//! enable the feature.
+//! A probe marks a rare event in the code. Tests require that the simulations together hit every
+//! probe. This shows that the code for each rare event has run. Only builds with the `probes`
+//! feature count the events. Releases never enable the feature.
 
 /// The names of all probes. Exactly one place in the code hits each probe.
 pub const ALL: &[&str] = &[

@@ -5,9 +5,9 @@ use std::fmt;
 
 /// The quorum sizes for a cluster of `n` members, of which `f` may be Byzantine.
 ///
-/// Castro and Liskov assume `n = 3f + 1` and use quorums of `2f + 1` members. For larger `n` such
-/// quorums are unsafe: with `n = 6` and `f = 1`, two quorums of 3 members may have no member in
-/// common. Quorums of `⌊(n + f) / 2⌋ + 1` members are safe for every `n` and `f` (Q2).
+/// Castro and Liskov assume `n = 3f + 1` and use quorums of `2f + 1` members. If `n > 3f + 1`,
+/// quorums of `2f + 1` are unsafe: with `n = 6` and `f = 1`, two quorums of 3 members may have no
+/// member in common. Quorums of `⌊(n + f) / 2⌋ + 1` members are safe for every `n` and `f` (Q2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Quorums {
     n: u16,

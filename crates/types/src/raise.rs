@@ -17,8 +17,8 @@ use crate::time::LedgerTime;
 pub const LEDGER: &str = "";
 
 /// How far a raise's deadline ([`RaiseTarget::until`]) may be ahead of the current ledger time, in
-/// milliseconds. The limit matters because a member that has signed a declaration cannot downgrade
-/// its program until the deadline has passed.
+/// milliseconds. A member that has signed a [`Declaration`] cannot downgrade its program until the
+/// deadline has passed. The limit bounds that wait.
 pub const LONGEST_MS: u64 = 86_400_000;
 
 /// The first byte of the payload. No [`crate::Governance`] payload begins with this byte.

@@ -1,5 +1,6 @@
 //! Records of the write-ahead log. After a restart, a replica needs these records before it may
-//! vote again (D). "Table D" is the table in section D of `docs/protocol.md`.
+//! vote again (D). "Table D" is the table in section D of `docs/protocol.md`. A note such as (table
+//! D: COMMIT) names the message for which that table requires the record.
 
 use crate::header::{BlockCertificate, CertifiedBlock};
 use crate::ids::{Epoch, Seq, View};
@@ -16,8 +17,8 @@ use std::sync::Arc;
 ///
 /// A crash can therefore make the replica forget a statement that peers have already received. A
 /// new statement for the same slot could contradict the forgotten one. So after a restart, the
-/// replica sends a PRE-PREPARE or PREPARE for a reserved slot only if it finds that statement in
-/// its log.
+/// replica signs no new PRE-PREPARE or PREPARE for a reserved slot. It only resends the statements
+/// that it finds in its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct Reservation {
     /// The epoch of the reserved statements.

@@ -10,8 +10,9 @@
 //! line to `docs/upgrading.md`.
 //!
 //! The checks that replicas make before ordering a transaction must not depend on the rules
-//! version. Replicas reach a new version at different moments, so a backup could otherwise refuse
-//! the proposal of a correct primary.
+//! version. Replicas reach a new version at different moments. If the checks depended on the
+//! version, a backup could refuse a proposal that a correct primary had checked under another
+//! version.
 
 use std::ops::RangeInclusive;
 
@@ -48,12 +49,12 @@ pub struct RuleSet {
     /// value that a transaction can set.
     pub max_output_bytes: usize,
     /// The maximum total size of the transaction outputs in one block. Replicas store the outputs
-    /// with the block. The batch size limit does not bound the outputs, since a short `get` can
-    /// return a long value.
+    /// with the block. The outputs need their own limit, because even a small batch of `get`s can
+    /// return many long values.
     pub max_block_output_bytes: usize,
     /// Every transaction may output this many bytes, even after the block has used up
-    /// `max_block_output_bytes`. The allowance is enough for `max_operations` outputs that carry no
-    /// values.
+    /// `max_block_output_bytes`. This size fits the outputs of `max_operations` operations, as long
+    /// as none of them returns a value.
     pub min_output_bytes: usize,
     /// The maximum number of sessions that one block checks for eviction. The limit is twice the
     /// number of sessions that one block can open, so that the checks keep up with new sessions.
@@ -96,11 +97,12 @@ pub struct AccessRules {
     pub rotation_interval_ms: u64,
     /// How long a replaced key may still send transactions, in milliseconds of ledger time.
     pub replaced_key_lasts_ms: u64,
-    /// The maximum number of replaced keys that one block removes.
+    /// A replaced client key expires after `replaced_key_lasts_ms`. One block removes at most this
+    /// many expired keys from the state.
     pub max_key_ends: usize,
-    /// The minimum that operators may choose for `ViewTimeouts::longest_ms`. With a shorter
-    /// timeout, slow members could keep changing views forever. Nothing would commit then, not even
-    /// a transaction that corrects the timeout.
+    /// The minimum that operators may choose for `ViewTimeouts::longest_ms`. If the longest view
+    /// timeout were below this minimum, slow members could time out in every view. Nothing would
+    /// commit then, not even a transaction that corrects the timeout.
     pub shortest_cap_ms: u64,
 }
 
@@ -145,8 +147,8 @@ const VERSION_1: RuleSet = RuleSet {
 const VERSION_2: RuleSet = RuleSet {
     version: 2,
     summary: "ended leases leave the state; a key may open sessions beyond its limit, one every ten seconds",
-    // Each write can add one lease, so each write must check more than one. Otherwise ended leases
-    // could accumulate.
+    // Each write can add one lease. To remove expired leases faster than new leases arrive, each
+    // write must check at least two.
     lease_reviews_per_write: 2,
     extra_sessions: Some(ExtraSessions { burst: 1_024, interval_ms: 10_000 }),
     ..VERSION_1
@@ -163,8 +165,8 @@ const VERSION_3: RuleSet = RuleSet {
         // rotate again. A client therefore has at most two valid keys at any time.
         rotation_interval_ms: 3_600_000,
         replaced_key_lasts_ms: 3_600_000,
-        // A block can remove more replaced keys than clients can replace in one block. So the
-        // removals keep up.
+        // This limit exceeds the number of key rotations that fit into one block, so expired keys
+        // cannot accumulate.
         max_key_ends: 4_000,
         shortest_cap_ms: 1_000,
     }),

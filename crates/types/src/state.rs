@@ -44,16 +44,16 @@ pub enum StateKey<'a> {
     MemberSet(Epoch),
     /// A proposed membership change (G0); the leaf is a [`crate::governance::Pending`].
     Proposal(TransactionId),
-    /// A member's allowance for changing its data directory (L2). The field is the member's vote
-    /// key. The leaf is a `u64`: the ledger time at which the member regains its full allowance of
-    /// [`crate::RuleSet::recoveries_in_a_row`] changes.
+    /// The rate limit on a member's changes of data directory (L2). The field is the member's vote
+    /// key. The leaf is a ledger time, as a `u64`. From that time on, the member may again make
+    /// [`crate::RuleSet::recoveries_in_a_row`] changes without waiting.
     Recovery(PublicKey),
     /// The rules version of the named application, or of the ledger itself if the name is empty.
     /// The leaf is a `u32`, and is absent for version 1.
     RulesVersion(&'a str),
-    /// A sender's allowance for opening sessions beyond `sessions-per-client`. The leaf is a `u64`:
-    /// the ledger time at which the sender regains its full burst allowance. See
-    /// [`crate::rules::ExtraSessions`].
+    /// The rate limit on the sessions that a sender opens beyond `sessions-per-client`. The leaf is
+    /// a ledger time, as a `u64`. From that time on, the sender may again open
+    /// [`crate::rules::ExtraSessions::burst`] extra sessions at once.
     ExtraSessions(PublicKey),
     /// The history and status of a client key (A). The leaf is a [`crate::KeyRecord`].
     KeyRecord(PublicKey),
@@ -89,9 +89,10 @@ pub enum StateKey<'a> {
 /// One part of a state transfer (T2). The sender cuts the state tree at some depth, and each of the
 /// 2^depth subtrees is a part.
 ///
-/// A subtree with a single leaf has the same hash at every depth. From that hash alone, the
-/// receiver could not tell where the leaf belongs. [`StatePart::One`] therefore carries the key
-/// hash and the value hash separately. The key hash determines the leaf's position in the tree.
+/// The hash of a subtree with a single leaf does not depend on the subtree's position in the tree.
+/// From that hash alone, the receiver could not check that the leaf is in the right part.
+/// [`StatePart::One`] therefore carries the key hash and the value hash separately. The key hash
+/// determines the leaf's position in the tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum StatePart {
     /// A subtree without leaves.
@@ -155,7 +156,8 @@ impl StateKey<'_> {
     /// The prefix of all `OwnProposals` keys.
     pub const OWN_PROPOSALS: [u8; 2] = [0, 16];
 
-    /// Whether `key` is in the ledger's own namespace. Such keys sort before all others.
+    /// Whether `key` is in the ledger's own namespace. The ledger's own keys sort before all
+    /// application keys.
     pub fn is_own(key: &[u8]) -> bool {
         key.starts_with(&Self::OWN)
     }

@@ -79,7 +79,7 @@ pub enum Statement {
         chosen: Vec<(ReplicaId, Digest)>,
         /// The highest stable checkpoint among the VIEW-CHANGEs in `chosen`.
         min: Seq,
-        /// The digests of the batches that begin the view, for the slots min+1, min+2, …
+        /// The digests of the batches that begin the view, one for each slot from `min + 1` on.
         /// `docs/protocol.md` calls this list O.
         proposals: Vec<Digest>,
     },

@@ -105,8 +105,8 @@ pub fn from_bytes(bytes: Vec<u8>) -> Result<String, TextFileError> {
     let mut bytes = match bytes[..] {
         [0xff, 0xfe, ..] => from_utf16(&bytes[2..], u16::from_le_bytes)?,
         [0xfe, 0xff, ..] => from_utf16(&bytes[2..], u16::from_be_bytes)?,
-        // The text has no byte-order mark. Assume UTF-16 if exactly one of the first two bytes is
-        // zero, as in a UTF-16 encoding of an ASCII character.
+        // The text has no byte-order mark. UTF-16 encodes an ASCII character as one zero byte and
+        // one non-zero byte. Assume UTF-16 if the first two bytes look like that.
         [first, 0, ..] if first != 0 => from_utf16(&bytes, u16::from_le_bytes)?,
         [0, first, ..] if first != 0 => from_utf16(&bytes, u16::from_be_bytes)?,
         _ => bytes,
@@ -158,8 +158,8 @@ pub fn is_control(character: char) -> bool {
 }
 
 /// Escapes each character of `json` for which [`is_control`] is true, except line breaks between
-/// values. The characters that this function escapes can occur only inside strings. There an escape
-/// stands for the same character, so the JSON keeps its meaning.
+/// values. The characters that this function escapes can occur only inside strings. In a JSON
+/// string, a character and its `\u` escape are equivalent, so the JSON keeps its meaning.
 pub fn escaped_json(json: &str) -> String {
     let mut text = String::with_capacity(json.len());
     for character in json.chars() {

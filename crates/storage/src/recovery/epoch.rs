@@ -27,9 +27,9 @@ pub struct OpenedEpoch {
 /// members. Once both hold, this function stores the handover, and replaces the log with a new one
 /// for the next epoch.
 ///
-/// A replica can receive an epoch's handover from its peers before it has that epoch's blocks. In
-/// that case, this function replaces the log with a new one for the latest known epoch. The replica
-/// later fetches a state instead of the missing blocks.
+/// A replica can receive an epoch's handover from its peers before it has that epoch's blocks. This
+/// function then skips every epoch for which the replica has a handover, and starts a new log for
+/// the epoch that follows. The replica later fetches a state instead of the missing blocks.
 ///
 /// # Errors
 /// If a store cannot be read or written, or if the stores contradict each other.
@@ -40,8 +40,8 @@ pub fn open_epoch<D: Disk>(
     (blocks, machine): (&mut BlockStore<D>, &Machine),
     records: Vec<Record>,
 ) -> Result<OpenedEpoch, RecoveryError> {
-    // Once an epoch has a handover, the log drops that epoch's records. So the handover must be
-    // durable first.
+    // Below, this function drops the log records of any epoch that has a handover. Make the
+    // handovers durable first, so that a power cut cannot lose both the records and the handover.
     handovers.make_durable()?;
     let epoch = match records.first() {
         Some(Record::Anchor { epoch, .. }) => *epoch,
@@ -120,9 +120,8 @@ fn handover<D: Disk>(
     Ok(Handover { header, certificate, next })
 }
 
-/// The first record of the log in a new epoch. If the replica has executed the last block of the
-/// previous epoch, that block is the local checkpoint. If the replica has not executed it, the
-/// record names the genesis as the local checkpoint.
+/// The first record of the log in a new epoch. The record names the previous epoch's last block as
+/// the local checkpoint, if the replica has executed that block. Otherwise it names the genesis.
 fn begin(members: &Members, machine: &Machine) -> Result<Record, RecoveryError> {
     let (executed, after) = (machine.height(), members.after());
     let hash = machine.state().header_hash();

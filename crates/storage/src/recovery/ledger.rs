@@ -43,7 +43,8 @@ pub struct OpenedLedger<D> {
     pub machine: Machine,
     /// How the block store was opened.
     pub opened: Opened,
-    /// The heights of the blocks that were set aside because they are disputed.
+    /// The heights at which this replica may have signed wrong headers (K4). Recovery has set the
+    /// blocks at these heights aside.
     pub disputed: Option<Disputed>,
 }
 
@@ -88,8 +89,8 @@ impl<D: Disk> LedgerSource<'_, D> {
             self.check_log(records)?;
         }
         on_damage(&why, if is_pruned { Repair::Fetch } else { Repair::Execute });
-        // The store stays marked as damaged until the last step. So if the repair is interrupted,
-        // the replica repeats it after a restart.
+        // Only the last step of the repair removes this mark. If a crash interrupts the repair, the
+        // restarted replica finds the mark and repairs the state again.
         state::mark_damaged(&*self.state, &why)?;
         if is_pruned {
             hit("a replica fetches a state in place of a damaged one");
@@ -114,8 +115,8 @@ impl<D: Disk> LedgerSource<'_, D> {
             .map_err(RecoveryError::of_state)?;
         let (state, proof) = store.stored().expect("a whole state is stored");
         begin();
-        // The rebuild reads every block. Force a scan of all block files, so that `open_blocks`
-        // finds any damage first.
+        // The rebuild reads every block, so damaged blocks must be found first. Removing the
+        // `*.places` files forces `open_blocks` to scan all block files.
         remove_places(&mut (self.blocks)()?)?;
         let opening = self.handovers.opening(records)?;
         let (blocks, opened) =
@@ -153,8 +154,8 @@ impl<D: Disk> LedgerSource<'_, D> {
         Ok(members > 1)
     }
 
-    /// The certificate of the local checkpoint. If that checkpoint opens an epoch, the certificate
-    /// is in a handover.
+    /// The certificate of the local checkpoint. If that checkpoint is the previous epoch's last
+    /// block, the certificate comes from that epoch's handover instead of the log.
     fn local_certificate(&self, records: &[Record]) -> io::Result<Option<BlockCertificate>> {
         Ok(match (local_certificate(records), records.first()) {
             (None, Some(Record::Anchor { epoch, .. })) if *epoch > Epoch::ZERO => {
@@ -166,8 +167,9 @@ impl<D: Disk> LedgerSource<'_, D> {
 
     fn open_stores(&self, records: &[Record]) -> Result<OpenedLedger<D>, RecoveryError> {
         match self.open_once(records) {
-            // The block store does not check sealed files when it opens. Removing the `*.places`
-            // files makes it scan all block files and find the damage.
+            // The damage may be in a sealed block file, which the block store does not scan when it
+            // opens (see `BlockStore::seal`). Remove the `*.places` files and retry, so that the
+            // store scans all block files and finds the damage.
             Err(RecoveryError::Disk(error)) if is_damage(&error) => {
                 remove_places(&mut (self.blocks)()?)?;
                 self.open_once(records)
@@ -197,9 +199,9 @@ impl<D: Disk> LedgerSource<'_, D> {
     }
 }
 
-/// Removes the local checkpoint from `record`. The resulting log describes a replica that knows the
-/// stable checkpoint but has executed nothing. The log keeps the replica's votes, so that the
-/// replica does not contradict them later.
+/// Removes the local checkpoint from `record`. Applied to all records, this function yields the log
+/// of a replica that knows the stable checkpoint but has executed nothing. The log keeps the
+/// replica's votes, so that the replica does not contradict them later.
 fn without_local_checkpoint(mut record: Record, stable: Seq) -> Option<Record> {
     if let Record::Anchor { local_checkpoint, .. } = &mut record {
         *local_checkpoint = CheckpointProof::Genesis;

@@ -18,8 +18,8 @@ use quorate_types::Record;
 ///
 /// This function checks that the machine is at the last block of its epoch, and that the
 /// certificate in the log names the header of that block. [`open_epoch`](super::open_epoch)
-/// verifies that a quorum has signed this certificate. So this function can leave out the other
-/// checks of a recovery:
+/// verifies that a quorum has signed this certificate. A recovery from disk makes two more checks,
+/// which a takeover does not need:
 ///
 /// - Recovery re-executes blocks to find wrong headers (K4). In a takeover, the certificate proves
 ///   the last header, and thereby all earlier ones.

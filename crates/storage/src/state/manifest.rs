@@ -1,5 +1,5 @@
-//! The manifest: a file named `checkpoint` that identifies the stored state and lists its files.
-//! Replacing this file is the only commit point of the state store.
+//! The manifest: a file named `checkpoint` that identifies the stored state and lists its files. A
+//! commit of the state store takes effect at the moment when this file is replaced.
 
 use super::folder::Folder;
 use super::page_files;

@@ -11,8 +11,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 pub(super) const SUFFIX: &str = ".pages";
 /// How many bytes of pages the log buffers before it writes them.
 const WRITE_BYTES: usize = 256 << 10;
-/// The log begins a new file only when the current file holds at least `1 / FILES_PER_LOG` of the
-/// log. This rule limits the number of open files.
+/// Limits the number of open files. A new page file begins only when the current file holds at
+/// least `1 / FILES_PER_LOG` of the bytes in all page files.
 const FILES_PER_LOG: u64 = 24;
 
 pub(super) fn name_of(start: u64) -> String {

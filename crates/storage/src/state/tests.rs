@@ -178,7 +178,8 @@ fn d4_lying_syncs_cause_no_wrong_answer() {
         let (disk, store) = filled(commits);
         disk.lie_about_syncs();
         (0..3).for_each(|_| advance(&store).unwrap());
-        // Each power cut undoes one change, either completely or by half.
+        // Each power cut affects only the unsynced change number `lost`, and undoes all or half of
+        // that change.
         for (lost, cut) in (0..20).flat_map(|lost| [(lost, CUTS[0]), (lost, CUTS[2])]) {
             let (disk, mut numbers) = (disk.fork(), 0..);
             disk.crash(|all| if numbers.next() == Some(lost) { cut(all) } else { all });
@@ -198,7 +199,8 @@ fn d4_a_flipped_bit_or_a_lost_file_causes_no_wrong_answer() {
             disk.flip(&name, offset, bit);
             found += usize::from(finds_damage(&disk));
         }
-        // Damage may go unnoticed only in page files, because only they contain unused bytes.
+        // The store must notice every flipped bit, except in page files. Page files contain unused
+        // bytes, where a flip does no harm.
         assert!(found == bytes.len() || (found > 0 && name.ends_with(page_files::SUFFIX)), "{name}: {found}");
         let mut disk = disk.fork();
         disk.truncate(&name, bytes.len() as u64 - 1).unwrap();

@@ -80,7 +80,8 @@ impl FileReader {
         Ok(root_of(&parts).expect("each leaf must be in its own part"))
     }
 
-    /// Passes each record of the three indexes to `see`.
+    /// Calls `see` with each record of the three indexes: transactions by id, transactions by
+    /// number, and topic entries.
     pub(crate) fn each_record(
         &self,
         mut see: impl FnMut(Record) -> io::Result<()>,

@@ -54,7 +54,8 @@ impl StateDraft {
     }
 
     fn write_pending(&mut self) -> Result<(), StateError> {
-        // Neighbouring keys are on the same page, so sorting saves writes.
+        // redb stores neighbouring keys on the same page, so inserting the keys in order needs
+        // fewer page writes.
         self.pending.sort_unstable();
         let mut leaves = self.write.open_table(LEAVES)?;
         for (key, value) in self.pending.drain(..) {

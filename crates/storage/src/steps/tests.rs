@@ -54,9 +54,9 @@ fn fetched(count: u64, store: &StateStore) -> Fetched {
 }
 
 /// Installing a fetched state updates the state store first and the block store second. The test
-/// kills the process between the two updates. The order matters: recovery can complete the
-/// installation if the blocks end below the stored state, but not if the blocks begin above the
-/// stored state.
+/// kills the process between the two updates. The kill leaves a new state with old blocks, from
+/// which recovery can complete the installation. The opposite order would leave an old state and no
+/// blocks that follow it, which recovery cannot complete.
 #[test]
 fn t3_a_state_is_durable_before_its_blocks_change() {
     let Replica { disk, mut blocks, mut machine, headers } = replica(3);

@@ -134,8 +134,8 @@ fn only_newer_certified_states_are_supplied() {
     assert_eq!(leaves_of(&mut supply, 4, 0, &blocks, &store), None);
 }
 
-/// The supply keeps a snapshot when it takes the next one, so that a peer can finish fetching the
-/// older state. A third snapshot evicts the first.
+/// When the supply takes a second snapshot, it keeps the first, so that a peer can finish fetching
+/// the older state. A third snapshot evicts the first.
 #[test]
 fn a_supplied_state_stays_after_the_next_checkpoint() {
     let (blocks, states) = chain(5, &[3, 4, 5]);

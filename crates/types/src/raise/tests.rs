@@ -26,9 +26,9 @@ fn a_raise_round_trips_and_other_bytes_are_errors() {
 }
 
 /// A raise must not decode as a [`Governance`] payload. Backups verify the signatures in every
-/// `Governance` payload before ordering. A primary that runs an older program cannot verify a
-/// raise, so it may propose an invalid raise. If raises were `Governance` payloads, backups with a
-/// newer program would refuse the batch of that correct primary.
+/// `Governance` payload before ordering. Suppose that a raise were a `Governance` payload. A
+/// correct primary with an older program could not verify the raise, and might propose an invalid
+/// one. Backups with a newer program would then refuse a correct primary's batch.
 #[test]
 fn a_raise_is_no_governance_payload() {
     assert!(Governance::from_payload(&raise().to_payload()).is_err());

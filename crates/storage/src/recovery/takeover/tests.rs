@@ -114,7 +114,8 @@ impl Replica {
         Self { disk, blocks, store, machine, state_disk, states: Vec::new() }
     }
 
-    /// A description of all the data with which this replica begins the next epoch.
+    /// Opens the next epoch. Returns the replica's data as text, so that tests can compare two
+    /// replicas.
     fn next_epoch(mut self, records: Vec<Record>) -> Vec<String> {
         let (genesis, ledger) = (genesis(), genesis_ledger_id(&genesis()));
         let (mut log, _) = SegmentedLog::open(SimulatedDisk::new(), ledger).unwrap();
