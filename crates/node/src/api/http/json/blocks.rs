@@ -121,7 +121,7 @@ fn is_event_source(headers: &HeaderMap) -> bool {
         || accepts.is_some_and(|accepted| accepted.contains("text/event-stream"))
 }
 
-/// Reads from the state which keys will expire, and when.
+/// Reads the expiry time of each expiring key from the state.
 async fn expiries(service: &Service) -> Result<Expiries, Problem> {
     let (mut expiries, mut after) = (Expiries::default(), Vec::new());
     loop {
