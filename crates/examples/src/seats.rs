@@ -1,4 +1,4 @@
-//! Sells seats. Nobody can reserve a seat that is already reserved or sold. A reservation ends
+//! Sells seats. A customer can reserve only a free seat. A reservation ends
 //! after ten minutes unless the customer buys the seat.
 
 use quorate::{Application, Execution, Namespace, TransactionContext};

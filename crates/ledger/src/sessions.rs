@@ -7,7 +7,7 @@
 //! `evict-after`, the block evicts it. If not, the block reschedules the review for
 //! `last_activity + evict-after`. Transactions therefore never have to update the review.
 //!
-//! Nobody can replay a transaction after its session is evicted. `evict-after` is more than twice
+//! A client cannot replay a transaction of an evicted session. `evict-after` is more than twice
 //! `max-validity`, so all executed transactions of an evicted session have expired.
 
 use crate::leaves::{Leaves, Lookup, prefixed};

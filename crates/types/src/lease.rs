@@ -14,7 +14,7 @@ const MARGIN_SKEWS: u32 = 4;
 
 /// The safety margin of a lease: the holder must stop working this long before the lease ends
 /// (N11). The holder times the lease on its own clock, starting when it sent its request. If the
-/// holder stops in time, nobody else can acquire the lease while the holder still works. This
+/// holder stops in time, no other client can acquire the lease while the holder still works. This
 /// guarantee assumes that clocks differ by at most `max_clock_skew` and run at about the same rate.
 pub fn margin(lasts: Duration, max_clock_skew: Duration) -> Duration {
     (max_clock_skew * MARGIN_SKEWS).max(lasts / 5)

@@ -24,7 +24,7 @@ fn c5_each_request_beyond_the_quota_of_its_sender_gets_busy() {
     assert_eq!(busy.map(|(token, _)| token - first).collect::<Vec<_>>(), [16, 17]);
 }
 
-/// The primary is down, so nobody proposes the requests. The backup that received the requests
+/// The primary is down, so it cannot propose the requests. The backup that received the requests
 /// therefore forwards them three times: at once, after a delay, and in the next view. Each message
 /// with forwarded requests must fit into a network frame.
 #[test]
