@@ -146,7 +146,7 @@ async fn write(shared: &Shared, peer: ReplicaId, stream: Stream, mut send: SendS
     }
     while let Some(gathered) = queue.gather().await {
         shared.peers[peer.index()].bytes_out.fetch_add(gathered.len() as u64, Ordering::Relaxed);
-        if let Err(error) = send.write_all(&gathered).await {
+        if let Err(error) = send.write_chunk(gathered.into()).await {
             return error.to_string();
         }
     }

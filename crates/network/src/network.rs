@@ -7,7 +7,7 @@ use crate::link::{HANDSHAKE_TIMEOUT, STOPPING, serve};
 use crate::preface::Preface;
 use crate::queue::SendQueue;
 use crate::rivals::Rivals;
-use crate::socket::SocketHandle;
+use crate::socket::{JUMBO_PAYLOAD_BYTES, SocketHandle};
 use bytes::Bytes;
 use quinn::{Connection, Endpoint, TransportConfig, VarInt};
 use quorate_crypto::{Ed25519Signer, Signer};
@@ -25,9 +25,6 @@ const MAX_HANDSHAKES: usize = 1_024;
 /// When the number of running handshakes exceeds this limit, a new peer must first prove that it
 /// receives packets at its address (QUIC Retry).
 const HANDSHAKES_BEFORE_RETRY: usize = 64;
-/// How many bytes of UDP payload fit into a jumbo frame of 9,000 bytes, after the IPv6 and UDP
-/// headers.
-const JUMBO_PAYLOAD_BYTES: u16 = 8_952;
 /// The capacity of the queue of events for the node. While the queue is full, the endpoint stops
 /// reading from all peers.
 const EVENT_QUEUE_LEN: usize = 1_024;
@@ -145,6 +142,8 @@ pub struct PeerStats {
     pub frames_waiting: usize,
     /// Frames dropped because the queue was full.
     pub frames_dropped: u64,
+    /// The largest UDP payload that is known to reach the peer, or zero without a connection.
+    pub packet_bytes: u16,
 }
 
 #[derive(Debug)]
@@ -410,8 +409,10 @@ impl Statistics {
     /// The counters of one peer.
     pub fn of(&self, peer: ReplicaId) -> PeerStats {
         let Some(held) = self.0.peers.get(peer.index()) else { return PeerStats::default() };
+        let connection = self.0.connection(peer).1.as_ref().map(|(connection, _)| connection.clone());
         let mut stats = PeerStats {
-            connected: self.0.is_connected(peer),
+            connected: connection.is_some(),
+            packet_bytes: connection.map_or(0, |connection| connection.stats().path.current_mtu),
             frames_in: held.frames_in.load(Ordering::Relaxed),
             bytes_in: held.bytes_in.load(Ordering::Relaxed),
             bytes_out: held.bytes_out.load(Ordering::Relaxed),
@@ -445,6 +446,7 @@ fn endpoint(
     let mut endpoint =
         quinn::EndpointConfig::new(Arc::new(ring::hmac::Key::new(ring::hmac::HMAC_SHA256, reset)));
     endpoint.cid_generator(move || Box::new(quinn_proto::HashedConnectionIdGenerator::from_key(ids)));
+    endpoint.max_udp_payload_size(JUMBO_PAYLOAD_BYTES).map_err(std::io::Error::other)?;
     Endpoint::new_with_abstract_socket(endpoint, Some(server), socket, Arc::new(quinn::TokioRuntime))
 }
 

@@ -7,12 +7,22 @@
 
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
+use socket2::SockRef;
 use std::io::{self, IoSliceMut};
 use std::net::{SocketAddr, UdpSocket};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
+
+/// How many bytes of UDP payload fit into a jumbo frame of 9,000 bytes, after the IPv6 and UDP
+/// headers.
+pub(crate) const JUMBO_PAYLOAD_BYTES: u16 = 8_952;
+/// The kernel can send or receive several packets in one call, up to this total size.
+const MAX_CALL_BYTES: usize = 65_507;
+/// The size of the socket's buffers. A proposal arrives in one burst, which overflows Linux's
+/// default of 208 KiB. Linux grants at most `net.core.rmem_max` and `net.core.wmem_max`.
+const BUFFER_BYTES: usize = 4 << 20;
 
 #[derive(Debug)]
 pub(crate) struct SocketHandle {
@@ -22,6 +32,9 @@ pub(crate) struct SocketHandle {
 
 impl SocketHandle {
     pub(crate) fn new(socket: &UdpSocket) -> io::Result<Arc<Self>> {
+        // Smaller buffers only cause retransmissions, so errors are ignored.
+        let options = SockRef::from(socket);
+        let _ = (options.set_recv_buffer_size(BUFFER_BYTES), options.set_send_buffer_size(BUFFER_BYTES));
         let inner = TokioRuntime.wrap_udp_socket(socket.try_clone()?)?;
         Ok(Arc::new(Self { inner, receives: AtomicBool::new(true) }))
     }
@@ -60,11 +73,12 @@ impl AsyncUdpSocket for SocketHandle {
     }
 
     fn max_transmit_segments(&self) -> usize {
-        self.inner.max_transmit_segments()
+        self.inner.max_transmit_segments().min(MAX_CALL_BYTES / usize::from(JUMBO_PAYLOAD_BYTES))
     }
 
     fn max_receive_segments(&self) -> usize {
-        self.inner.max_receive_segments()
+        // The endpoint sizes each receive buffer for this many packets of the largest size.
+        self.inner.max_receive_segments().min(MAX_CALL_BYTES.div_ceil(usize::from(JUMBO_PAYLOAD_BYTES)))
     }
 
     fn may_fragment(&self) -> bool {

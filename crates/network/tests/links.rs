@@ -166,6 +166,26 @@ async fn frames_arrive_on_each_stream_and_again_after_a_restart() {
     stop(one).await;
 }
 
+/// Loopback carries jumbo frames.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn large_frames_travel_in_jumbo_packets() {
+    let world = World::new();
+    let (one, mut at_one) = world.honest(1).await;
+    let (zero, mut at_zero) = world.honest(0).await;
+    next(&mut at_zero, up(1)).await;
+    let (start, sent) = (Instant::now(), Bytes::from(vec![9; 900_000]));
+    let mut with_jumbo_packets = 0;
+    while with_jumbo_packets < 3 {
+        let packet_bytes = zero.stats(ReplicaId::new(1)).packet_bytes;
+        assert!(start.elapsed() < TIMEOUT, "packets have only {packet_bytes} bytes");
+        with_jumbo_packets += usize::from(packet_bytes > 8_000);
+        zero.send(ReplicaId::new(1), Stream::Bulk, sent.clone());
+        assert_eq!(next(&mut at_one, frame).await, (0, Stream::Bulk, sent.clone()));
+    }
+    stop(zero).await;
+    stop(one).await;
+}
+
 /// Operators can change the address of a member while the others run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_is_found_at_its_new_address() {
