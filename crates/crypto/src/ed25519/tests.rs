@@ -1,7 +1,7 @@
 use super::*;
 use crate::keys::Ed25519Signer;
 use crate::signer::Signer;
-use quorate_types::{Epoch, LedgerId, Member, PublicKey, Signature};
+use quorate_types::{Epoch, LedgerId, Member, Members, PublicKey, Signature};
 
 /// The eight points of small order, followed by six non-canonical encodings of them. ZIP-215
 /// accepts the non-canonical encodings too.
@@ -22,7 +22,7 @@ const SMALL_ORDER: [&str; 14] = [
     "eeffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff",
 ];
 
-fn vectors() -> Vec<Claim> {
+pub(super) fn vectors() -> Vec<Claim> {
     let points: Vec<[u8; 32]> = SMALL_ORDER
         .iter()
         .map(|text| {
@@ -49,7 +49,7 @@ fn valid_alone(claim: &Claim) -> bool {
 }
 
 /// A cluster of one member, whose vote key is `vote`.
-fn members(vote: PublicKey) -> Members {
+pub(super) fn members(vote: PublicKey) -> Members {
     let transport = Ed25519Signer::from_seed(&[9; 32]).public_key();
     let member = Member { name: "node0".to_owned(), vote, transport, store: None };
     Members::new(LedgerId([7; 32]), Epoch::ZERO, 0, vec![member]).expect("legal")

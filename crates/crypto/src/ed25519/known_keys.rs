@@ -1,0 +1,137 @@
+//! A faster verifier for keys that sign again and again: those of members, and of recent clients.
+//!
+//! A signature (R, s) by the key A is valid if `[s]B = R + [k]A`, where B is the base point and k
+//! is the hash of R, A and the message. The shortcuts in this file only accept signatures. The
+//! libraries judge every signature that no shortcut accepts.
+
+use super::{coefficients, verify_singly};
+use crate::claim::{Claim, Rule, Verifier};
+use curve25519_dalek::constants::ED25519_BASEPOINT_POINT;
+use curve25519_dalek::edwards::CompressedEdwardsY;
+use curve25519_dalek::traits::{IsIdentity, VartimeMultiscalarMul};
+use curve25519_dalek::{EdwardsPoint, Scalar};
+use quorate_types::{Members, PublicKey};
+use rand_core::Rng;
+use sha2::{Digest, Sha512};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+/// How many decoded keys of clients a verifier keeps. When it has this many, it forgets them all.
+const MAX_CLIENT_KEYS: usize = 4_096;
+
+/// Gives the same verdicts as [`Ed25519Verifier`](super::Ed25519Verifier), but faster. It keeps the
+/// members' vote keys and the keys of recent clients in decoded form. In a batch, decoding a key
+/// takes about half as long as verifying a signature.
+#[derive(Debug)]
+pub struct MemberVerifier {
+    /// Omits keys that are malformed or of small order.
+    members: BTreeMap<PublicKey, EdwardsPoint>,
+    clients: Mutex<BTreeMap<PublicKey, EdwardsPoint>>,
+}
+
+/// The values of a signature's equation, apart from the key.
+struct Terms {
+    r: CompressedEdwardsY,
+    s: Scalar,
+    k: Scalar,
+}
+
+impl Terms {
+    /// `None` if s is not below the order of the group. Both rules refuse such a signature.
+    fn of(claim: &Claim) -> Option<Self> {
+        let (r, s) = (*claim.signature.0.first_chunk()?, *claim.signature.0.last_chunk()?);
+        let s = Scalar::from_canonical_bytes(s).into_option()?;
+        let hash = Sha512::new().chain_update(r).chain_update(claim.key.0).chain_update(&claim.message);
+        Some(Self {
+            r: CompressedEdwardsY(r),
+            s,
+            k: Scalar::from_bytes_mod_order_wide(&hash.finalize().into()),
+        })
+    }
+}
+
+impl MemberVerifier {
+    /// Creates a verifier for the vote keys of `members`.
+    pub fn new(members: &Members) -> Self {
+        let decoded = |key: PublicKey| {
+            let point = CompressedEdwardsY(key.0).decompress().filter(|point| !point.is_small_order())?;
+            Some((key, point))
+        };
+        let members = members.iter().filter_map(|(_, member)| decoded(member.vote)).collect();
+        Self { members, clients: Mutex::default() }
+    }
+
+    /// The indices of the `claims` that name a member's key and pass the strict rule. Such claims
+    /// pass ZIP-215 too. Computes R from the equation and compares the encodings, so R need not be
+    /// decoded. Encoding all points together takes only one inversion.
+    fn accepted_of_members<'a>(&self, claims: impl Iterator<Item = (usize, &'a Claim)>) -> Vec<usize> {
+        let solve = |(at, claim): (usize, &Claim)| {
+            let (key, Terms { r, s, k }) = (self.members.get(&claim.key)?, Terms::of(claim)?);
+            let point = EdwardsPoint::vartime_double_scalar_mul_basepoint(&k, &-key, &s);
+            (!point.is_small_order()).then_some(((at, r), point))
+        };
+        let (claimed, points): (Vec<_>, Vec<_>) = claims.filter_map(solve).unzip();
+        if points.is_empty() {
+            return Vec::new();
+        }
+        let computed = EdwardsPoint::compress_batch_alloc(&points);
+        claimed
+            .into_iter()
+            .zip(computed)
+            .filter_map(|((at, r), computed)| (r == computed).then_some(at))
+            .collect()
+    }
+
+    /// Whether all `claims` are valid under ZIP-215. Multiplies each equation by a random number,
+    /// and checks the sum. `None` if a key or a signature is malformed.
+    fn sum_holds(&self, claims: &[&Claim]) -> Option<bool> {
+        let mut random = coefficients();
+        let (mut of_base, mut of_keys) = (Scalar::ZERO, BTreeMap::<PublicKey, Scalar>::new());
+        let (mut factors, mut points) = (Vec::with_capacity(claims.len()), Vec::with_capacity(claims.len()));
+        for claim in claims {
+            let Terms { r, s, k } = Terms::of(claim)?;
+            let factor = Scalar::from(u128::from(random.next_u64()) << 64 | u128::from(random.next_u64()));
+            of_base -= factor * s;
+            *of_keys.entry(claim.key).or_default() += factor * k;
+            factors.push(factor);
+            points.push(r.decompress()?);
+        }
+        for (key, factor) in of_keys {
+            factors.push(factor);
+            points.push(self.decoded(&key)?);
+        }
+        factors.push(of_base);
+        points.push(ED25519_BASEPOINT_POINT);
+        Some(EdwardsPoint::vartime_multiscalar_mul(&factors, &points).mul_by_cofactor().is_identity())
+    }
+
+    fn decoded(&self, key: &PublicKey) -> Option<EdwardsPoint> {
+        let clients = || self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(point) = self.members.get(key).copied().or_else(|| clients().get(key).copied()) {
+            return Some(point);
+        }
+        let point = CompressedEdwardsY(key.0).decompress()?;
+        let mut clients = clients();
+        if clients.len() >= MAX_CLIENT_KEYS {
+            clients.clear();
+        }
+        clients.insert(*key, point);
+        Some(point)
+    }
+}
+
+impl Verifier for MemberVerifier {
+    fn verify(&self, claims: &[Claim]) -> Vec<bool> {
+        let batch: Vec<&Claim> = claims.iter().filter(|claim| claim.rule == Rule::Zip215).collect();
+        let all_valid = batch.len() > 1 && self.sum_holds(&batch) == Some(true);
+        let mut accepted: Vec<bool> =
+            claims.iter().map(|claim| all_valid && claim.rule == Rule::Zip215).collect();
+        for at in self.accepted_of_members(claims.iter().enumerate().filter(|(at, _)| !accepted[*at])) {
+            accepted[at] = true;
+        }
+        verify_singly(claims, |at| accepted[at])
+    }
+}
+
+#[cfg(test)]
+mod tests;
