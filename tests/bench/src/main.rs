@@ -155,6 +155,10 @@ fn at_least_one(text: &str) -> Result<usize, String> {
     }
 }
 
+/// The load generator shares the cores with the systems that it measures, so it must be light.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     match measure(&Options::parse()) {
         Ok(()) => ExitCode::SUCCESS,

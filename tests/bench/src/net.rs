@@ -307,10 +307,14 @@ impl Net<'_> {
         Ok(())
     }
 
-    /// The height of the last executed block, if all `members` report the same height.
+    /// The height of the last executed block, if all `members` report the same height and hold no
+    /// requests.
     fn common_height(&self, members: &[usize]) -> Option<u64> {
         let status = self.status().ok()?;
-        let mut heights = members.iter().map(|member| status["nodes"][*member]["executed"].as_u64());
+        let mut heights = members.iter().map(|member| {
+            let node = &status["nodes"][*member];
+            node["executed"].as_u64().filter(|_| node["pool_requests"].as_u64().is_none_or(|held| held == 0))
+        });
         let first = heights.next()??;
         heights.all(|height| height == Some(first)).then_some(first)
     }

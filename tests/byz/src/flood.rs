@@ -64,7 +64,9 @@ impl Flood {
     ) {
         let supply = Supply::new(self, place, random.any());
         loop {
-            let (sender, receiver) = mpsc::channel(256);
+            // Signing a long queue of huge transactions would take seconds of CPU time from the
+            // replicas. The gateway reads no faster from a long queue than from a short one.
+            let (sender, receiver) = mpsc::channel(if self == Self::Huge { 4 } else { 256 });
             let stream = async {
                 let client = LedgerClient::connect(format!("http://{endpoint}")).await.ok()?;
                 let mut client = client.max_decoding_message_size(MAX_MESSAGE_BYTES);
