@@ -20,6 +20,9 @@ pub fn sha256_of(parts: &[&[u8]]) -> Digest {
     Digest(hasher.finalize().into())
 }
 
+/// The longest input of [`sha256_short`].
+pub(crate) const MAX_SHORT_BYTES: usize = 119;
+
 /// The initial state of SHA-256 (FIPS 180-4, 5.3.3).
 const INITIAL: [u32; 8] =
     [0x6a09_e667, 0xbb67_ae85, 0x3c6e_f372, 0xa54f_f53a, 0x510e_527f, 0x9b05_688c, 0x1f83_d9ab, 0x5be0_cd19];
@@ -36,7 +39,7 @@ const INITIAL: [u32; 8] =
 #[inline(always)]
 pub(crate) fn sha256_short(parts: &[&[u8]]) -> Digest {
     assert!(
-        parts.iter().map(|part| part.len()).sum::<usize>() < 120,
+        parts.iter().map(|part| part.len()).sum::<usize>() <= MAX_SHORT_BYTES,
         "the parts must have fewer than 120 bytes together"
     );
     let mut blocks = [[0; 64]; 2];

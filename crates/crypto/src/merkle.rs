@@ -1,14 +1,14 @@
 //! The Merkle trees over the transactions and the results of a block (M7). Leaves and nodes are
 //! hashed as in RFC 6962, and the root also covers the number of leaves.
 
-use crate::digest::{sha256, sha256_short};
+use crate::digest::{MAX_SHORT_BYTES, sha256, sha256_of, sha256_short};
 use quorate_types::{Digest, layout::Writer};
 
 /// The domain tag of a root.
 const TAG: &str = "quorate/merkle/v1";
 
 fn leaf_hash(leaf: &[u8]) -> Digest {
-    sha256(&[&[0u8], leaf].concat())
+    if leaf.len() < MAX_SHORT_BYTES { sha256_short(&[&[0], leaf]) } else { sha256_of(&[&[0], leaf]) }
 }
 
 fn node_hash(left: &Digest, right: &Digest) -> Digest {

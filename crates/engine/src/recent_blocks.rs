@@ -6,10 +6,10 @@ use quorate_types::{BlockCertificate, Header, Seq, TransactionId, TransactionNon
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Maps a transaction's id to its block height and index. A `BTreeMap` would be slower: ids are
-/// random, so a lookup would miss the CPU cache at every level of the tree.
-#[expect(clippy::disallowed_types, reason = "nothing iterates over this map")]
-type ById = std::collections::HashMap<TransactionId, (Seq, u32)>;
+/// Maps a transaction's id or nonce to its block height and index. A `BTreeMap` would be slower: a
+/// lookup would miss the CPU cache at every level of the tree.
+#[expect(clippy::disallowed_types, reason = "nothing iterates over these maps")]
+type Places<K> = std::collections::HashMap<K, (Seq, u32)>;
 
 /// The final outcome of a transaction, identified by the transaction's position in a certified
 /// block.
@@ -40,8 +40,8 @@ pub(crate) struct RecentBlocks {
     /// The total size of the batches in `blocks`.
     bytes: usize,
     certificates: BTreeMap<Seq, BlockCertificate>,
-    by_id: ById,
-    by_nonce: BTreeMap<TransactionNonce, (Seq, u32, TransactionId)>,
+    by_id: Places<TransactionId>,
+    by_nonce: Places<TransactionNonce>,
 }
 
 impl RecentBlocks {
@@ -51,7 +51,7 @@ impl RecentBlocks {
         for (index, (id, signed, result)) in (0u32..).zip(block.transactions()) {
             if result.is_outcome() {
                 self.by_id.insert(id, (height, index));
-                self.by_nonce.insert(signed.transaction.nonce(), (height, index, id));
+                self.by_nonce.insert(signed.transaction.nonce(), (height, index));
             }
         }
         self.bytes += batch_bytes(&block);
@@ -121,7 +121,8 @@ impl RecentBlocks {
     /// The outcome of the transaction that used up `number`. Returns `None` if no recent block used
     /// the number, and `Some(None)` if the block is not certified yet.
     pub(crate) fn by_nonce(&self, number: &TransactionNonce) -> Option<Option<CertifiedOutcome>> {
-        let (height, index, id) = self.by_nonce.get(number).copied()?;
+        let (height, index) = self.by_nonce.get(number).copied()?;
+        let id = *self.blocks.get(&height)?.batch.as_ref()?.ids().get(index as usize)?;
         Some(self.outcome(height, index, id))
     }
 

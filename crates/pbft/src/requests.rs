@@ -21,31 +21,37 @@ impl<S: Signer> Replica<S> {
         requests: Vec<Verified<HashedTransaction>>,
         out: &mut Outbox,
     ) -> Verdict {
+        self.admit(now, None, requests.into_iter().map(Verified::into_inner), out)
+    }
+
+    /// C2: adds `requests` to the pool, and forwards the new ones to the primary at once. If this
+    /// replica suspects the primary or is changing views, it broadcasts them instead.
+    ///
+    /// `from` is the peer that forwarded the requests, if any. This replica does not pass them on
+    /// if that peer is the primary, or during a view change.
+    fn admit(
+        &mut self,
+        now: Now,
+        from: Option<ReplicaId>,
+        requests: impl IntoIterator<Item = HashedTransaction>,
+        out: &mut Outbox,
+    ) -> Verdict {
+        let to_all = !self.view.is_active() || self.doubts_primary();
+        let passes_on = (to_all || !self.is_primary())
+            && from.is_none_or(|from| self.view.is_active() && self.primary() != from);
         let mut verdict = Verdict::Accepted;
         let mut admitted = Vec::new();
         for request in requests {
-            let request = request.into_inner();
-            match self.pool.insert(request.clone(), None, now.monotonic) {
-                Ok(()) => admitted.push(request.signed().clone()),
+            let copy = passes_on.then(|| request.signed().clone());
+            match self.pool.insert(request, from, now.monotonic) {
+                Ok(()) => admitted.extend(copy),
                 Err(ignored) => verdict = Verdict::Ignored(ignored),
             }
         }
-        self.forward_at_once(admitted, out);
-        verdict
-    }
-
-    /// C2: forwards new requests to the primary at once. If this replica suspects the primary or is
-    /// changing views, it broadcasts them instead.
-    fn forward_at_once(&mut self, transactions: Vec<SignedTransaction>, out: &mut Outbox) {
-        if !self.view.is_active() || self.doubts_primary() {
-            for forward in self.forwards(transactions) {
-                out.broadcast(forward);
-            }
-        } else if self.primary() != self.me() {
-            for forward in self.forwards(transactions) {
-                out.send(self.primary(), forward);
-            }
+        for forward in self.forwards(admitted) {
+            if to_all { out.broadcast(forward) } else { out.send(self.primary(), forward) }
         }
+        verdict
     }
 
     /// Splits `transactions` into FORWARD messages, each at most the size of a batch. A peer would
@@ -67,9 +73,7 @@ impl<S: Signer> Replica<S> {
         groups.into_iter().map(Message::Forward).collect()
     }
 
-    /// C2: handles requests forwarded by peer `from`. This replica forwards the requests at once,
-    /// as it does those of its own clients. It skips the forwarding if `from` is the primary, or
-    /// during a view change.
+    /// C2: handles requests forwarded by peer `from`.
     pub(crate) fn on_forward(
         &mut self,
         now: Now,
@@ -77,18 +81,7 @@ impl<S: Signer> Replica<S> {
         transactions: Vec<HashedTransaction>,
         out: &mut Outbox,
     ) -> Verdict {
-        let mut verdict = Verdict::Accepted;
-        let mut admitted = Vec::new();
-        for transaction in transactions {
-            match self.pool.insert(transaction.clone(), Some(from), now.monotonic) {
-                Ok(()) => admitted.push(transaction.signed().clone()),
-                Err(ignored) => verdict = Verdict::Ignored(ignored),
-            }
-        }
-        if self.view.is_active() && self.primary() != from {
-            self.forward_at_once(admitted, out);
-        }
-        verdict
+        self.admit(now, Some(from), transactions, out)
     }
 
     /// C2: periodically forwards unproposed requests to all members, at a bounded rate.

@@ -33,6 +33,7 @@ macro_rules! byte_string {
         // order. Maps keyed by id spend most of their time in `cmp`, and two ids nearly always
         // differ in the first eight bytes.
         impl Ord for $name {
+            #[inline]
             fn cmp(&self, other: &Self) -> Ordering {
                 let (own, _) = self.0.as_chunks::<8>();
                 let (others, _) = other.0.as_chunks::<8>();
@@ -42,6 +43,7 @@ macro_rules! byte_string {
         }
 
         impl PartialOrd for $name {
+            #[inline]
             fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
                 Some(self.cmp(other))
             }

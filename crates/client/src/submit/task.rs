@@ -210,7 +210,7 @@ impl SubmitTask {
                 // Record the latency of the gateway that answered. For a gateway that has not
                 // answered, the time waited so far is a lower bound on its latency. Record that
                 // bound only if it exceeds the gateway's known latency.
-                for (asked, since) in first.attempts.waiting.clone() {
+                for (&asked, &since) in &first.attempts.waiting {
                     let route = &mut self.routes[asked];
                     let sample = now - since;
                     if asked == index || route.latency.is_none_or(|known| known < sample) {
@@ -218,7 +218,7 @@ impl SubmitTask {
                     }
                 }
                 self.prefer_the_fastest();
-                self.finish(id, &outcome);
+                self.finish(id, outcome);
             }
             Err(why) => {
                 let why = format!("{} sent a receipt that does not verify: {why}", self.routes[index].url);
@@ -240,7 +240,7 @@ impl SubmitTask {
         let Some(list) = self.submissions.get_mut(&id) else { return };
         let Some(first) = list.first() else { return };
         if permanent_fault(&self.trust.root(), &first.attempts.transaction) == Some(code) {
-            return self.finish(id, &Outcome::Rejected { id, code });
+            return self.finish(id, Outcome::Rejected { id, code });
         }
         let pause = Duration::from_millis(u64::from(refused.retry_after_ms.max(20))).min(MAX_REFUSAL_PAUSE);
         let temporary = match code {
@@ -284,7 +284,7 @@ impl SubmitTask {
         let agreeing = refused.iter().filter(|(_, other)| **other == code);
         let gateways: Vec<String> = agreeing.map(|(other, _)| self.routes[*other].url.clone()).collect();
         if gateways.len() >= enough || refused.len() == self.routes.len() {
-            self.finish(id, &Outcome::Refused { id, code, gateways });
+            self.finish(id, Outcome::Refused { id, code, gateways });
         } else {
             for Submission { attempts, .. } in self.submissions.get_mut(&id).into_iter().flatten() {
                 attempts.send_to_another(&mut self.routes, self.preferred);
@@ -332,10 +332,11 @@ impl SubmitTask {
         }
     }
 
-    fn finish(&mut self, id: TransactionId, outcome: &Outcome) {
-        for submission in self.submissions.remove(&id).into_iter().flatten() {
+    fn finish(&mut self, id: TransactionId, outcome: Outcome) {
+        let submissions = self.submissions.remove(&id).unwrap_or_default();
+        for (outcome, submission) in std::iter::repeat_n(outcome, submissions.len()).zip(submissions) {
             // The caller may have stopped waiting. Then nobody needs the outcome.
-            let _ = submission.reply.send(outcome.clone());
+            let _ = submission.reply.send(outcome);
         }
     }
 
