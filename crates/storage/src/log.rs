@@ -22,8 +22,18 @@ use std::io;
 
 /// The size of a segment. If the records of one write need more space, they get a larger segment.
 pub const SEGMENT_BYTES: usize = 4 * 1024 * 1024;
-/// The name of an old segment file that the log keeps for reuse as the next segment.
-const SPARE: &str = "spare.log";
+/// The names of old segment files that the log keeps for reuse. A new file must first be filled
+/// with zeros, which doubles the bytes that the log writes.
+const SPARES: [&str; 8] = [
+    "spare.log",
+    "spare-1.log",
+    "spare-2.log",
+    "spare-3.log",
+    "spare-4.log",
+    "spare-5.log",
+    "spare-6.log",
+    "spare-7.log",
+];
 /// How many bytes of records may wait in memory for the next sync. Above this limit, the log writes
 /// and syncs the records immediately.
 const MAX_PENDING_BYTES: usize = 4 * 1024 * 1024;
@@ -83,7 +93,7 @@ pub struct SegmentedLog<D> {
     pending: Vec<Vec<u8>>,
     pending_bytes: usize,
     /// The frames that the next `flush` writes, starting at `offset`.
-    buffer: Vec<Vec<u8>>,
+    buffer: Vec<u8>,
     /// The position up to which the log is synced.
     synced: Position,
     /// Whether an operation has failed.
@@ -138,13 +148,11 @@ impl<D: Disk> SegmentedLog<D> {
 
     fn recover(&mut self) -> Result<RecoveredLog, LogError> {
         let (segments, mut obsolete, highest) = self.read_segments()?;
-        // Remove spare.log, because it may hold stale frames. The log reuses spare.log by renaming
+        // Remove the spare files, which may hold stale frames. The log reuses a spare by renaming
         // it to segment N and writing frames into it. A crash can undo the rename but keep the
         // frames. If the log later reused the file as segment N again, the stale frames would look
         // valid.
-        if self.disk.list()?.iter().any(|name| name == SPARE) {
-            obsolete.push(SPARE.to_owned());
-        }
+        obsolete.extend(self.spares_on_disk()?);
         let mut recovered = RecoveredLog::default();
         for (at, segment) in segments.iter().enumerate() {
             let written = match segments.get(at + 1).map(|next| &next.header) {
@@ -323,25 +331,20 @@ impl<D: Disk> SegmentedLog<D> {
         self.segment += 1;
         let name = name_of(self.segment);
         let size = self.segment_size.max(need + OVERHEAD + 16);
-        let spare = size == self.segment_size && self.disk.list()?.iter().any(|name| name == SPARE);
-        if spare {
-            self.disk.rename(SPARE, &name)?;
-        } else {
-            self.disk.create(&name, size as u64)?;
+        match self.spares_on_disk()?.pop().filter(|_| size == self.segment_size) {
+            Some(spare) => self.disk.rename(&spare, &name)?,
+            None => self.disk.create(&name, size as u64)?,
         }
         self.segment_bytes = size;
         self.offset = 0;
         let binding = FrameBinding::new(self.ledger, self.segment);
-        let mut frame = Vec::new();
-        binding.write(0, self.synced, &header.to_bytes(), &mut frame);
-        self.buffer.insert(0, frame);
+        binding.write(0, self.synced, &header.to_bytes(), &mut self.buffer);
         Ok(())
     }
 
     /// Writes the frames in `buffer` into the current segment, and syncs it.
     fn flush(&mut self) -> Result<(), LogError> {
-        let bytes = self.buffer.concat();
-        self.buffer.clear();
+        let bytes = std::mem::take(&mut self.buffer);
         let name = name_of(self.segment);
         self.disk.write_at(&name, self.offset as u64, &bytes)?;
         self.disk.sync(&name)?;
@@ -371,12 +374,9 @@ impl<D: Disk> SegmentedLog<D> {
 
     fn push_frames(&mut self, payloads: &[Vec<u8>]) {
         let binding = FrameBinding::new(self.ledger, self.segment);
-        let mut at = self.offset + self.buffer.iter().map(Vec::len).sum::<usize>();
+        self.buffer.reserve(payloads.iter().map(|payload| payload.len() + OVERHEAD).sum());
         for payload in payloads {
-            let mut frame = Vec::with_capacity(payload.len() + OVERHEAD);
-            binding.write(at, self.synced, payload, &mut frame);
-            at += frame.len();
-            self.buffer.push(frame);
+            binding.write(self.offset + self.buffer.len(), self.synced, payload, &mut self.buffer);
         }
     }
 
@@ -418,20 +418,24 @@ impl<D: Disk> SegmentedLog<D> {
         self.push_frames(&payloads);
         self.flush()?;
         self.disk.sync_directory()?;
-        // The new log is complete, so the old segments can be removed. One of them becomes the
-        // spare file.
+        // The new log is complete, so the old segments can be removed. Some become spare files.
+        let taken = self.spares_on_disk()?;
+        let mut free = SPARES.into_iter().filter(|spare| !taken.iter().any(|name| name == spare));
         for number in old {
             let name = name_of(number);
             let sized = self.disk.read_at(&name, self.segment_size as u64 - 1, 1).is_ok()
                 && self.disk.read_at(&name, self.segment_size as u64, 1).is_err();
-            if sized {
-                self.disk.rename(&name, SPARE)?;
-            } else {
-                self.disk.remove(&name)?;
+            match sized.then(|| free.next()).flatten() {
+                Some(spare) => self.disk.rename(&name, spare)?,
+                None => self.disk.remove(&name)?,
             }
         }
         self.disk.sync_directory()?;
         Ok(())
+    }
+
+    fn spares_on_disk(&self) -> Result<Vec<String>, LogError> {
+        Ok(self.disk.list()?.into_iter().filter(|name| SPARES.contains(&name.as_str())).collect())
     }
 
     fn segments_on_disk(&self) -> Result<Vec<u64>, LogError> {

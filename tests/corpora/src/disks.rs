@@ -26,10 +26,10 @@ pub(crate) fn disk_of(files: &Files) -> SimulatedDisk {
     disk
 }
 
-/// Picks a name from `files`, but never `spare.log`. Opening the log deletes that file, so damaging
-/// it would test nothing.
+/// Picks a name from `files`, but never a spare file. Opening the log deletes those, so damaging
+/// them would test nothing.
 fn name(files: &Files, cursor: &mut Cursor<'_>) -> Option<String> {
-    let names: Vec<&String> = files.keys().filter(|name| *name != "spare.log").collect();
+    let names: Vec<&String> = files.keys().filter(|name| !name.starts_with("spare")).collect();
     (!names.is_empty()).then(|| names[cursor.below(names.len())].clone())
 }
 
