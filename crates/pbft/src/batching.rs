@@ -11,10 +11,11 @@ use quorate_types::{LedgerTime, Message, Monotonic, Now, Proposal, Seq, Statemen
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A batch is small if it has at most `gather_requests / SMALL_BLOCK_DIVISOR` requests. If the last
-/// batch was small and all proposals have committed, the primary proposes the next batch at once
-/// (N1).
-const SMALL_BLOCK_DIVISOR: usize = 32;
+/// Up to `gather_requests / FEW_DIVISOR` requests count as few. A primary that expects few
+/// requests, and last proposed few, proposes once all its proposals have committed (N1).
+const FEW_DIVISOR: usize = 64;
+/// The waiting requests are stragglers if they are fewer than the expected ones divided by this.
+const STRAGGLER_DIVISOR: usize = 8;
 
 /// How long a primary waits for more requests before it proposes (N1).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -25,6 +26,15 @@ pub(crate) struct BatchTimer {
     since: Option<(Monotonic, usize)>,
     /// The number of requests in the primary's last proposal.
     last: usize,
+    /// When the primary made its last proposal.
+    last_at: Monotonic,
+    /// Whether the last proposal left requests waiting, apart from those of greedy senders.
+    was_full: bool,
+    /// How many requests the pool held when each of the last blocks was executed, oldest first.
+    /// Requests of greedy senders do not count.
+    pool_sizes: [usize; 4],
+    /// Whether a block was executed since the last check of the pool.
+    executed: bool,
     /// The slot whose commit latency is being measured, and when it was proposed.
     timed: Option<(Seq, Monotonic)>,
     /// The smoothed time from proposal to commit.
@@ -32,10 +42,26 @@ pub(crate) struct BatchTimer {
 }
 
 impl BatchTimer {
+    /// Notes that a block was executed. `requests` is the size of the pool with that block's
+    /// requests still in it.
+    pub(crate) fn note_executed(&mut self, requests: usize) {
+        self.pool_sizes[0] = requests;
+        self.pool_sizes.rotate_left(1);
+        self.executed = true;
+    }
+
+    /// How many requests the primary expects for its next batch. Most clients send their next
+    /// request when they get an answer, so the pool usually fills up to its recent size again.
+    /// After a full batch, the primary expects no more requests than that batch had room for.
+    fn expected(&self) -> usize {
+        let recent = self.pool_sizes.into_iter().fold(0, usize::max);
+        if self.was_full { recent.min(self.last) } else { recent }
+    }
+
     fn proposed(&mut self, seq: Seq, requests: usize, now: Monotonic) {
         self.over = false;
         self.since = None;
-        self.last = requests;
+        (self.last, self.last_at) = (requests, now);
         self.timed = self.timed.or(Some((seq, now)));
     }
 
@@ -76,11 +102,13 @@ impl<S: Signer> Replica<S> {
                 return;
             }
             self.batch_timer.proposed(seq, transactions.len(), now.monotonic);
+            self.batch_timer.was_full = self.pool.count_within_share() > 0;
             self.propose_batch(HashedBatch::of(LedgerTime(now.wall.0), transactions), out);
             self.timers.cancel(Timer::Gather);
         }
         if self.may_propose() && self.has_more_to_propose() && !self.timers.is_set(Timer::Gather) {
             self.batch_timer.since = Some((now.monotonic, self.pool.count_within_share()));
+            self.batch_timer.executed = false;
             self.timers.set(Timer::Gather, now.monotonic.plus(self.gather_quiet()));
         }
     }
@@ -93,32 +121,67 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Whether enough requests are waiting to justify a new block. With up to one uncommitted
-    /// block, `gather_requests` requests are enough. Each further uncommitted block multiplies the
-    /// required number by four.
+    /// block, `gather_requests` requests are enough. A primary that expects many requests needs no
+    /// more than it expects. Each further uncommitted block multiplies `gather_requests` by four.
     fn has_enough_for_a_block(&self) -> bool {
         let enough = self.config.tuning.gather_requests;
         let under_way = self.uncommitted_proposals();
-        if under_way == 0 && self.batch_timer.last <= enough / SMALL_BLOCK_DIVISOR {
-            return true;
-        }
-        let times = 4_usize.saturating_pow(u32::try_from(under_way.saturating_sub(1)).unwrap_or(u32::MAX));
+        let wanted = match under_way {
+            0 | 1 if self.expects_many() => enough.min(self.batch_timer.expected()),
+            0 if self.batch_timer.last <= enough / FEW_DIVISOR => return true,
+            _ => {
+                let further = u32::try_from(under_way.saturating_sub(1)).unwrap_or(u32::MAX);
+                enough.saturating_mul(4_usize.saturating_pow(further))
+            }
+        };
         let most = self.config.parameters.block_max_transactions as usize;
-        self.batch_timer.over || self.pool.count_within_share() >= enough.saturating_mul(times).min(most)
+        self.batch_timer.over || self.pool.count_within_share() >= wanted.min(most)
+    }
+
+    fn expects_many(&self) -> bool {
+        self.batch_timer.expected() > self.config.tuning.gather_requests / FEW_DIVISOR
     }
 
     /// Keeps collecting requests as long as more arrive, up to a time limit. The limit is twice the
     /// time that a proposal takes to commit, clamped to the bounds in [`Tuning`](crate::Tuning).
+    ///
+    /// A busy primary also waits until the clients of earlier blocks have their answers. The time
+    /// limit does not begin while the primary [holds requests back](Self::holds_back).
     pub(crate) fn on_gather_timer(&mut self, now: Now) {
         let longest = self.batch_timer.commit_time * 2;
         let longest = longest.clamp(self.config.tuning.gather_least, self.config.tuning.gather_most);
         let waiting = self.pool.count_within_share();
-        match self.batch_timer.since {
-            Some((since, before)) if waiting > before && now.monotonic.since(since) < longest => {
+        let is_answering = std::mem::take(&mut self.batch_timer.executed)
+            || self.progress.executed().next() < self.next_proposal;
+        let may_await_clients = self.may_await_clients(now);
+        let since = match self.batch_timer.since {
+            _ if may_await_clients && self.holds_back(now, is_answering) => Some(now.monotonic),
+            Some((since, before)) if waiting > before || (may_await_clients && is_answering) => Some(since),
+            _ => None,
+        };
+        match since.filter(|since| now.monotonic.since(*since) < longest) {
+            Some(since) => {
                 self.batch_timer.since = Some((since, waiting));
                 self.timers.set(Timer::Gather, now.monotonic.plus(self.gather_quiet()));
             }
-            _ => self.batch_timer.over = true,
+            None => self.batch_timer.over = true,
         }
+    }
+
+    /// Whether the primary may wait for clients that have not sent yet. It must not if a request
+    /// has already waited long, since backups would suspect the primary (V12).
+    fn may_await_clients(&self, now: Now) -> bool {
+        let is_recent = |(_, since)| now.monotonic.since(since) < self.config.tuning.gather_most * 2;
+        self.expects_many() && !self.batch_timer.was_full && self.pool.oldest_ready().is_some_and(is_recent)
+    }
+
+    /// Whether to hold the waiting requests back for the next large block. Otherwise stragglers and
+    /// greedy senders (C5) would get a small block of their own in every round.
+    fn holds_back(&self, now: Now, is_answering: bool) -> bool {
+        let waiting = self.pool.count_within_share();
+        let are_stragglers = is_answering && waiting * STRAGGLER_DIVISOR < self.batch_timer.expected();
+        (are_stragglers || waiting == 0)
+            && now.monotonic.since(self.batch_timer.last_at) < self.config.tuning.gather_most
     }
 
     /// If no request arrives for this long, the primary stops collecting and proposes.
@@ -190,3 +253,6 @@ impl<S: Signer> Replica<S> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

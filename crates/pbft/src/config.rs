@@ -36,9 +36,10 @@ pub struct Tuning {
     pub forward: Duration,
     /// How long a replica waits for requested blocks before it asks the next peer (T1).
     pub fetch: Duration,
-    /// The primary stops collecting requests for a block once this many are waiting (N1). This
-    /// threshold applies while at most one block is uncommitted. Each further uncommitted block
-    /// multiplies the threshold by four. If set to zero, the primary never waits for more requests.
+    /// The primary stops collecting requests for a block once this many are waiting, or as many as
+    /// it expects (N1). This threshold applies while at most one block is uncommitted. Each further
+    /// uncommitted block multiplies the threshold by four. If set to zero, the primary never waits
+    /// for more requests.
     pub gather_requests: usize,
     /// The primary proposes when no request has arrived for at least this long (N1).
     pub gather_quiet: Duration,
@@ -63,7 +64,7 @@ impl Default for Tuning {
             hello: Duration::from_millis(200),
             forward: Duration::from_millis(300),
             fetch: Duration::from_millis(500),
-            gather_requests: 256,
+            gather_requests: 512,
             gather_quiet: Duration::from_millis(3),
             gather_least: Duration::from_millis(10),
             gather_most: Duration::from_millis(50),

@@ -21,6 +21,7 @@ impl<S: Signer> Replica<S> {
         self.progress.execute(seq, time);
         self.headers.insert(seq, header_hash);
         self.apply_pending_work(pending_work, out);
+        self.batch_timer.note_executed(self.pool.len_without_greedy());
         self.release_requests(now, seq, &consumed);
         if oldest.is_some() && self.pool.oldest().map(|(id, _)| id) != oldest {
             self.oldest_was_executed(out);

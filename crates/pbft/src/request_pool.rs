@@ -435,6 +435,12 @@ impl RequestPool {
         self.all_ready.len() - beyond_share.sum::<usize>()
     }
 
+    /// How many requests the pool holds, apart from those of the senders in `greedy`.
+    pub(crate) fn len_without_greedy(&self) -> usize {
+        let greedy = self.greedy.iter().filter_map(|sender| self.senders.get(sender));
+        self.len() - greedy.map(|sender| sender.requests).sum::<usize>()
+    }
+
     /// The oldest unproposed request, and the time at which this replica received it (V12).
     pub(crate) fn oldest_ready(&self) -> Option<(TransactionId, Monotonic)> {
         let request = &self.requests[self.all_ready.first()?];

@@ -125,6 +125,7 @@ pub(crate) struct Cluster {
     pub(crate) now: Now,
     pub(crate) members: Members,
     pub(crate) parameters: Parameters,
+    tuning: Tuning,
     /// Every statement that ever left a replica.
     pub(crate) sent: Vec<SignedStatement>,
     /// G1: the block that changes the members, and the last block of the epoch.
@@ -155,6 +156,11 @@ impl Cluster {
 
     /// Newly started replicas, one for each of `members`.
     pub(crate) fn of(members: Members, parameters: Parameters) -> Self {
+        Self::tuned(members, parameters, Tuning { gather_requests: 0, ..Tuning::default() })
+    }
+
+    /// Like [`Cluster::of`], but with `tuning`.
+    pub(crate) fn tuned(members: Members, parameters: Parameters, tuning: Tuning) -> Self {
         let n = members.count();
         let node = |_| Node {
             replica: None,
@@ -178,6 +184,7 @@ impl Cluster {
             now,
             members,
             parameters,
+            tuning,
             sent: Vec::new(),
             change: None,
             held: None,
@@ -198,7 +205,7 @@ impl Cluster {
             members: self.members.clone(),
             may_vote: node.may_vote,
             parameters: self.parameters.clone(),
-            tuning: Tuning { gather_requests: 0, ..Tuning::default() },
+            tuning: self.tuning,
             nonce: [node.starts; 32],
         };
         let records = verify_all(&self.members, &TestVerifier, &self.cache, node.log.durable.clone());

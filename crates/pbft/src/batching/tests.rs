@@ -1,0 +1,110 @@
+use crate::Tuning;
+use crate::testing::{Cluster, members, transaction};
+use quorate_types::Parameters;
+use std::time::Duration;
+
+const CLIENTS: u8 = 20;
+const STEP: Duration = Duration::from_millis(1);
+
+fn proposed(cluster: &Cluster) -> u64 {
+    cluster.status(0).proposed.get()
+}
+
+/// Lets time pass until the primary proposes, without delivering messages. Returns that time.
+fn until_proposal(cluster: &mut Cluster) -> Duration {
+    let (before, mut waited) = (proposed(cluster), Duration::ZERO);
+    while proposed(cluster) == before {
+        assert!(waited < Tuning::default().order_least, "backups would suspect the primary");
+        cluster.advance(STEP);
+        waited += STEP;
+    }
+    waited
+}
+
+fn send(cluster: &mut Cluster, clients: std::ops::Range<u8>, number: u64) {
+    clients.for_each(|client| cluster.request(0, transaction(client, number)));
+}
+
+/// A cluster that has executed request 0 of each of [`CLIENTS`] clients.
+fn busy_cluster() -> Cluster {
+    let mut cluster = Cluster::tuned(members(4), Parameters::default(), Tuning::default());
+    cluster.deliver_all();
+    send(&mut cluster, 0..CLIENTS, 0);
+    until_proposal(&mut cluster);
+    cluster.deliver_all();
+    assert_eq!((cluster.executed(0), cluster.status(0).pool_requests), (2, 0));
+    cluster
+}
+
+#[test]
+fn n1_the_primary_proposes_as_soon_as_all_expected_requests_wait() {
+    let mut cluster = busy_cluster();
+    send(&mut cluster, 1..CLIENTS, 1);
+    assert_eq!(proposed(&cluster), 2, "one client has not sent yet");
+    send(&mut cluster, 0..1, 1);
+    assert_eq!(proposed(&cluster), 3, "the primary must not wait for its timer");
+}
+
+#[test]
+fn n1_a_straggler_shares_the_next_block() {
+    let mut cluster = busy_cluster();
+    send(&mut cluster, 0..CLIENTS, 1);
+    send(&mut cluster, CLIENTS..CLIENTS + 1, 0);
+    for _ in 0..30 {
+        cluster.advance(STEP);
+    }
+    cluster.deliver_all();
+    assert_eq!((cluster.executed(0), proposed(&cluster)), (3, 3));
+    send(&mut cluster, 0..CLIENTS, 2);
+    cluster.deliver_all();
+    assert_eq!((cluster.executed(0), cluster.status(0).pool_requests), (4, 0));
+}
+
+#[test]
+fn n1_a_straggler_does_not_wait_long_for_a_block_that_is_stuck() {
+    let mut cluster = busy_cluster();
+    send(&mut cluster, 0..CLIENTS, 1);
+    send(&mut cluster, CLIENTS..CLIENTS + 1, 0);
+    assert!(until_proposal(&mut cluster) <= 2 * Tuning::default().gather_most);
+}
+
+#[test]
+fn c5_a_greedy_sender_waits_for_other_clients_but_its_backlog_is_not_held_for_long() {
+    let mut cluster = busy_cluster();
+    send(&mut cluster, 0..CLIENTS, 1);
+    (0..200).for_each(|number| cluster.request(0, transaction(CLIENTS, number)));
+    cluster.deliver_all();
+    let mut waited = until_proposal(&mut cluster);
+    assert!(waited >= Tuning::default().gather_most, "{waited:?}");
+    while cluster.status(0).pool_requests > 0 {
+        cluster.deliver_all();
+        cluster.advance(STEP);
+        waited += STEP;
+    }
+    assert!(waited < 3 * Tuning::default().gather_most, "{waited:?}");
+}
+
+#[test]
+fn n1_full_blocks_do_not_wait_for_the_expected_requests() {
+    let bytes = u32::try_from(10 * transaction(0, 0).size()).unwrap();
+    let parameters =
+        Parameters { block_max_bytes: bytes, max_transaction_bytes: bytes / 2, ..Parameters::default() };
+    let mut cluster = Cluster::tuned(members(4), parameters, Tuning::default());
+    cluster.deliver_all();
+    send(&mut cluster, 0..101, 0);
+    cluster.deliver_all();
+    assert_eq!((cluster.executed(0), cluster.status(0).pool_requests), (11, 0), "no time has passed");
+}
+
+#[test]
+fn n1_a_single_client_is_soon_served_at_once_again() {
+    let mut cluster = busy_cluster();
+    for number in 1..=4 {
+        send(&mut cluster, 0..1, number);
+        assert_eq!(until_proposal(&mut cluster), Tuning::default().gather_quiet);
+        cluster.deliver_all();
+    }
+    let before = proposed(&cluster);
+    send(&mut cluster, 0..1, 5);
+    assert_eq!(proposed(&cluster), before + 1);
+}
