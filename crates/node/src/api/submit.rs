@@ -33,6 +33,7 @@ struct Submitted {
     id: TransactionId,
     nonce: TransactionNonce,
     valid_until: LedgerTime,
+    bytes: usize,
 }
 
 impl Service {
@@ -59,7 +60,8 @@ impl Service {
         if !asked.within_limits(parameters.max_transaction_bytes) {
             return Err(refused(id, ErrorCode::TooLarge, 0));
         }
-        let submitted = Submitted { id, nonce: asked.nonce(), valid_until: asked.valid_until };
+        let bytes = transaction.signed().size();
+        let submitted = Submitted { id, nonce: asked.nonce(), valid_until: asked.valid_until, bytes };
         let token = self.shared.waiters.register(to.clone());
         if self.verify.push(Unverified::Transaction { client, token, transaction }).is_err() {
             self.shared.waiters.forget(token);
@@ -168,6 +170,7 @@ impl Service {
                 next = requests.next(), if open && pace.allows(in_flight.len()) => match next {
                     Some(Ok(request)) => match self.submit(client, request.tx, &to) {
                         Ok((submitted, token)) => {
+                            pace.submitted(submitted.bytes);
                             in_flight.insert(token, submitted);
                         }
                         Err(outcome) => {
@@ -180,11 +183,11 @@ impl Service {
                     _ => open = false,
                 },
                 Some((token, answer)) = answers.recv() => {
-                    pace.answered(&answer);
-                    if let Some(submitted) = in_flight.remove(&token)
-                        && outcomes.send(Ok(self.settle(&submitted, &answer))).await.is_err()
-                    {
-                        break;
+                    if let Some(submitted) = in_flight.remove(&token) {
+                        pace.answered(&answer, submitted.bytes);
+                        if outcomes.send(Ok(self.settle(&submitted, &answer))).await.is_err() {
+                            break;
+                        }
                     }
                 }
                 () = outcomes.closed() => break,

@@ -43,8 +43,11 @@ pub(crate) const PROBATION_ITEMS: usize = 256;
 pub(crate) const MAX_ITEMS_ON_PROBATION: usize = 128;
 /// After a batch with an invalid signature, the queue pauses the sources on probation. The pause is
 /// `REST_FACTOR` times as long as the batch took to verify. These sources can therefore use at most
-/// a tenth of a CPU core.
-const REST_FACTOR: u32 = 9;
+/// a twentieth of a CPU core.
+const REST_FACTOR: u32 = 19;
+/// The budget of a client on probation per turn, unless its first item needs more. Small batches
+/// keep the pauses short, so that a new stream of an honest client soon gets its turn.
+const PROBATION_QUANTUM: usize = 4;
 /// When any client sends an invalid signature, a period of this length begins. During that period,
 /// the first item of every new stream is on probation. Without this rule, a client could escape
 /// probation by opening a new stream.
@@ -83,6 +86,8 @@ struct Class<T> {
     on_probation: VecDeque<Source>,
     /// Whether the last turn went to a source on probation.
     served_probation: bool,
+    /// Whether the last turn on probation went to a new stream.
+    served_new_stream: bool,
     waiting: usize,
     /// When a source of this class last sent an invalid signature.
     last_invalid: Option<Instant>,
@@ -95,6 +100,7 @@ impl<T> Default for Class<T> {
             trusted: VecDeque::new(),
             on_probation: VecDeque::new(),
             served_probation: false,
+            served_new_stream: false,
             waiting: 0,
             last_invalid: None,
         }
@@ -152,6 +158,16 @@ impl<T> Class<T> {
         self.waiting += 1;
     }
 
+    /// Takes the source on probation whose turn it is. Turns alternate between new streams, which
+    /// are probably honest, and sources that have sent an invalid signature.
+    fn next_on_probation(&mut self) -> Option<Source> {
+        let is_new = |source: &Source| self.lanes.get(source).is_some_and(|lane| lane.probation == 1);
+        let at = self.on_probation.iter().position(|source| is_new(source) != self.served_new_stream);
+        let source = self.on_probation.remove(at.unwrap_or(0))?;
+        self.served_new_stream = is_new(&source);
+        Some(source)
+    }
+
     fn has_room(&self, source: Source, bytes: usize) -> bool {
         self.lanes.get(&source).is_none_or(|lane| {
             let max_items = if lane.probation > 0 { MAX_ITEMS_ON_PROBATION } else { MAX_ITEMS_PER_SOURCE };
@@ -173,14 +189,17 @@ impl<T> Class<T> {
         let may_serve_probation = !resting && batch.items.is_empty() && !self.on_probation.is_empty();
         let serve_probation = may_serve_probation && (self.trusted.is_empty() || !self.served_probation);
         self.served_probation = serve_probation;
-        let next = if serve_probation { self.on_probation.pop_front() } else { self.trusted.pop_front() };
+        let next = if serve_probation { self.next_on_probation() } else { self.trusted.pop_front() };
         let Some(source) = next else {
             batch.sealed = true;
             return;
         };
         let Some(lane) = self.lanes.get_mut(&source) else { return };
         batch.sealed = lane.probation > 0;
-        lane.credit += QUANTUM;
+        lane.credit += match (source, lane.items.front()) {
+            (Source::Client(_), Some((first, _))) if batch.sealed => first.cost.max(PROBATION_QUANTUM),
+            _ => QUANTUM,
+        };
         while let Some((weight, item)) = lane.items.pop_front() {
             let fits = batch.items.is_empty() || batch.cost + weight.cost <= batch.max_cost;
             if weight.cost > lane.credit || !fits {

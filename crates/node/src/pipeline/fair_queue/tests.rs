@@ -128,7 +128,7 @@ fn only_sources_on_probation_rest() {
     assert_eq!(taken(&queue, 256), [CLIENT; 3]);
     assert!(
         start.elapsed() >= Duration::from_millis(20) * REST_FACTOR,
-        "the client rests for nine times as long as the batch took"
+        "the client rests for REST_FACTOR times as long as the batch took"
     );
 }
 
@@ -172,4 +172,19 @@ fn the_bytes_of_a_source_are_bounded() {
     assert_eq!(queue.push(PEER, weight(1), 3), Err(3));
     assert_eq!(taken(&queue, 1).len(), 1);
     assert!(queue.push(PEER, weight(1), 3).is_ok());
+}
+
+#[test]
+fn new_streams_alternate_with_offenders_which_get_small_batches() {
+    let queue = FairQueue::new();
+    let new = [Source::Client(8), Source::Client(9)];
+    for offender in [CLIENT, Source::Client(10)] {
+        queue.report_invalid(offender, Duration::ZERO);
+        fill(&queue, offender, 100);
+    }
+    for source in new {
+        queue.push(source, weight(8 * PROBATION_QUANTUM), 0).unwrap();
+    }
+    let turns = [(); 3].map(|()| taken(&queue, 256));
+    assert_eq!(turns, [vec![new[0]], vec![CLIENT; PROBATION_QUANTUM], vec![new[1]]]);
 }
