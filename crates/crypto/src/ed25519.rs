@@ -21,9 +21,7 @@ pub struct Ed25519Verifier;
 
 impl Verifier for Ed25519Verifier {
     fn verify(&self, claims: &[Claim]) -> Vec<bool> {
-        let zip215: Vec<&Claim> = claims.iter().filter(|claim| claim.rule == Rule::Zip215).collect();
-        let all_valid = zip215.len() > 1 && verify_batch(&zip215);
-        verify_singly(claims, |at| all_valid && claims[at].rule == Rule::Zip215)
+        verify_singly(claims, &accepted_in_batch(claims, verify_batch))
     }
 }
 
@@ -35,14 +33,22 @@ fn strict_key(key: &PublicKey) -> Option<VerifyingKey> {
     VerifyingKey::from_bytes(&key.0).ok()
 }
 
-/// The verdicts for `claims`. Calls `is_accepted` with each claim's index, and verifies only the
-/// claims for which it returns false.
-fn verify_singly(claims: &[Claim], is_accepted: impl Fn(usize) -> bool) -> Vec<bool> {
+/// Whether a batch proves each claim valid. `all_valid` checks the batch, which holds the claims
+/// under ZIP-215. The strict rule allows no batches.
+fn accepted_in_batch(claims: &[Claim], all_valid: impl FnOnce(&[&Claim]) -> bool) -> Vec<bool> {
+    let is_in_batch = |claim: &Claim| claim.rule == Rule::Zip215;
+    let batch: Vec<&Claim> = claims.iter().filter(|claim| is_in_batch(claim)).collect();
+    let holds = batch.len() > 1 && all_valid(&batch);
+    claims.iter().map(|claim| holds && is_in_batch(claim)).collect()
+}
+
+/// The verdicts for `claims`. Verifies only the claims that are not `accepted` yet.
+fn verify_singly(claims: &[Claim], accepted: &[bool]) -> Vec<bool> {
     // Certificates that are verified together often share signers, so cache the decoded keys for
     // the rest of this call.
     let mut decoded = BTreeMap::new();
     let valid = |(at, claim): (usize, &Claim)| match claim.rule {
-        _ if is_accepted(at) => true,
+        _ if accepted[at] => true,
         Rule::Zip215 => verify_zip215(claim, zip215_key(&claim.key).as_ref()),
         Rule::Strict => {
             let key = decoded.entry(claim.key).or_insert_with(|| strict_key(&claim.key));

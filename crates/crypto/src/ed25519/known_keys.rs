@@ -4,8 +4,8 @@
 //! is the hash of R, A and the message. The shortcuts in this file only accept signatures. The
 //! libraries judge every signature that no shortcut accepts.
 
-use super::{coefficients, verify_singly};
-use crate::claim::{Claim, Rule, Verifier};
+use super::{accepted_in_batch, coefficients, verify_singly};
+use crate::claim::{Claim, Verifier};
 use curve25519_dalek::constants::ED25519_BASEPOINT_POINT;
 use curve25519_dalek::edwards::CompressedEdwardsY;
 use curve25519_dalek::traits::{IsIdentity, VartimeMultiscalarMul};
@@ -122,14 +122,11 @@ impl MemberVerifier {
 
 impl Verifier for MemberVerifier {
     fn verify(&self, claims: &[Claim]) -> Vec<bool> {
-        let batch: Vec<&Claim> = claims.iter().filter(|claim| claim.rule == Rule::Zip215).collect();
-        let all_valid = batch.len() > 1 && self.sum_holds(&batch) == Some(true);
-        let mut accepted: Vec<bool> =
-            claims.iter().map(|claim| all_valid && claim.rule == Rule::Zip215).collect();
+        let mut accepted = accepted_in_batch(claims, |batch| self.sum_holds(batch) == Some(true));
         for at in self.accepted_of_members(claims.iter().enumerate().filter(|(at, _)| !accepted[*at])) {
             accepted[at] = true;
         }
-        verify_singly(claims, |at| accepted[at])
+        verify_singly(claims, &accepted)
     }
 }
 

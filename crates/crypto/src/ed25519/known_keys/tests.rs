@@ -1,4 +1,5 @@
 use super::*;
+use crate::claim::Rule;
 use crate::ed25519::Ed25519Verifier;
 use crate::ed25519::tests::{members, vectors};
 use curve25519_dalek::constants::EIGHT_TORSION;
