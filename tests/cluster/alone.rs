@@ -1,6 +1,6 @@
-//! These tests measure times or rates, so each must run while no other test does. The test runner
-//! starts tests in alphabetical order, and the name `alone` sorts first. So these tests start
-//! before any long test that they would have to wait for.
+//! These tests measure times or rates, so each must run alone, and must first wait for all running
+//! tests to finish. To keep that wait short, the module has a name that sorts first. The test
+//! runner goes in alphabetical order, so it starts these tests before any long test.
 
 mod old_image;
 mod rates;

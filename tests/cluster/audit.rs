@@ -31,8 +31,8 @@ const CHECKPOINT_EVERY: u64 = 16;
 /// do later, in the background.
 fn at_rest(place: &Place) -> Net<'_> {
     let net = place.testnet(&["--checkpoint-every", &CHECKPOINT_EVERY.to_string()]);
-    // Wait for a number of transactions rather than for a fixed time. In a fixed time, a slow
-    // machine might produce too few blocks.
+    // Wait until 400 transactions have committed, rather than for a fixed time. In a fixed time, a
+    // slow machine might produce too few blocks.
     let load = Load::start(&net, 4);
     load.progress(400);
     load.stop();

@@ -5,8 +5,9 @@ use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
 use std::fmt::Write as _;
 
 const CLIENTS: u32 = 2_000;
-/// The length of a comment that pads the genesis to the size it would have with 50,000 clients.
-/// That size exceeds the default message limit of gRPC libraries.
+/// The length in bytes of a comment that the test appends to the genesis file. The comment makes
+/// the file as large as a genesis with 50,000 clients, which is larger than gRPC libraries allow
+/// for a message by default.
 const COMMENT: usize = 5 << 20;
 
 #[test]

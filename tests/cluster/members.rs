@@ -1,5 +1,5 @@
-//! Uses commands to change a ledger's membership while clients send transactions. No client may
-//! fail.
+//! Tests the `quorate` commands that change a ledger's membership. Clients send transactions during
+//! the changes, and none of their requests may fail.
 
 use crate::by_hand::{Nodes, free_port};
 use crate::commands::check;
@@ -42,7 +42,8 @@ fn change_at(net: &crate::harness::Net<'_>, gateways: &[&str], arguments: &[&str
 /// Runs a command that changes the membership. Meanwhile, pauses node0 for a few seconds to
 /// simulate an overloaded machine.
 fn change_with_busy_node(net: &crate::harness::Net<'_>, arguments: &[&str]) -> Value {
-    /// How long the node is unresponsive. This is twice the command's timeout for a single request.
+    /// How long node0 stays paused. This is twice as long as the command waits for a single
+    /// request, so a request to node0 times out.
     const BUSY: Duration = Duration::from_secs(4);
     net.succeed(&["testnet", "pause", "0"]);
     let arguments = [&["-o", "json", "--timeout", "60s"], arguments].concat();
@@ -262,8 +263,8 @@ fn a_member_leaves_once_most_operators_agree() {
     load.stop();
 }
 
-/// While one replica is down, its three peers still form a quorum, and change their keys. The
-/// stopped replica must then rejoin, although it knows none of the new keys.
+/// One replica is stopped. The other three still form a quorum, and they change their keys. When
+/// the stopped replica restarts, it must rejoin them, although it knows none of the new keys.
 #[test]
 fn a_replica_that_was_down_while_the_others_changed_their_keys_comes_back() {
     let place = Place::beside_others(53);
@@ -279,7 +280,7 @@ fn a_replica_that_was_down_while_the_others_changed_their_keys_comes_back() {
     }
     net.succeed(&["testnet", "start", "3"]);
     all_in(&net, 3);
-    // Node1, whose keys have changed, loses its data directory.
+    // Check that a member can still recover from a lost data directory after its keys have changed.
     net.succeed(&["testnet", "kill", "1"]);
     std::fs::remove_dir_all(net.dir().join("node1/data")).unwrap();
     net.json(&["node", "recover", "--dir", "node1"]);
@@ -299,8 +300,8 @@ fn a_replica_that_was_down_while_the_others_changed_their_keys_comes_back() {
 }
 
 /// Four new replicas replace the old ones. The old node3 is down from the start. Then one of the
-/// new replicas is killed, and the other three change their keys. No client fails, and all receipts
-/// verify with the genesis.
+/// new replicas is killed, and the other three change their keys. No client request may fail, and
+/// the genesis alone must be enough to verify every receipt.
 #[test]
 fn every_replica_is_replaced_and_every_key_changed_while_one_is_down() {
     const NAMES: [&str; 4] = ["alice", "bob", "carol", "dave"];
@@ -455,7 +456,7 @@ fn members_join_and_take_the_place_of_others() {
     until("the second new epoch begins", || epoch(&net) == 2);
     until("frank votes", || votes(&net, &frank));
     // Check that both new members really vote. A quorum is four of the five members, so with node0
-    // down, every commit needs both.
+    // down, every commit needs the votes of both eve and frank.
     net.succeed(&["testnet", "kill", "0"]);
     load.progress(50);
     let receipts = load.stop();

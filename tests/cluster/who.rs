@@ -80,7 +80,8 @@ fn topics_have_histories(net: &Net<'_>) {
     assert_eq!(rest["complete_from"], 0);
 }
 
-/// The output still shows a client's name beside its keys after an operator has removed the client.
+/// Checks that commands still print a client's name beside its keys after an operator has removed
+/// the client.
 fn names_outlast_their_keys(net: &Net<'_>) {
     let key = String::from_utf8(net.run(&["key", "new", "--out", "shop.pem"]).stdout).unwrap();
     net.succeed(&["--key", "keys/operator.pem", "client", "add", "shop", key.trim()]);

@@ -11,16 +11,17 @@ const PING_INTERVAL: Duration = Duration::from_millis(25);
 /// How often each peer is pinged even when this replica is not watching the primary. These PINGs
 /// measure the round-trip time.
 const IDLE_PING_INTERVAL: Duration = Duration::from_secs(1);
-/// The minimum time that the primary must be silent before it is suspected. On a busy machine, a
-/// working primary can wait nearly this long for the CPU.
+/// The minimum time that the primary must be silent before it is suspected. A shorter time would
+/// cause false suspicions: on a busy machine, a working primary can wait nearly this long for the
+/// CPU.
 const MIN_SILENCE: Duration = Duration::from_millis(200);
 /// The minimum silence before this replica suspects a primary that another member already suspects.
 /// Two members are rarely wrong at once, so this limit can be shorter than [`MIN_SILENCE`]. A short
 /// limit matters, because clients wait at least this long when the primary dies.
 const MIN_SECONDED_SILENCE: Duration = Duration::from_millis(100);
-/// The longest normal gap between two checks, in [`PING_INTERVAL`]s. A longer gap means that this
-/// process may have been suspended, or was not watching the primary. The replica therefore does not
-/// count a longer gap as silence of its peers.
+/// The longest normal gap between two checks for silent peers, in [`PING_INTERVAL`]s. A longer gap
+/// means that this process may have been suspended, or was not watching the primary. The replica
+/// therefore does not count a longer gap as silence of its peers.
 const MAX_INTERVALS_BETWEEN_LOOKS: u32 = 2;
 /// A peer counts as available for a view change only if this replica has heard from it recently.
 /// "Recently" means within this time or within two round trips, whichever is longer. While the
@@ -29,9 +30,10 @@ const MAX_INTERVALS_BETWEEN_LOOKS: u32 = 2;
 const HEARD_RECENTLY: Duration = Duration::from_millis(75);
 /// How many unanswered PINGs the replica tracks per peer.
 const MAX_UNANSWERED_PINGS: usize = 64;
-/// How long a replica keeps watching the primary once no requests are waiting. If the primary dies
-/// during this time, the silence is measured from the primary's last message rather than from the
-/// arrival of the next request.
+/// How long a replica keeps watching the primary after the last waiting request is gone. This
+/// speeds up the detection of a primary that dies between two requests: the replica measures the
+/// silence from the primary's last message, instead of starting at zero when the next request
+/// arrives.
 const WATCH_AFTER_WORK: Duration = Duration::from_secs(1);
 /// The age at which measurements expire. Once the worst round-trip time is this old, the next
 /// sample replaces it. Once an unanswered PING is this old, the replica forgets it.
@@ -41,8 +43,9 @@ const SAMPLE_LIFETIME: Duration = Duration::from_secs(10);
 struct Link {
     connected: bool,
     heard: Option<Monotonic>,
-    /// The value of [`PeerHealth::blind`] when the peer's last message arrived. Any later increase
-    /// does not count towards this peer's silence.
+    /// The value of [`PeerHealth::blind`] when the peer's last message arrived. To compute how long
+    /// the peer has been silent, the replica takes the time since that message and subtracts the
+    /// amount by which `PeerHealth::blind` has grown.
     blind: Duration,
     smoothed: Option<Duration>,
     worst: Duration,
@@ -60,9 +63,10 @@ pub(crate) struct PeerHealth {
     next_number: u64,
     /// When this replica last checked which peers are silent.
     looked: Monotonic,
-    /// The total time during which this replica could not judge whether a peer was silent. Either
-    /// it checked its peers too rarely, or it heard from too few members for a view change. This
-    /// time does not count as silence.
+    /// The total time that does not count as silence of any peer, because this replica itself may
+    /// have been the cause. The total grows while the replica checks its peers too rarely, as when
+    /// it is suspended. It also grows while the replica hears from too few members for a view
+    /// change, as when it is cut off.
     blind: Duration,
     silent: bool,
     /// The watched primary, the time at which this replica began to watch it, and the value of
@@ -112,7 +116,7 @@ impl PeerHealth {
     }
 
     /// Records a check of the peers at `now`. Adds the time since the previous check to `blind` if
-    /// the gap was too long, or if too few peers are being heard.
+    /// that time was too long, or if this replica hears from too few peers for a view change.
     fn look(&mut self, now: Monotonic) {
         let gap = now.since(self.looked);
         if gap > PING_INTERVAL * MAX_INTERVALS_BETWEEN_LOOKS || self.hears_too_few(now) {
@@ -148,9 +152,10 @@ impl PeerHealth {
         }
     }
 
-    /// The PINGs that are due. `watched` holds the primary's id while this replica watches the
-    /// primary (see [`Self::watches`]). While the primary is silent, all other silent peers get
-    /// PINGs too. Their answers show that only the primary has gone silent.
+    /// Returns the PINGs to send now. `watched` is the primary's id if this replica is watching the
+    /// primary (see [`Self::watches`]). While a watched primary is quiet, the replica pings every
+    /// quiet peer, not just the primary. If the other peers answer, the replica knows that its own
+    /// network connection works.
     pub(crate) fn pings(&mut self, now: Monotonic, watched: Option<ReplicaId>) -> Vec<(ReplicaId, Message)> {
         let mut pings = Vec::new();
         self.look(now);
@@ -189,8 +194,8 @@ impl PeerHealth {
         pings.chain(watched.then_some(self.looked.plus(PING_INTERVAL))).min()
     }
 
-    /// Whether to watch the primary. A replica watches the primary while requests are waiting, and
-    /// for [`WATCH_AFTER_WORK`] after that.
+    /// Whether to watch the primary, that is, to measure how long it has been silent. A replica
+    /// watches the primary while requests are waiting, and for [`WATCH_AFTER_WORK`] after that.
     pub(crate) fn watches(&mut self, waiting: bool, now: Monotonic) -> bool {
         if waiting {
             self.waited = Some(now);
@@ -209,8 +214,8 @@ impl PeerHealth {
     /// than a limit. The limit is the longest of these durations: [`MIN_SILENCE`], 8 times the
     /// smoothed round trip, and 4 times the worst recent round trip. If another member suspects the
     /// primary too (`doubted`), the three durations are shorter: [`MIN_SECONDED_SILENCE`], 4 times
-    /// the smoothed round trip, and the worst recent round trip. Silence counts only while this
-    /// process runs and hears from enough other members for a view change.
+    /// the smoothed round trip, and the worst recent round trip. Time does not count as silence
+    /// while this process is suspended, or while it hears from too few members for a view change.
     pub(crate) fn silence_changed(
         &mut self,
         primary: ReplicaId,

@@ -1,6 +1,7 @@
-//! A test cluster of replicas without real hosts. Messages wait in a queue until a test delivers or
-//! drops them. [`release`] makes records durable. Executing a batch only appends a header to a hash
-//! chain.
+//! A cluster of replicas for unit tests, with simple stand-ins for the network, the disks and
+//! execution. Messages wait in a queue until a test delivers or drops them. Each replica's log is
+//! in memory, and [`release`] writes and syncs its records. Executing a batch only appends a header
+//! to a hash chain.
 
 use crate::{
     Config, Effect, ExecutedSlot, Input, Log, Outbox, Recovered, Replica, Report, Tuning, Verdict, release,
@@ -98,8 +99,8 @@ pub(crate) struct Node {
     pub(crate) certificates: BTreeMap<Seq, BlockCertificate>,
     pub(crate) reports: Vec<Report>,
     starts: u8,
-    /// Whether this member computes different results from the other members, as a member with
-    /// another version of an application might.
+    /// Whether this member's execution results differ from those of the other members. This
+    /// simulates, for example, a member that runs another version of the application.
     otherwise: bool,
     /// Whether the member's data directory is admitted for voting in this epoch (L2).
     pub(crate) may_vote: bool,
@@ -107,12 +108,13 @@ pub(crate) struct Node {
     pub(crate) blank: bool,
     /// The heights of the states that the replica has asked its host to store.
     pub(crate) stored: Vec<Seq>,
-    /// The last blocks of the epochs that the replica has closed (G2).
+    /// For each epoch that the replica has ended, the height of the epoch's last block (G2).
     pub(crate) closed: Vec<Seq>,
     /// The handovers that the replica has sent, as (peer, epoch) pairs. A handover proves to a
     /// lagging peer that its epoch has ended.
     pub(crate) handovers: Vec<(ReplicaId, Epoch)>,
-    /// D7: the latest durable reservation of this run.
+    /// D7: the latest [`Reservation`] that the replica has made durable since it last started. In
+    /// the reserved slots, it may send a PRE-PREPARE or PREPARE before syncing its log.
     reserved: Option<Reservation>,
 }
 
@@ -126,22 +128,24 @@ pub(crate) struct Cluster {
     pub(crate) members: Members,
     pub(crate) parameters: Parameters,
     tuning: Tuning,
-    /// Every statement that ever left a replica.
+    /// Every statement that any replica has sent so far.
     pub(crate) sent: Vec<SignedStatement>,
-    /// G1: the block that changes the members, and the last block of the epoch.
+    /// G1: a simulated membership change, as two heights. The first is that of the block that
+    /// contains the change. The second is that of the epoch's last block.
     pub(crate) change: Option<(Seq, Seq)>,
     /// Batches that wait for [`Cluster::execute_next`]. `None` if execution is immediate.
     pub(crate) held: Option<VecDeque<Handed>>,
     cache: Cache,
 }
 
-/// The epoch's last block, or `None` if the members have not changed by block `seq`.
+/// Returns the height at which a membership change ends the epoch. Returns `None` if no block up to
+/// `seq` contains such a change.
 fn closes(change: Option<(Seq, Seq)>, seq: Seq) -> Option<Seq> {
     change.filter(|(change, _)| *change <= seq).map(|(_, last)| last)
 }
 
 impl Cluster {
-    /// `n` replicas that have finished their handshakes.
+    /// Creates `n` replicas and runs their startup handshakes, so that they are ready to vote.
     pub(crate) fn new(n: u16) -> Self {
         let mut cluster = Self::cold(n, parameters());
         cluster.deliver_all();
@@ -336,7 +340,8 @@ impl Cluster {
         let _ = self.input(member, Input::Executed(execution));
     }
 
-    /// Makes `members` compute different results from the rest, from the next block on.
+    /// Makes the given `members` diverge: starting with the next block, their execution results
+    /// differ from those of the other members.
     pub(crate) fn compute_otherwise(&mut self, members: &[u16]) {
         for member in members {
             self.nodes[usize::from(*member)].otherwise = true;

@@ -46,8 +46,9 @@ const CHANGES: &[Change] = &[
     |draw| draw.workload.under_way = 1,
 ];
 
-/// Simplifies `draw` as long as `fails` returns `true`. Returns the smallest failing configuration
-/// found and how many runs the search took.
+/// Simplifies the configuration `draw` step by step. Keeps a simplification only if the run still
+/// fails, which the callback `fails` decides. Returns the smallest failing configuration found and
+/// how many runs the search took.
 pub fn shrink(draw: &Draw, fails: impl Fn(&Draw) -> bool) -> (Draw, usize) {
     let mut smallest = draw.clone();
     let mut tries = 0;

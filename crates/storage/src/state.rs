@@ -88,8 +88,9 @@ impl StateStore {
         Self::open_at(Manifest::read(&folder)?, folder, sizes)
     }
 
-    /// Opens a damaged store and discards its index. Reads every page, and fails unless the state
-    /// itself is intact. The store stays marked as damaged until [`clear_mark`].
+    /// Salvages a store in which only the index is damaged: opens the store and discards the index.
+    /// First reads every page of the state, and fails if the state is damaged too. The store stays
+    /// marked as damaged until the caller calls [`clear_mark`].
     pub(crate) fn without_index(
         disk: Arc<dyn SharedDisk>,
         ledger: LedgerId,
@@ -168,8 +169,8 @@ impl StateStore {
     }
 
     /// Atomically and durably replaces the stored state with `state`. Also stores the index entries
-    /// up to `state.height`. The index drops entries below `first_block`. Returns `false` and does
-    /// nothing if the store has a later state.
+    /// up to `state.height`. The index drops its entries for blocks below the height `first_block`.
+    /// Returns `false` and does nothing if the store has a later state.
     ///
     /// # Panics
     /// If the caller has not saved the tree of `state` with `Tree::save`.
@@ -222,9 +223,10 @@ pub fn mark_damaged(disk: &dyn SharedDisk, why: &str) -> io::Result<()> {
 pub(crate) fn set_aside(shared: &dyn SharedDisk) -> io::Result<()> {
     let mut disk = shared.by_name();
     let names = disk.list()?;
-    // Delete old `*.damaged` files only if the manifest is still there. This function renames the
-    // manifest first, so a missing manifest can mean that an earlier call was interrupted. The
-    // `*.damaged` files then belong to the current state, not to an older one.
+    // Existing `*.damaged` files normally come from an older state, and are deleted. Keep them if
+    // the manifest is missing. In that case, an earlier call may have been interrupted after
+    // renaming the manifest, which is the first file to be renamed. The `*.damaged` files would
+    // then be part of the very state that this call is setting aside.
     let manifest = names.iter().find(|name| *name == manifest::NAME);
     for name in names.iter().filter(|name| manifest.is_some() && name.ends_with(SET_ASIDE_SUFFIX)) {
         disk.remove(name)?;

@@ -1,5 +1,6 @@
-//! Payloads and state leaves for membership changes (G). The ledger's built-in application executes
-//! the payloads and records the changes in the leaves.
+//! The data types of membership changes (G). Transaction payloads request the changes. The built-in
+//! application `members` executes the payloads, and records the changes in *leaves*, the key-value
+//! entries of the ledger's state.
 
 use crate::bytes::{LedgerId, PublicKey, Signature, StoreId, TransactionId};
 use crate::genesis::{Genesis, GenesisMember};
@@ -12,22 +13,22 @@ use crate::quorum::QuorumError;
 use crate::time::LedgerTime;
 use bincode::{Decode, Encode};
 
-/// The name of the ledger's built-in application. No genesis may give this name to another
-/// application.
+/// The name of the built-in application that executes membership changes. No genesis may give this
+/// name to another application.
 pub const APP: &str = "members";
 
 /// A request to change the membership or to replace a member's data directory. The request is sent
-/// as a transaction payload to the ledger's built-in application.
+/// as a transaction payload to the built-in application [`APP`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Governance {
-    /// An operator proposes a change and approves it (G0). The transaction's id becomes the
-    /// proposal's id.
+    /// An operator proposes a change, which also counts as that operator's approval (G0). The
+    /// transaction's id becomes the proposal's id.
     Propose {
         /// The proposed change.
         change: Change,
-        /// The joining member's [`Ready`] message. A change that adds a member needs the READY with
-        /// its final approval. So this field is required if the proposer's approval is the only one
-        /// needed.
+        /// The joining member's [`Ready`] message, which states that the member has caught up. When
+        /// a change adds a member, the last required approval must carry this message. So a
+        /// proposal must carry it if the proposer's own approval is enough.
         ready: Option<Ready>,
     },
     /// An operator approves a proposed change. When enough operators have approved, the ledger
@@ -35,8 +36,8 @@ pub enum Governance {
     Approve {
         /// The id of the proposal.
         proposal: TransactionId,
-        /// The READY of the joining member. Required with the final approval of a change that adds
-        /// a member.
+        /// The joining member's [`Ready`] message, which states that the member has caught up.
+        /// Required if the change adds a member and this approval is the last one needed.
         ready: Option<Ready>,
     },
     /// An operator withdraws its own proposal.
@@ -44,16 +45,16 @@ pub enum Governance {
         /// The id of the proposal.
         proposal: TransactionId,
     },
-    /// A member switches to a new data directory (L2). The READY is signed with the member's vote
-    /// key, so no operator has to approve.
+    /// A member switches to a new data directory (L2). No operator has to approve, because the
+    /// member authorises the switch itself: it signs the [`Ready`] message with its vote key.
     Recover {
         /// The member's READY, which names the new data directory.
         ready: Ready,
     },
 }
 
-/// A membership change (G0). `faults` has no default, so that a change cannot lower the fault
-/// tolerance by accident.
+/// A membership change (G0). Every change must state `faults`, the number of faulty members to
+/// tolerate. A default value could lower the fault tolerance by accident.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Change {
     /// The name of the member that leaves, if any.
@@ -103,15 +104,15 @@ pub struct Ready {
     pub signature: Signature,
 }
 
-/// Why the ledger refuses a membership change. The output of the failed transaction is this reason,
-/// encoded in one byte.
+/// Why the ledger refuses a membership change. The refused transaction fails, and its output is one
+/// byte that encodes the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Refusal {
     /// The sender is not an operator.
     NotAnOperator,
     /// The proposal does not exist, or it expired.
     NoSuchProposal,
-    /// Only the operator that proposed a change can withdraw it.
+    /// The sender tried to withdraw a change that another operator proposed.
     NotTheProposer,
     /// This operator has already approved the proposal.
     AlreadyApproved,
@@ -136,7 +137,8 @@ pub enum Refusal {
     CrashOnly,
     /// An address is too long or has control characters.
     BadAddress,
-    /// The READY is missing, belongs to another member, or is too old (G3).
+    /// The [`Ready`] message is missing, belongs to another member, or is too old (G3). A member
+    /// needs that message to show that it has caught up.
     NotReady,
     /// The member has changed its data directory too often in a short time (L2). The ledger limits
     /// the rate because every change of directory ends an epoch.
@@ -153,7 +155,7 @@ pub enum Refusal {
     /// The client replaced its key less than an hour ago, or has already tried to replace it in the
     /// same block.
     RotatedTooOften,
-    /// Only the newest key of a client can be replaced.
+    /// The client tried to replace one of its older keys. Only its newest key can be replaced.
     NotNewestKey,
     /// The signature of the new key does not verify.
     BadProof,
@@ -197,13 +199,13 @@ impl Refusal {
         Self::WeakKey,
     ];
 
-    /// The code of this reason.
+    /// The byte that encodes this refusal in a transaction's output.
     pub fn code(self) -> u8 {
         let index = Self::ALL.iter().position(|other| *other == self).expect("all are listed");
         u8::try_from(index + 1).expect("few")
     }
 
-    /// The reason that `code` stands for, if any.
+    /// The refusal that `code` encodes, or `None` if the code is unknown.
     pub fn from_code(code: u8) -> Option<Self> {
         Self::ALL.get(usize::from(code).checked_sub(1)?).copied()
     }
@@ -301,7 +303,7 @@ impl Joiner {
 }
 
 impl Ready {
-    /// The domain tag of READY.
+    /// The domain-separation tag that begins the signed bytes of a READY message.
     pub const TAG: &'static str = "quorate/ready/v1";
 
     /// The bytes that the vote key signs: tag ‖ ledger ‖ vote ‖ store ‖ height.
@@ -396,7 +398,7 @@ impl Governance {
     }
 
     /// Returns a `(key, signed bytes, signature)` tuple for each signature inside the payload. The
-    /// sender's signature on the transaction is not part of the payload.
+    /// result omits the sender's signature on the transaction, which is outside the payload.
     pub fn proofs(&self, ledger: &LedgerId) -> Vec<(PublicKey, Vec<u8>, Signature)> {
         let (add, ready) = match self {
             Self::Propose { change, ready } => (change.add.as_ref(), ready.as_ref()),
@@ -456,8 +458,8 @@ impl Pending {
     }
 }
 
-/// A member with its addresses. For the initial members, `peer` and `api` start out empty, since
-/// the genesis file lists their addresses.
+/// A member with its addresses. For the initial members, `peer` and `api` start out empty. Their
+/// addresses are in the genesis file instead.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct Seat {
     /// The member.
@@ -496,9 +498,9 @@ pub struct MemberSet {
 }
 
 impl MemberSet {
-    /// The members listed in `genesis`. The result omits their addresses. Addresses do not affect
-    /// the ledger id, so each replica's genesis file may list different addresses. The result is
-    /// part of the state, which must be the same on all replicas.
+    /// The members listed in `genesis`, without their addresses. The result becomes part of the
+    /// state, so it must be the same on all replicas. The addresses might not be the same: they do
+    /// not affect the ledger id, so each replica's genesis file may list different ones.
     pub fn of_genesis(genesis: &Genesis) -> Self {
         let seat = |member: &GenesisMember| Seat {
             member: Member {

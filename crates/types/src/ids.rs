@@ -26,8 +26,8 @@ macro_rules! number {
                 self.0
             }
 
-            /// The next number. It saturates at the largest value, so that a huge number from a
-            /// peer causes no overflow.
+            /// The next number. The addition saturates, so that a peer cannot cause an overflow by
+            /// sending a huge number.
             #[must_use]
             pub const fn next(self) -> Self {
                 Self(self.0.saturating_add(1))
@@ -89,7 +89,7 @@ number!(
 
 impl Seq {
     /// Whether the block at this height is a checkpoint, meaning that the height is a non-zero
-    /// multiple of `every`.
+    /// multiple of the checkpoint interval `every`.
     pub const fn is_checkpoint(self, every: u64) -> bool {
         self.0 != 0 && self.0.is_multiple_of(every)
     }

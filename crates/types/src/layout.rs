@@ -24,7 +24,8 @@ impl Writer {
         Self { bytes }
     }
 
-    /// Starts a layout without a tag, for payloads inside a tagged layout.
+    /// Starts a layout without a domain tag. Use this for data that will be embedded in another
+    /// layout, which has its own tag.
     pub fn untagged() -> Self {
         Self { bytes: Vec::with_capacity(INITIAL_BYTES) }
     }
@@ -176,8 +177,8 @@ impl<'a> Reader<'a> {
         self.fixed(usize::try_from(len).map_err(|_| LayoutError::Short)?)
     }
 
-    /// Reads the length of a list. Fails if the length exceeds `most`, so that malformed input
-    /// cannot make the caller allocate a huge list. `what` names the list in the error.
+    /// Reads the length of a list. Fails if the length exceeds the limit `most`, so that malformed
+    /// input cannot make the caller allocate a huge list. `what` names the list in the error.
     pub fn count(&mut self, most: usize, what: &'static str) -> Result<usize, LayoutError> {
         let count = usize::try_from(self.u32()?).map_err(|_| LayoutError::Invalid(what))?;
         if count > most {

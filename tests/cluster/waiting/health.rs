@@ -15,10 +15,11 @@ fn health_checks_one_replica_and_the_whole_ledger() {
     assert!(document["agreement"]["height"].as_u64() >= Some(1), "{document}");
     let endpoint = document["nodes"][2]["api"].as_str().unwrap().to_owned();
 
-    // Ask one replica, as an orchestrator does.
+    // Check the health of a single replica, as a container orchestrator does.
     assert_eq!(net.json(&["-e", &endpoint, "--genesis", "genesis.toml", "health"])["healthy"], true);
-    // The client APIs of the other members may be unreachable from this machine, although those
-    // members vote. `status` must still count them as present.
+    // A member can be voting even though this machine cannot reach its client API. `status` must
+    // count such a member as present. To test this, give `status` one working endpoint and three
+    // that never answer.
     let closed = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let mut endpoints = vec![endpoint.clone()];
     endpoints.extend(closed.iter().map(|api| api.local_addr().unwrap().to_string()));
@@ -37,15 +38,16 @@ fn health_checks_one_replica_and_the_whole_ledger() {
     let deep = net.run(&["-q", "--timeout", "3s", "health", "--deep"]);
     assert!(!deep.status.success());
     assert!(String::from_utf8_lossy(&deep.stderr).contains("did not commit"));
-    // Like /readyz, `health` fails once the running replicas have noticed that two peers are
-    // silent.
+    // The running replicas soon notice that two peers are silent. From then on, `health` fails even
+    // without `--deep`, as does the HTTP endpoint `/readyz`.
     until("`health` fails", || net.run(&["-q", "health"]).status.code() == Some(7));
     net.succeed(&["testnet", "resume", "2"]);
     until("the ledger commits again", || net.run(&["-q", "health", "--deep"]).status.success());
 }
 
-/// The data directory of node1 exceeds the operator's limit. `status`, `why` and the log report the
-/// problem, and the replica keeps running.
+/// The data directory of node1 is larger than its configured limit, `max-disk-mib`. The commands
+/// `status` and `why` must report the problem, and so must `node.log`. The replica must keep
+/// running.
 #[test]
 fn a_full_disk_is_reported() {
     let place = Place::waiting(62);
@@ -63,8 +65,8 @@ fn a_full_disk_is_reported() {
     until("only this replica raises the alarm", || alarms() == (true, 0, 1));
     let why = net.run(&["-o", "json", "-q", "why"]);
     let why: serde_json::Value = serde_json::from_slice(&why.stdout).unwrap();
-    // After its restart, node1 may vote before node0 has reconnected to it. `why` must not report
-    // this missing connection as a network fault.
+    // The disk must be the only finding. Node1 has just restarted, so node0 may not have
+    // reconnected to it yet. `why` must not report that missing connection as a network fault.
     let [found] = why["findings"].as_array().unwrap().as_slice() else {
         panic!("expected one finding: {why}")
     };
@@ -75,8 +77,8 @@ fn a_full_disk_is_reported() {
     net.json(&["kv", "put", "a", "b"]);
 }
 
-/// A value in the memory of node1 has changed, so node1 halts. The others commit, but `health
-/// --deep` fails and names node1.
+/// The test corrupts a value in the memory of node1, which makes node1 halt. The other replicas
+/// keep committing, but `health --deep` must fail and name node1.
 #[test]
 fn a_halted_replica_is_not_healthy() {
     let place = Place::waiting(87);

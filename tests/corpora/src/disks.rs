@@ -26,8 +26,8 @@ pub(crate) fn disk_of(files: &Files) -> SimulatedDisk {
     disk
 }
 
-/// Picks a name from `files`, but never a spare file. Opening the log deletes those, so damaging
-/// them would test nothing.
+/// Picks the name of a file to damage. Never picks a spare file, which the log keeps only for later
+/// reuse. The log deletes its spare files when it opens, so damaging one would test nothing.
 fn name(files: &Files, cursor: &mut Cursor<'_>) -> Option<String> {
     let names: Vec<&String> = files.keys().filter(|name| !name.starts_with("spare")).collect();
     (!names.is_empty()).then(|| names[cursor.below(names.len())].clone())
@@ -41,7 +41,8 @@ fn place(bytes: &[u8], cursor: &mut Cursor<'_>) -> usize {
     usize::from(cursor.u16()) % (within + 1)
 }
 
-/// Makes one change to `files`. `suffix` is the file name extension, such as `.log`.
+/// Damages `files` in one way, which `cursor` selects. If the damage is an extra copy of a file,
+/// the copy's name ends in `suffix`, such as `.log`.
 pub(crate) fn edit(files: &mut Files, suffix: &str, cursor: &mut Cursor<'_>) {
     let kind = cursor.below(10);
     let Some(name) = name(files, cursor) else { return };

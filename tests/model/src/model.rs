@@ -1,4 +1,5 @@
-//! Turns a row into a stateright model and checks its properties.
+//! Builds a model of a cluster for the Stateright model checker, and defines the properties to
+//! check. A [`Row`] sets the model's bounds, such as the number of views and slots.
 
 use crate::explorer::{Cluster, Expansion, Explorer, Figures, Move, Summary};
 use crate::node::Violation;
@@ -8,7 +9,7 @@ use stateright::{Model, Property};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-/// The model of one row.
+/// The Stateright model of a cluster, within the bounds that one [`Row`] sets.
 #[derive(Clone)]
 pub(crate) struct ClusterModel {
     inner: Arc<Mutex<Inner>>,
@@ -24,14 +25,14 @@ struct Inner {
     last: Option<(Cluster, Expansion, BTreeSet<Rule>)>,
 }
 
-/// One replica makes a move.
+/// A transition of the model, in which one replica makes a [`Move`].
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Action {
     place: usize,
     step: Move,
 }
 
-/// A property of the whole cluster, or of each replica.
+/// A property that the model checks, either for the whole cluster or for each replica separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Rule {
     Agreement,
@@ -92,8 +93,8 @@ impl Inner {
         violations
     }
 
-    /// The slots that have COMMITs from q members. Assumes that the liar adds its own COMMIT
-    /// whenever that completes a quorum.
+    /// The slots that have COMMITs from q members. Assumes that the Byzantine member adds its own
+    /// COMMIT whenever that completes a quorum.
     fn committed(&self, summaries: &[Arc<Summary>]) -> Vec<(View, Seq, Digest)> {
         let mut counts: BTreeMap<(View, Seq, Digest), usize> = BTreeMap::new();
         for commit in summaries.iter().flat_map(|summary| &summary.commits) {
@@ -116,7 +117,8 @@ fn one_prepared(summaries: &[Arc<Summary>]) -> bool {
     one_for_each(prepared.map(|(view, seq, digest)| ((*view, *seq), *digest)))
 }
 
-/// S9: every later NEW-VIEW proposes the committed digest again.
+/// S9: once a digest is committed for a slot, every later NEW-VIEW that covers the slot proposes
+/// the same digest.
 fn committed_stays(summaries: &[Arc<Summary>], committed: &[(View, Seq, Digest)]) -> bool {
     summaries.iter().flat_map(|summary| &summary.accepted).all(|(later, min, proposals)| {
         committed.iter().filter(|(view, seq, _)| view < later && seq > min).all(|(_, seq, digest)| {

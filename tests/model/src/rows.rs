@@ -1,4 +1,5 @@
-//! The rows. A row is one set of bounds within which the model explores a cluster.
+//! The configurations that the model checker explores. Each configuration is called a *row*, and
+//! sets bounds such as the number of views, slots and crashes.
 
 use crate::explorer::Figures;
 use crate::liar::Lie;
@@ -24,17 +25,18 @@ pub struct Row {
     pub crashes: u8,
     /// Whether replicas can obtain a batch without receiving its proposal (V9).
     pub batches: bool,
-    /// Whether COMMITs arrive, so that replicas decide and execute. If false, the model checks the
-    /// properties against the COMMITs that were sent.
+    /// Whether the model delivers COMMITs, so that replicas commit and execute batches. If false,
+    /// the model infers which batches are committed from the COMMITs that replicas have sent.
     pub decide: bool,
-    /// The maximum number of silent stimuli in a move. A silent stimulus is an event whose effect
-    /// other replicas cannot see. A move is a sequence of such events followed by one visible
-    /// event.
+    /// Limits the length of a *move*, which is one step of the model. In a move, a replica handles
+    /// up to this many events whose effects other replicas cannot see (*silent stimuli*), and then
+    /// one event whose effect they can see.
     pub max_silent_stimuli: usize,
     /// Whether to search depth-first. A depth-first search needs less memory. But it may reach a
     /// state by a longer path than necessary, and so report too great a depth.
     pub depth_first: bool,
-    /// The maximum depth. Without a maximum, the exploration is complete unless time runs out.
+    /// The maximum depth of the search. With `None`, the search visits every reachable state unless
+    /// time runs out.
     pub depth: Option<usize>,
 }
 
@@ -52,8 +54,8 @@ pub struct Outcome {
     pub discoveries: Vec<(&'static str, Vec<String>)>,
 }
 
-/// One view, one slot, no liar and no crash. The model explores every combination of message
-/// reordering and loss.
+/// The simplest configuration: one view, one slot, no Byzantine member and no crash. The model
+/// explores every combination of message reordering and loss.
 const PLAIN: Row = Row {
     name: "1 view",
     views: 1,
@@ -112,7 +114,7 @@ pub fn row(name: &str) -> Row {
     rows().into_iter().find(|row| row.name == name).unwrap_or_else(|| panic!("no row is named {name}"))
 }
 
-/// Explores a row for at most `time_limit`.
+/// Runs the model checker within the bounds of `row`, for at most `time_limit`.
 pub fn check(row: &Row, mutant: &'static str, time_limit: Duration) -> Outcome {
     let model = ClusterModel::new(row.clone(), mutant);
     let begun = Instant::now();

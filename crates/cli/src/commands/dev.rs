@@ -17,8 +17,8 @@ use std::time::{Duration, Instant};
 
 /// How long the new network may take to commit its first transaction.
 const READY_LIMIT: Duration = Duration::from_secs(30);
-/// A network's directory is removed as stale if it has no running supervisor and is at least this
-/// old. A younger directory may belong to a network that is still starting.
+/// How long a new dev network may take to start its supervisor process. If a network's directory is
+/// at least this old and no supervisor is running for it, `remove_stale` deletes the directory.
 const START_LIMIT: Duration = Duration::from_secs(2);
 
 /// Runs until Ctrl-C, or until `options.command` ends. Returns the exit code.
@@ -139,8 +139,8 @@ fn remove(dir: &Path) {
     }
 }
 
-/// Removes stale network directories from `cache`. A supervisor leaves its directory behind when it
-/// is killed.
+/// Removes the directories that earlier dev networks have left in `cache`. A directory is left
+/// behind if the network's supervisor process is killed before it can clean up.
 fn remove_stale(cache: &Path) {
     for entry in std::fs::read_dir(cache).into_iter().flatten().flatten() {
         let path = entry.path();

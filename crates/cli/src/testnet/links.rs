@@ -1,10 +1,10 @@
 //! Simulated links between the replicas of a testnet. Each pair of replicas communicates through a
-//! UDP socket that the supervisor owns. The supervisor can delay, drop, duplicate and throttle
-//! packets in each direction.
+//! UDP socket that belongs to the supervisor, the process that runs the testnet. The supervisor can
+//! delay, drop, duplicate and throttle packets in each direction.
 //!
-//! The supervisor does not simulate altered content, because QUIC encrypts the packets. One socket
-//! per pair is enough, because a pair has only one connection, which the replica with the lower
-//! index opens.
+//! The supervisor cannot alter the messages inside the packets, because QUIC encrypts them. One
+//! socket per pair is enough, because two replicas share a single connection. The replica with the
+//! lower index opens that connection.
 
 use crate::testnet::layout::Testnet;
 use serde::{Deserialize, Serialize};
@@ -26,7 +26,7 @@ const QUEUE_LIMIT: Duration = Duration::from_millis(500);
 /// How often a forwarding task checks whether its idle socket is still needed.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What happens to the packets from one replica to another.
+/// The simulated network faults that apply to the packets from one replica to another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Rule {
@@ -200,7 +200,8 @@ impl Links {
 /// Binds a free port that is not in `replica_ports`. A replica's port is free while the replica is
 /// down. If a link took that port, the replica could not start.
 async fn bind_except(ip: IpAddr, replica_ports: &[u16]) -> io::Result<UdpSocket> {
-    // Rejected sockets stay open, so that the system does not offer their ports again.
+    // If the operating system assigns a replica's port, keep that socket open while retrying, so
+    // that the next attempt gets a different port.
     let mut rejected = Vec::new();
     loop {
         let socket = UdpSocket::bind((ip, 0)).await?;
@@ -290,7 +291,7 @@ impl Line {
         let Fate::Passes { after, twice } = fate else { return };
         let send = async move {
             for _ in 0..=usize::from(twice) {
-                // If the socket is closed, the packet is lost.
+                // Ignore a failed send, as on a closed socket: it is just another lost packet.
                 let _ = match to {
                     None => socket.send(&packet).await,
                     Some(to) => socket.send_to(&packet, to).await,

@@ -17,21 +17,22 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval between keep-alive pings. The client also closes a connection if a ping goes
 /// unanswered for this long.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
-/// How many calls may wait for outcomes at one gateway at the same time. Each waiting call holds
-/// one permit. The limit is below 200, because a node serves at most 200 calls on one connection at
-/// a time. Any further call would stall until a running call finishes.
+/// How many calls may wait for the outcomes of transactions at one gateway at the same time. Each
+/// waiting call holds one permit of a semaphore. The limit must stay below 200: a node serves at
+/// most 200 concurrent calls on one connection, and the 201st would stall until another call
+/// finishes.
 const WAITING_PLACES: usize = 150;
-/// How long a call may hold its permit while it waits for an outcome. Once the last free permit is
-/// taken, further calls must queue. The call that takes the last permit therefore releases it after
-/// only `SHORT_TURN`.
+/// How long a call may hold its permit while it waits for a transaction's outcome. The call that
+/// takes the last free permit may hold it for only `SHORT_TURN`, because other calls may now be
+/// queuing for a permit.
 const TURN: Duration = Duration::from_secs(2);
 const SHORT_TURN: Duration = Duration::from_millis(200);
 /// How long the client waits before retrying a request whose connection broke.
 const RECONNECT_DELAY: Duration = Duration::from_millis(400);
 
-/// Whether a request failed because its connection broke. Returns `false` if the connection never
-/// opened. In that case, nothing listens at the address or the machine is off, so a retry is
-/// useless.
+/// Whether a request failed because an open connection broke, in which case a retry may succeed.
+/// Returns `false` if the connection never opened. A retry would then be useless, because the
+/// gateway is not listening or its machine is off.
 fn connection_broke(status: &tonic::Status) -> bool {
     use std::error::Error;
     use std::io::ErrorKind::{ConnectionRefused, HostUnreachable, NetworkUnreachable, TimedOut};
@@ -62,9 +63,9 @@ pub(crate) struct Gateway {
     pub(crate) url: String,
     /// The connection for short-lived calls.
     channel: Channel,
-    /// The connection for calls that wait for an outcome. It opens with the first such call.
+    /// The connection for calls that wait for a transaction's outcome. It is opened on first use.
     waiting: Channel,
-    /// The connection for streams of blocks. It opens with the first stream.
+    /// The connection for streams of blocks. It is opened on first use.
     streams: Channel,
     places: Arc<Semaphore>,
     pub(crate) credentials: Credentials,
@@ -97,8 +98,8 @@ impl Gateway {
         self.api_on(&self.channel)
     }
 
-    /// The API for calls that wait for an outcome. Each such call must hold a permit from
-    /// [`Gateway::waiting_place`].
+    /// The API for calls that wait for a transaction's outcome. Each such call must hold a permit
+    /// from [`Gateway::waiting_place`].
     pub(crate) fn waiting_api(&self) -> Api {
         self.api_on(&self.waiting)
     }
@@ -114,7 +115,8 @@ impl Gateway {
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
 
-    /// Acquires a permit to wait for an outcome at this gateway. Waits if no permit is free.
+    /// Acquires the permit that a call needs in order to wait for a transaction's outcome at this
+    /// gateway. If all permits are taken, waits until one is released.
     pub(crate) async fn waiting_place(&self) -> Place<'_> {
         let permit = self.places.acquire().await.expect("the semaphore must stay open");
         Place { _permit: permit, is_last: self.places.available_permits() == 0 }
@@ -171,7 +173,8 @@ impl Gateway {
     }
 }
 
-/// A permit for one call to wait for an outcome. Dropping this value releases the permit.
+/// A permit that lets one call wait at a gateway for a transaction's outcome. Dropping this value
+/// releases the permit.
 #[derive(Debug)]
 pub(crate) struct Place<'a> {
     _permit: SemaphorePermit<'a>,

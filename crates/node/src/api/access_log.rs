@@ -22,7 +22,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
-/// The log truncates a name or path to this many characters. Every valid name fits.
+/// The log truncates a name or path to this many characters. No valid name is long enough to be
+/// truncated.
 const MAX_CHARS: usize = 1_024;
 
 tokio::task_local! {
@@ -80,8 +81,8 @@ impl AccessLog {
 }
 
 impl Caller {
-    /// Writes one line. The line begins with the fields `time`, `event` and `from`, followed by the
-    /// fields of `line`.
+    /// Appends one JSON object to the access log. The object has the fields `time`, `event` and
+    /// `from`, followed by the non-null fields of the argument `line`.
     fn write(&self, event: &str, line: Value) {
         let time = time_text(LedgerTime(wall_millis()));
         let mut whole = json!({ "time": time, "event": event, "from": self.from.to_string() });
@@ -92,7 +93,8 @@ impl Caller {
     }
 }
 
-/// Answers `request`. Logs the call if its route reads the ledger.
+/// Middleware that passes `request` on to its handler. If the request is for a route that reads the
+/// ledger, also writes a line to the access log.
 pub(crate) async fn record(State(caller): State<Caller>, request: Request, next: Next) -> Response {
     let path = request.uri().path();
     let is_read = !is_public(path);

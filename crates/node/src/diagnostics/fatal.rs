@@ -5,8 +5,8 @@ use quorate_ledger::UnknownRules;
 use quorate_types::ErrorCode;
 use std::io::Write;
 
-/// Prints the error and ends the process at once. No destructors run, because the node must not
-/// send any more messages after a failed write or sync.
+/// Prints the error and ends the process at once. The node must not send any more messages after a
+/// failed write or sync, so the process exits without even running destructors.
 pub(crate) fn disk_failed(what: &str, error: &dyn std::fmt::Display) -> ! {
     let text = ErrorCode::DiskFailed.text();
     // stderr may be a file on the failed disk. Ignore a failed write, so that the process still

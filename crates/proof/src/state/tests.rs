@@ -4,7 +4,8 @@ use quorate_crypto::sha256;
 use quorate_crypto::sparse::{Terminal, key_hash, leaf_hash, node_hash};
 use quorate_types::{Digest, StateKey, TransactionResult};
 
-/// Builds a state with one key in each half of the tree, and returns the proof for the key `a`.
+/// Builds a state whose Merkle tree has two keys, one on each side of the root, and returns the
+/// proof for the key `a`.
 pub(crate) fn answer(trust: &TrustRoot) -> (ProvenState, Vec<Vec<u8>>) {
     let key = StateKey::Kv(b"a").to_bytes();
     let right = quorate_crypto::sparse::bit(&key_hash(&key), 0);

@@ -85,7 +85,7 @@ impl Options {
         }
     }
 
-    /// The options for a single seed or Twins scenario.
+    /// The options for running just one seed, or just one scenario of the Twins test.
     fn one(number: u64, mutant: Option<Mutant>, task: Task) -> Self {
         Self { from: number, count: 1, jobs: 1, starts: 1, mutant, task, ..Self::new() }
     }
@@ -224,8 +224,8 @@ fn run_all(options: &Options) -> ExitCode {
     finish(options, &total, &total.text(), &total.table())
 }
 
-/// Runs a campaign in parts, and saves its progress after each part that passes. An interruption
-/// therefore loses at most one part.
+/// Runs a campaign (a long run over many seeds) in parts of `PART` seeds. Saves the progress to
+/// `path` after each part that passes, so that an interruption loses at most one part.
 fn run_campaign(options: &Options, path: &Path) -> io::Result<ExitCode> {
     const PART: u64 = 1_000;
     let mut campaign = Campaign::open(path, options.from)?;
@@ -240,8 +240,8 @@ fn run_campaign(options: &Options, path: &Path) -> io::Result<ExitCode> {
     Ok(finish(options, &campaign.total, &campaign.text(), &campaign.table()))
 }
 
-/// Prints `text` and publishes `table`. Fails if the run is too weak to count as a campaign, for
-/// example because it injected too few faults.
+/// Prints `text`, and writes `table` to the file named by `--into`, if any. Fails if the seeds
+/// together tested too little, for example because they injected too few faults.
 fn finish(options: &Options, total: &Total, text: &str, table: &str) -> ExitCode {
     print_text(text);
     let missing = total.shortfalls();
@@ -259,8 +259,8 @@ fn print_text(text: &str) {
     }
 }
 
-/// Writes `text` to `section` of the file named by `--into`. Does nothing if `--into` was not
-/// given.
+/// Writes `text` into the file named by `--into`, in the section called `section`. Does nothing if
+/// `--into` was not given.
 fn publish_result(options: &Options, section: &str, text: &str) -> ExitCode {
     let Some(path) = &options.into else { return ExitCode::SUCCESS };
     match publish(path, section, text) {

@@ -18,8 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The model of the ledger.
 #[derive(Debug)]
 pub(crate) struct Reference {
-    /// The access rights as of the last block: who may send transactions, and who may change the
-    /// rights.
+    /// The access rights after the last checked block: who may send transactions, and who may
+    /// change the rights.
     pub(crate) access: Access,
     /// The time of the last block.
     time: LedgerTime,
@@ -35,8 +35,8 @@ pub(crate) struct Reference {
     change: Option<Change>,
 }
 
-/// G1, G4: whether applying `change` to the member set `before` yields `after`. A removed member
-/// keeps no key, and a new member has the keys that `change` names.
+/// G1, G4: whether applying `change` to the member set `before` yields `after`. The keys of a
+/// removed member must be absent from `after`, and the keys of a joining member must be present.
 pub(crate) fn follows(change: &Change, before: &MemberSet, after: &MemberSet) -> bool {
     let keys = |set: &MemberSet| -> BTreeSet<PublicKey> {
         set.seats.iter().flat_map(|seat| [seat.member.vote, seat.member.transport]).collect()
@@ -117,8 +117,8 @@ impl Reference {
         self.same_state(block.header.height, state)
     }
 
-    /// Whether `key` may send transactions at `time`. If the last block's time is later than
-    /// `time`, the block's time is used instead.
+    /// Whether `key` may send transactions at `time` or at the time of the last block, whichever is
+    /// later.
     pub(crate) fn may_send(&self, key: &PublicKey, time: LedgerTime) -> bool {
         self.access.may_send(key, time.max(self.time))
     }
@@ -150,10 +150,10 @@ impl Reference {
         Epoch::new(self.ends.len() as u64)
     }
 
-    /// The expected result of a governance transaction. The model does not check whether a
-    /// membership change or a rules upgrade is legal. The model checks two other things (G1). A
-    /// membership change must end the epoch at the right block. Until that block, the ledger must
-    /// refuse further membership changes.
+    /// The expected result of a governance transaction. The model relies on the actual `result` to
+    /// tell whether a membership change or a rules upgrade is legal. It checks only the timing
+    /// (G1): an accepted membership change must end the epoch at the next checkpoint, and until
+    /// then the ledger must refuse further membership changes.
     fn govern(
         &mut self,
         call: Call,

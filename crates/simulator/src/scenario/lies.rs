@@ -71,7 +71,8 @@ impl Runner {
         Ok(Message::Proposal(Proposal { pre_prepare, batch: Arc::new(batch) }))
     }
 
-    /// Signs a transaction that no gateway has received.
+    /// Creates and signs the client transaction called `name`, such as `c0/1`, without sending it
+    /// to any gateway.
     fn make(&mut self, name: &str) -> Result<SignedTransaction, String> {
         let (client, rest) = name
             .strip_prefix('c')

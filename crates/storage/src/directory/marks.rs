@@ -1,9 +1,10 @@
-//! Rules marks in META.toml. Each mark names a rules version that a program must support to open
-//! the data directory.
+//! The *marks* in a data directory's META.toml. Each mark names a version of the rules for
+//! executing transactions (a *rules version*). A program may open the directory only if it supports
+//! every marked version.
 //!
-//! Only a directory without marks can go back to format 1, which older programs can open. A node
-//! marks its directory before declaring support for the next rules version, and before storing
-//! blocks that follow newer rules.
+//! A node adds a mark before it declares support for the next rules version, and before it stores
+//! blocks that were executed under newer rules. A marked directory cannot be converted back to
+//! store format 1, because older programs could then open it.
 
 use super::{DataDirectory, DirectoryError, Meta};
 use quorate_ledger::{UnknownRules, applications};
@@ -19,8 +20,8 @@ pub struct RulesMark {
     pub application: String,
     /// The version.
     pub version: u32,
-    /// The last ledger time at which the ledger can still switch to this version. `None` if the
-    /// ledger follows this version already.
+    /// The deadline of the proposed upgrade to this version, in ledger time. After the deadline,
+    /// the upgrade can no longer take effect. `None` if this version is already in force.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
 }
@@ -36,7 +37,7 @@ pub fn newest_known(application: &str) -> u32 {
 }
 
 impl Meta {
-    /// Checks that this program knows every marked rules version.
+    /// Checks that this program supports every rules version that the directory's marks require.
     pub(super) fn check_marks(&self, path: &Path) -> Result<(), DirectoryError> {
         let known = |mark: &RulesMark| newest_known(&mark.application);
         match self.rules.iter().find(|mark| mark.version > known(mark)) {
@@ -60,9 +61,10 @@ impl DataDirectory {
     /// *raise*, which is a proposed upgrade of the ledger to a newer rules version. As long as the
     /// raise can take effect, only programs that know the new version can open the directory.
     ///
-    /// If an earlier raise has already marked the same version, the mark keeps the later of the two
-    /// deadlines. The later deadline is needed because the member may have declared its support for
-    /// both raises, so either raise could still take effect.
+    /// Each raise has a deadline, after which it cannot take effect. If the directory is already
+    /// marked for another raise to the same version, the mark keeps the later of the two deadlines.
+    /// The member may have declared its support for both raises, so the mark must last until both
+    /// have expired.
     ///
     /// # Errors
     /// If the disk fails.
@@ -85,9 +87,10 @@ impl DataDirectory {
         self.set_marks(marks)
     }
 
-    /// Durably marks the directory with the versions in `followed`. `followed` lists the versions
-    /// in force after a block, and `time` is that block's ledger time. Removes marks for raises
-    /// that can no longer take effect.
+    /// Durably updates the directory's marks to match the ledger after a given block. `time` is
+    /// that block's ledger time, and `followed` lists the rules versions in force after it. Marks
+    /// each of those versions, except an initial version, which every program supports. Removes the
+    /// marks for proposed upgrades that can no longer take effect.
     ///
     /// # Errors
     /// If the disk fails.

@@ -14,8 +14,8 @@ use redb::{Database, ReadOnlyDatabase, ReadableDatabase, ReadableTable, Readable
 use std::io;
 use std::path::Path;
 
-/// The size of redb's page cache. A reader goes through the keys in order, and needs most pages
-/// only once.
+/// The size of redb's page cache. A small cache is enough, because a reader goes through the keys
+/// in order and needs most pages only once.
 const CACHE_BYTES: usize = 4 << 20;
 
 /// A state file that is open for reading. While it is open, no process can write to this file.
@@ -60,8 +60,9 @@ impl FileReader {
         Ok(std::iter::from_fn(move || caught(&mut next).transpose()))
     }
 
-    /// Computes the root of the state. Sorts the hashes of the keys and values in a temporary file
-    /// in `folder`. The keys and values themselves are not copied.
+    /// Computes the Merkle root of the state. The computation needs the leaves sorted by the hashes
+    /// of their keys, and uses a temporary file in `folder` for sorting. That file holds only
+    /// hashes, not the keys and values themselves.
     pub(crate) fn root(&self, folder: &Path) -> Result<Digest, StateError> {
         let count = usize::try_from(self.counts()?.0).unwrap_or(usize::MAX);
         let depth = depth_for(count.saturating_mul(2 * size_of::<Digest>()));

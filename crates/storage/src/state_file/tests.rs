@@ -85,8 +85,8 @@ fn a_state_file_with_a_reader_is_in_use_and_not_damaged() {
     assert!(!error.is_in_use() && !error.is_of_disk(), "{error}");
 }
 
-/// A killed process does not close its state file. The next process rewrites the file before using
-/// it, which must not change the content.
+/// A killed process does not close its state file. The next process must therefore repair the file
+/// before using it. The repair must not change the stored state.
 #[test]
 fn k1_a_state_file_that_was_not_closed_keeps_its_content() {
     let (place, killed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -116,8 +116,9 @@ fn a_state_is_replaced_and_read_without_being_in_memory() {
     assert_eq!(reader.leaves_below(&[0, 0, 1]).unwrap().map(Result::unwrap).count(), 256);
 }
 
-/// The hashes of 3,000 leaves exceed the memory buffer of a test build, so the last case exercises
-/// the temporary file.
+/// `root` keeps the hashes of the leaves in a memory buffer, and moves them to a temporary file if
+/// they do not fit. The buffer is small in test builds, so the case with 3,000 leaves exercises the
+/// temporary file.
 #[test]
 fn the_root_of_a_state_file_is_that_of_its_tree() {
     for count in [0, 1, 2, 3_000_u32] {

@@ -1,8 +1,9 @@
 //! Kills a member repeatedly while it migrates its store. Checks that the migration still ends with
 //! the certified state root.
 //!
-//! A restored backup has the old store format, so the member migrates it at its first start. The
-//! other members must be down, so that the member cannot fetch their state instead.
+//! To trigger a migration, the check restores the member from a backup. A restored directory has
+//! the old store format, so the member migrates it at its first start. The other members must be
+//! down, or the member could fetch their state instead of migrating its own.
 
 use super::ledger::{CHANGED, Ledger};
 use crate::processes::disk_mib;
@@ -66,8 +67,8 @@ fn kill_at(ledger: &Ledger<'_>, mib: f64) -> Result<bool, String> {
     Ok(has_old_store() && finished() == finished_before)
 }
 
-/// Lets the migration finish, and verifies the root. Returns the description of the state that
-/// `quorate verify` found, such as `after block 128`.
+/// Lets the migration finish, and checks the migrated state's root hash with `quorate verify`.
+/// Returns that command's description of the state, such as `after block 128`.
 fn finish(ledger: &Ledger<'_>) -> Result<String, String> {
     let net = &ledger.net;
     let mut child = net.spawn_member(CHANGED)?;

@@ -59,8 +59,9 @@ pub(super) enum ProvenState {
     Gateways(Box<Client>, Box<StateParts>),
 }
 
-/// Returns the highest certified height that any member reports, or zero if no member answers. The
-/// local node's files cannot supply this height, because the node may be lagging or stopped.
+/// Returns the highest certified height that any member reports, or zero if no member answers. This
+/// function asks the members because the local node may be lagging or stopped, so its files may be
+/// out of date.
 pub(super) async fn confirmed(context: &Context, config: &FileConfig, ledger: LedgerId) -> Seq {
     let Ok(near) = context.near(config, true) else { return Seq::ZERO };
     let Ok(client) = near.client(None).await else { return Seq::ZERO };
@@ -73,8 +74,8 @@ pub(super) async fn confirmed(context: &Context, config: &FileConfig, ledger: Le
 
 impl ProvenState {
     /// Finds the state of the last checkpoint in the node's files. If the state file is locked,
-    /// asks gateways for the state instead. A running node locks the file if it uses store format 1
-    /// or 2. `folder` is for temporary files.
+    /// asks gateways for the state instead. The file is locked while a node with store format 1 or
+    /// 2 is running. Temporary files go into `folder`.
     pub(super) async fn find(
         context: &Context,
         config: &FileConfig,
@@ -155,8 +156,8 @@ impl ProvenState {
     }
 
     /// Checks the state and stores it in `backup`, unless `backup` already has the same state or a
-    /// later one. Returns `false` if the download failed because the gateways have moved on to a
-    /// newer checkpoint.
+    /// later one. Returns `false` if the download failed because the gateways have replaced this
+    /// state with that of a newer checkpoint.
     pub(super) async fn store(
         self,
         backup: &mut Backup,
@@ -183,8 +184,9 @@ impl ProvenState {
     }
 }
 
-/// Copies the state file of a killed node, then repairs and opens the copy. The original belongs to
-/// the node and stays untouched.
+/// Opens the state of a node that was killed. Such a node has not closed its state file, so the
+/// file needs a repair before it can be read. A backup must not change the node's files, so this
+/// function repairs and opens a copy.
 fn repaired(files: &LedgerFiles, trust: &TrustRoot, folder: &Path) -> Result<OpenedState> {
     let folder = tempfile::tempdir_in(folder).map_err(|error| Failure::io(folder, &error))?;
     let [original, copy] = [&files.data, folder.path()].map(|folder| folder.join(state_file::NAME));

@@ -8,8 +8,9 @@ use quorate_crypto::public_key_to_text;
 use quorate_types::{Change, ErrorCode, MemberSet, Pending, PublicKey, Quorums, Seat, Seq, TransactionId};
 use serde_json::{Value, json};
 
-/// The members and proposals as one gateway reports them. The report has no proof, but a wrong
-/// report does no harm: the ledger checks every change again.
+/// The members and the proposed membership changes, as one gateway reports them. The report comes
+/// without a proof. A command that acts on a false report does no harm, because the ledger itself
+/// validates every change that the command submits.
 pub(super) struct KnownMembers {
     pub(super) epoch: u64,
     pub(super) height: Seq,
@@ -129,8 +130,8 @@ pub(super) fn in_words(change: &Change) -> String {
 mod tests {
     use super::*;
 
-    /// Operators read a change's description before they approve it. A crafted member name must not
-    /// alter the meaning of the description.
+    /// Operators approve a change after reading its description, such as "eve leaves". So a crafted
+    /// member name, such as "eve joins, dave", must not make the description mean something else.
     #[test]
     fn the_name_of_a_member_cannot_add_to_the_sentence() {
         let leaves = |name: &str| in_words(&Change { remove: Some(name.to_owned()), add: None, faults: 1 });

@@ -46,8 +46,8 @@ fn compare_blocks(sides: &[LedgerFiles; 2], trust: &TrustRoot) -> Result<Seq> {
         let (left, left_reader) = Side::open(scope, &sides[0], trust)?;
         let (right, right_reader) = Side::open(scope, &sides[1], trust)?;
         let found = blocks::compare(left, right, trust);
-        // A reader thread closes its channel both at a damaged entry and at the end of the ledger.
-        // Check the thread's result to tell the two cases apart.
+        // A reader thread closes its channel when it reaches the end of the ledger, but also when
+        // it finds a damaged entry. Only the thread's result shows which of the two happened.
         for (files, reader) in sides.iter().zip([left_reader, right_reader]) {
             let read = reader.join().expect("reading does not panic");
             read.map_err(|error| {

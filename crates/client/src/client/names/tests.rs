@@ -1,9 +1,9 @@
 use super::*;
 
-/// Builds the four state leaves of one key, and returns the name that `name_in` finds in them.
-/// `client` is the name in the `Client` leaf, and `operator` is the name in the `Operator` leaf.
-/// `records` holds the names in the `KeyRecord` and `OperatorRecord` leaves, in that order. `None`
-/// stands for an absent leaf.
+/// The state can name a key's owner in four kinds of leaves. Builds these leaves for one key, and
+/// returns the name that `name_in` picks from them. `client` is the name in the `Client` leaf, and
+/// `operator` is the name in the `Operator` leaf. `records` holds the names in the `KeyRecord` and
+/// `OperatorRecord` leaves, in that order. `None` stands for an absent leaf.
 fn name(client: Option<&str>, operator: Option<&str>, records: [Option<&str>; 2]) -> Option<String> {
     let key = PublicKey([1; 32]);
     let [record, operator_record] = records.map(|name| name.map(str::to_owned));

@@ -1,4 +1,4 @@
-//! Streams of blocks from gateways that leave out, repeat or change blocks.
+//! Tests how a client's stream of blocks behaves when a gateway omits, repeats or alters blocks.
 
 use super::*;
 use crate::gateways::{Clock, Credentials, Gateway, Trust};
@@ -82,8 +82,8 @@ fn put(key: &str, value: &str) -> (Operation, OperationOutput) {
     (operation, OperationOutput::Done { existed: false })
 }
 
-/// A stream from block 1 on. Nothing listens at the address of its only gateway; the tests supply
-/// the blocks directly.
+/// Creates a stream of blocks that starts at height 1. Nothing listens at the address of its only
+/// gateway; the tests supply the blocks directly.
 fn watcher(trust: TrustRoot) -> Blocks {
     let gateway = Gateway::new("127.0.0.1:1", &quorate_api::Tls::default(), &Credentials::default());
     let gateways = vec![gateway.expect("an address")];
@@ -128,8 +128,9 @@ async fn a_missing_repeated_or_changed_block_is_refused() {
     }
 }
 
-/// A gateway may invent an unproven block. If the client kept that block, it would reject the next
-/// gateway's correct blocks.
+/// A faulty gateway may send an invented block without a certificate. The client must discard that
+/// block when it switches gateways. Otherwise it would reject the next gateway's correct blocks,
+/// because they do not follow the invented one.
 #[tokio::test]
 async fn unproven_blocks_are_dropped_with_the_gateway_that_sent_them() {
     let trust = trust_root();
@@ -164,8 +165,8 @@ async fn changes_are_those_that_took_effect() {
     assert_eq!((&appended.topic[..], appended.place, &appended.entry[..]), (&b"log"[..], 7, &b"entry"[..]));
 }
 
-/// Another application's payload and output may happen to look like those of `kv`. The client must
-/// still ignore them.
+/// A transaction of another application may happen to have a payload and an output that are valid
+/// for `kv`. The client must not report that transaction as a change to a key or topic.
 #[tokio::test]
 async fn transactions_of_other_applications_change_no_keys_and_topics() {
     let trust = trust_root();
@@ -189,7 +190,7 @@ async fn a_key_that_expires_is_a_change() {
     let expire = |key: &str, lasts_ms, existed| {
         (Operation::Expire { key: key.into(), lasts_ms }, OperationOutput::Done { existed })
     };
-    // The block at height h has the time h.
+    // Each row below is one block. A block's time, in milliseconds, equals its height.
     let applied = vec![
         vec![put("w/1", "up"), expire("w/1", 2, true), put("w/2", "up"), expire("w/2", 3, true)],
         vec![put("w/2", "up"), expire("w/3", 1, false), put("other", "up"), expire("other", 1, true)],

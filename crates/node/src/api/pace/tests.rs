@@ -34,7 +34,7 @@ fn refusals_that_are_not_the_clients_fault_make_no_pause() {
         pace.answered(&refused(ErrorCode::NotReady), 0);
     }
     assert!(pace.allows(0));
-    // Simultaneous refusals cause only a single pause.
+    // Many refusals at the same moment must cause one pause, not a pause for each refusal.
     let start = Instant::now();
     for _ in 0..100 {
         pace.answered(&refused(ErrorCode::Busy), 0);

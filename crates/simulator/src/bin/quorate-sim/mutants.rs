@@ -12,8 +12,8 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Prints which properties each mutant violates and how many seeds it takes to detect the mutant.
-/// docs/assurance.md has a shorter table.
+/// Prints which properties each mutant violates and how many seeds it takes to detect the mutant. A
+/// shorter version of this table appears in docs/assurance.md.
 pub(crate) fn measure(options: &Options) -> ExitCode {
     // Panics do not count as detections, so hide their messages.
     std::panic::set_hook(Box::new(|_| {}));
@@ -68,7 +68,8 @@ pub(crate) fn measure(options: &Options) -> ExitCode {
 /// the mutant.
 type Kill = Option<(u64, &'static str)>;
 
-/// Runs up to `most` seeds, starting at `from`, until a seed detects `mutant`.
+/// Runs consecutive seeds until one detects `mutant`. `from` is the first seed, and `most` is the
+/// maximum number of seeds to try.
 fn seeds_to_kill(mutant: Mutant, from: u64, most: u64) -> Kill {
     for count in 1..=most {
         let seed = from + count - 1;

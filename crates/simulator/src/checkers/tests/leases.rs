@@ -2,10 +2,11 @@
 
 use super::*;
 
-/// The first client relies on its 10-second lease for 8 seconds. A second client asks for the same
-/// lease, in a block whose timestamp is in the future. The ledger therefore treats the lease as
-/// expired and grants it to the second client. This grant violates S15 if it happens within the
-/// first client's 8 seconds.
+/// The first client acquires a 10-second lease, and considers itself the holder for the first 8
+/// seconds. A second client then asks for the same lease. The block with that request has a
+/// timestamp in the future, so the ledger treats the lease as expired and grants it again. If this
+/// happens within the 8 seconds, the lease has two holders, and the checker must report a violation
+/// of S15.
 #[test]
 fn s15_two_holders_at_once() {
     let cluster = cluster();
