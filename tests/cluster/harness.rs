@@ -27,13 +27,14 @@ impl Place {
     }
 
     /// Like [`Place::new`], but for a test whose result does not depend on timing. Such tests may
-    /// run at the same time, so each needs a `number` of its own.
+    /// run at the same time, so each must pass a different `number`, which selects the IP address
+    /// of its replicas.
     pub(crate) fn beside_others(number: u8) -> Self {
         Self::with(Kind::Busy, number)
     }
 
-    /// Like [`Place::beside_others`], but for a test that mostly waits. Only other tests that
-    /// mostly wait run at the same time.
+    /// Like [`Place::beside_others`], but for a test that spends most of its time waiting. Such a
+    /// test runs in parallel only with tests of the same kind.
     pub(crate) fn waiting(number: u8) -> Self {
         Self::with(Kind::Waiting, number)
     }
@@ -89,11 +90,13 @@ impl Place {
         net
     }
 
-    /// Creates and starts a testnet that stays on rules version 1. It models a ledger whose
-    /// operators have upgraded the binary but not raised the rules version.
+    /// Creates and starts a testnet that stays on rules version 1. The testnet models a ledger
+    /// whose operators have upgraded the binary, but have not yet switched the ledger to the newer
+    /// execution rules.
     pub(crate) fn testnet_with_first_rules(&self, options: &[&str]) -> Net<'_> {
         let net = self.new_testnet(options);
-        // `testnet up --only` neither waits for the replicas nor raises the rules version.
+        // A plain `testnet up` would raise the rules version, so start all four replicas with
+        // `--only`. With that option the command does not wait for the replicas, so wait here.
         self.succeed(&["testnet", "up", "net", "--detach", "--only", "0,1,2,3"]);
         until("all replicas vote", || net.status().0);
         net

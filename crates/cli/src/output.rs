@@ -44,13 +44,14 @@ impl Output {
     }
 
     /// Whether to print the author of each change. Authors appear only in JSON and on a terminal.
-    /// Any other output may go to a script that expects fixed columns.
+    /// Redirected text omits them, because a script that reads the text may expect a fixed set of
+    /// columns.
     pub(crate) fn shows_names(self) -> bool {
         self.is_json() || std::io::stdout().is_terminal()
     }
 
-    /// Writes `document` to stdout if the format is JSON. In other formats, writes the result of
-    /// `text`.
+    /// Writes `document` to stdout if the format is JSON. In other formats, writes the string that
+    /// the closure `text` returns.
     pub(crate) fn data(self, document: &Value, text: impl FnOnce() -> String) {
         let text = match self.format {
             Format::Json => escaped(&format!("{document:#}")),
@@ -61,7 +62,8 @@ impl Output {
     }
 
     /// Writes one event to stdout, for a streaming command such as `kv watch`. If the format is
-    /// JSON, writes `document` on one line. In other formats, writes the result of `text`.
+    /// JSON, writes `document` on one line. In other formats, writes the string that the closure
+    /// `text` returns.
     pub(crate) fn event(self, document: &Value, text: impl FnOnce() -> String) {
         let text = if self.is_json() { escaped(&document.to_string()) } else { harmless(&text()) };
         self.bytes_of(document, format!("{text}\n").as_bytes());
@@ -115,7 +117,8 @@ impl Output {
         }
     }
 
-    /// Writes a note that consists of `bold` in bold type, followed by `rest`.
+    /// Writes a note to stderr in two parts. The first part, `bold`, is highlighted; the second,
+    /// `rest`, is plain.
     pub(crate) fn headline(self, bold: &str, rest: &str) {
         if !self.quiet {
             to_stderr(format_args!("{}{rest}", self.strong(bold)));
@@ -189,8 +192,8 @@ pub(crate) fn end_with(message: &clap::Error) -> ! {
     }
 }
 
-/// Writes a line to stderr, ignoring errors. A full disk must not abort a command, because the
-/// command may be holding a lock.
+/// Writes a line to stderr, ignoring errors. If stderr goes to a full disk, the command must keep
+/// running, because it may be holding a lock.
 pub(crate) fn to_stderr(text: impl std::fmt::Display) {
     let _ = std::io::stderr().write_all(format!("{text}\n").as_bytes());
 }
@@ -256,8 +259,8 @@ fn for_terminal(value: &[u8]) -> String {
     }
 }
 
-/// Escapes terminal control characters in `json`. The JSON keeps its meaning. These characters can
-/// occur only inside JSON strings, and there a parser decodes the escapes again.
+/// Escapes terminal control characters in `json`. The result parses to the same value, because such
+/// characters occur only inside JSON strings, where escapes are valid.
 pub(crate) fn escaped(json: &str) -> String {
     text_file::escaped_json(json)
 }

@@ -8,9 +8,9 @@ use std::ops::RangeInclusive;
 /// How many keys one read may ask for.
 pub(crate) const MAX_KEYS: usize = 64;
 
-/// The message of [`ClientError::TooLarge`] normally gives sizes in bytes. This table lists the
-/// other units. If the error's `what` field starts with the first string of a pair, the second
-/// string is the unit to print.
+/// Pairs of (prefix, unit) for the message of [`ClientError::TooLarge`]. If the error's `what`
+/// field starts with a prefix, the message prints sizes in that prefix's unit. If no prefix
+/// matches, the unit is bytes.
 const UNITS: [(&str, &str); 2] = [("the number of ", ""), ("the time ", " ms")];
 
 /// Formats the message of [`ClientError::TooLarge`].
@@ -44,8 +44,9 @@ fn lasting(what: &'static str, millis: u64, allowed: &RangeInclusive<u64>) -> Re
     at_most(what, size(millis), size(most))
 }
 
-/// Checks operations against the newest rules that this client knows. A ledger that follows older
-/// rules may have stricter limits. `most` is the ledger's limit on one transaction, in bytes.
+/// Checks operations against the limits of the newest rules version that this client knows. A
+/// ledger on an older version may have stricter limits, and so may still reject operations that
+/// pass here. `most` is the ledger's limit on one transaction, in bytes.
 pub(crate) fn check_operations(operations: &Operations, most: usize) -> Result<(), ClientError> {
     let rules = rules::newest();
     at_most("the number of operations", operations.0.len(), rules.max_operations)?;
@@ -65,8 +66,9 @@ fn value_bytes(operation: &Operation) -> usize {
 }
 
 fn check(operation: &Operation, rules: &RuleSet) -> Result<(), ClientError> {
-    // This client refuses to write an empty key. The ledger would accept the key, but other parts
-    // of the API cannot refer to it. Reading and deleting an empty key are still allowed.
+    // This client refuses to write an empty key. The ledger would accept the key, but some parts of
+    // the API have no way to name an empty key. This client can still read and delete an empty key,
+    // because another client may have written one.
     match operation {
         Operation::Put { key, .. } | Operation::PutIfAbsent { key, .. } | Operation::Cas { key, .. } => {
             named("the key", key, rules.max_key_bytes)

@@ -1,5 +1,6 @@
 //! The host of a replica: it admits requests, answers clients, measures round trips to peers, and
-//! passes inputs to the replica. In this crate, "the core" is another name for the replica.
+//! passes inputs to the protocol core. The core's type is [`quorate_pbft::Replica`], so comments in
+//! this crate also call the core "the replica".
 
 mod clients;
 mod state_transfer;
@@ -72,20 +73,22 @@ pub enum Event {
     InstallState {
         seq: Seq,
     },
-    /// A fetched state is durable and has replaced the executed one.
+    /// A state that was fetched from peers is now durable, and has replaced this replica's own
+    /// state.
     Installed {
         installed: Box<Installed>,
-        /// The admission rules that follow from the new state.
+        /// Decides which transactions to admit, based on the new state.
         admission: AdmissionControl,
     },
-    /// The response for a peer that is fetching a checkpoint's state. It contains either the list
-    /// of the state's parts or the leaves of one part.
+    /// A response is ready for peer `to`, which is fetching a checkpoint's state. A state is
+    /// transferred in parts. The response either lists the parts or contains the leaves of one
+    /// part.
     StateRead {
         to: ReplicaId,
         message: Message,
     },
-    /// The certificate of an epoch's last checkpoint, to be sent to peer `to`, which is still in
-    /// that epoch.
+    /// The certificate of a past epoch's last checkpoint has been read. The host sends it to peer
+    /// `to`, which is still in that epoch.
     HandoverRead {
         to: ReplicaId,
         certificate: BlockCertificate,
@@ -94,8 +97,8 @@ pub enum Event {
     Deadline,
 }
 
-/// The work that a host gives its caller after one event. The caller must pass the outbox to
-/// [`quorate_pbft::release`]. The caller may perform the actions at once.
+/// The result of handling one event. The host's caller must pass the outbox to
+/// [`quorate_pbft::release`], and may perform the actions at once.
 #[derive(Debug, Default)]
 #[must_use]
 pub struct Output {
@@ -123,9 +126,9 @@ pub struct Host<S> {
     replica: Replica<S>,
     /// The replica's status after its last input.
     status: ReplicaStatus,
-    /// The replica's view, and whether that view was active, when `forget_proposed` last ran. With
-    /// this field, `forget_proposed` notices that a new view has become active. Only then does it
-    /// search the pool for unregistered senders.
+    /// The values of `status.view` and `status.active` when `forget_proposed` last ran. That method
+    /// compares them with the current values to detect that a view change has completed. It then
+    /// drops the requests of unregistered senders from the request pool.
     checked_view: (View, bool),
     admission: AdmissionControl,
     recent: RecentBlocks,
@@ -285,26 +288,28 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// Whether a forwarded transaction passes the admission rules. For example, a transaction is
-    /// not worth ordering if its number is used up or its sender is unregistered, because it would
-    /// be void.
+    /// Whether a forwarded transaction passes the admission rules. The rules keep out transactions
+    /// that would be void in a block, for example because the number is already used or the sender
+    /// is unregistered.
     fn is_worth_ordering(&self, now: Now, transaction: &HashedTransaction) -> bool {
-        // Accept the transaction even if its sender is opening sessions too quickly. The
-        // transaction will be void in its block, but the block removes it from every replica's
-        // pool. If the primary dropped the transaction instead, the forwarding peer would keep
-        // waiting and would suspect the primary.
+        // `NextSessionLater` means that the sender is opening sessions too quickly, so the
+        // transaction will be void in its block. Accept it anyway, because every replica removes
+        // the transaction from its pool once a block includes it. If the primary dropped the
+        // transaction, the peer that forwarded it would keep waiting and would suspect the primary.
         let transaction = &transaction.signed().transaction;
         match self.admission.check(transaction, now.wall) {
             Admission::Ok | Admission::NextSessionLater => true,
-            // `check` may have found the sender's key expired by this replica's clock. Accept the
-            // transaction anyway if the key is still valid by ledger time. Otherwise the forwarding
-            // peer could keep waiting and suspect the primary.
+            // `check` also returns `Unregistered` if the sender's key has expired according to this
+            // replica's clock. Accept the transaction if the key is still valid according to ledger
+            // time. If the primary dropped the transaction, the peer that forwarded it could keep
+            // waiting and suspect the primary.
             Admission::Unregistered => self.admission.may_send(&transaction.sender),
             _ => false,
         }
     }
 
-    /// V1: sends PINGs, and tells the core when the primary falls silent while requests wait.
+    /// Sends PINGs to peers. Tells the core if the primary stops responding while requests are
+    /// pending (V1).
     fn watch_primary(&mut self, now: Now, output: &mut Output) {
         let primary = self.status.primary;
         let backup_waits = self.backup_waits();
@@ -335,19 +340,19 @@ impl<S: Signer> Host<S> {
         due.unwrap_or(now.monotonic.plus(NOTHING_DUE))
     }
 
-    /// The rule that this replica would break if it signed `statement`, or `None` if it would break
-    /// no rule.
+    /// Checks whether this replica may sign `statement`. Returns `None` if it may, or else the rule
+    /// that the signature would break.
     pub fn violation(&self, statement: &quorate_types::Statement) -> Option<String> {
         self.replica.violation(statement)
     }
 
-    /// Lists the collections that can grow when peers send messages. Yields each collection's name,
-    /// size and upper bound (section S of `docs/protocol.md`).
+    /// Lists the replica's in-memory collections that can grow when peers send messages. Yields
+    /// each collection's name, size and upper bound (section S of `docs/protocol.md`).
     pub fn sizes(&self) -> impl Iterator<Item = (&'static str, usize, usize)> + use<S> {
         self.replica.sizes()
     }
 
-    /// What the replica waits for.
+    /// Reports what the replica needs in order to make progress, such as votes for a slot.
     pub fn waits(&self, now: Now) -> Waits {
         self.replica.waits(now.monotonic)
     }

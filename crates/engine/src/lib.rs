@@ -2,9 +2,10 @@
 //! ([`quorate_pbft::Replica`]). The host uses no threads, sockets, files or clocks. The node and
 //! the simulator run the same host.
 //!
-//! Each event produces an [`Output`], which holds an outbox and a list of actions. The caller
-//! passes the outbox to `quorate_pbft::release`, which returns the effects once their records are
-//! durable. The actions need not wait for the disk.
+//! For each event, the host returns an [`Output`], which holds an outbox and a list of actions. The
+//! outbox contains log records, and effects (such as messages to send) that must wait until those
+//! records are durable. The caller passes the outbox to `quorate_pbft::release`, which syncs the
+//! records and then returns the effects. The caller may perform the actions at once.
 
 mod action;
 mod host;

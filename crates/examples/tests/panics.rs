@@ -11,14 +11,15 @@ use std::process::{Command, ExitCode, Output};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Checks that a program can choose its own allocator. This file would not compile if the `quorate`
-/// library set a global allocator too.
+/// This declaration is a compile-time test that a program can choose its own allocator. It would
+/// not compile if the `quorate` library also set a global allocator.
 #[global_allocator]
 static ALLOCATOR: std::alloc::System = std::alloc::System;
 
 const AS_PROGRAM: &str = "CARELESS_IS_THE_PROGRAM";
 
-/// Counts payloads, with a separate counter for each first byte. Panics if a payload is empty.
+/// A test application that counts how many payloads begin with each byte value. It panics if a
+/// payload is empty.
 struct Careless;
 
 impl Application for Careless {

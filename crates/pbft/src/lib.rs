@@ -2,9 +2,10 @@
 //! IO.
 //!
 //! [`Replica::handle`] takes an [`Input`] and fills an [`Outbox`]. The caller must already have
-//! verified every signed statement in the input. [`release`] syncs the outbox's records to the log
-//! and then returns the outbox's effects. The caller passes the current time with each input. It
-//! also passes [`Input::Deadline`] at the time that [`Replica::next_deadline`] returns.
+//! verified every signed statement in the input. The outbox holds log records and effects, such as
+//! messages to send. [`release`] syncs the records to the log and then returns the effects. The
+//! caller passes the current time with each input. It also passes [`Input::Deadline`] at the time
+//! that [`Replica::next_deadline`] returns.
 //!
 //! `n` members tolerate `f` faulty ones. A quorum has `q` members, which is `2f + 1` if
 //! `n = 3f + 1`. Labels such as N3, V7 and "table D" refer to `docs/protocol.md`. Links to private
@@ -35,9 +36,9 @@
 //!
 //! # The view change
 //!
-//! 1. When a request waits too long, when the primary is silent, slow or misbehaves, or when too
-//!    few members can vote in the view: [`suspect`](Replica::suspect) announces the suspicion to
-//!    all members in a STATUS.
+//! 1. When a replica suspects the view: [`suspect`](Replica::suspect) tells all members in a
+//!    STATUS. A replica suspects the view if a request waits too long, or if too few members can
+//!    vote in the view. It also does so if the primary is silent, is slow or misbehaves.
 //! 2. When `n − q + 1` members suspect the view or have left it, or when the primary leaves it:
 //!    [`start_view_change`](Replica::start_view_change) stops voting and broadcasts VIEW-CHANGE
 //!    with all prepared certificates above the stable checkpoint.
@@ -58,8 +59,8 @@
 //!   [`SafetyRules::sign`](safety_rules::SafetyRules::sign) record them. [`release`] makes the
 //!   records durable before it returns the COMMIT.
 //! - **What ends a view:** either `n − q + 1` members suspect it or have left it, or its primary
-//!   leaves it. [`consider_view_change`](Replica::consider_view_change) decides after every input.
-//!   A replica also leaves a view on its own if no NEW-VIEW arrives in time
+//!   leaves it. [`consider_view_change`](Replica::consider_view_change) checks these conditions
+//!   after every input. A replica also leaves a view on its own if no NEW-VIEW arrives in time
 //!   ([`on_new_view_timeout`](Replica::on_new_view_timeout)). A primary leaves its view after a
 //!   restart ([`complete_handshake`](Replica::complete_handshake)). A valid NEW-VIEW for a higher
 //!   view also ends the current one ([`on_new_view`](Replica::on_new_view)).

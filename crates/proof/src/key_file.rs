@@ -1,5 +1,5 @@
-//! The rights of a key at one block, and their proof as a JSON file (`docs/protocol.md`, section
-//! A).
+//! The access rights of a public key as of a given block, and the JSON file that proves those
+//! rights (`docs/protocol.md`, section A).
 
 use crate::portable::{
     BlockProof, BlockProofFile, PathEndFile, from_text, hex_bytes, malformed, path_from_file, path_to_file,
@@ -13,7 +13,7 @@ use quorate_types::{
 };
 use serde::{Deserialize, Serialize};
 
-/// What a key may do, in the state after one block.
+/// What the owner of a public key may do, as of a given block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KeyRights {
@@ -38,7 +38,7 @@ pub struct KeyRights {
 }
 
 impl KeyRights {
-    /// The state keys of the leaves that determine what `key` may do.
+    /// Lists the leaves of the state that determine what the public key `key` may do.
     pub fn leaves_of(key: PublicKey) -> [StateKey<'static>; 5] {
         [
             StateKey::Client(key),
@@ -50,8 +50,9 @@ impl KeyRights {
     }
 
     /// Decodes the rights of `key` from `state`, which holds the leaves listed by
-    /// [`KeyRights::leaves_of`]. `genesis` is the registry mode that the genesis sets. That mode
-    /// applies if `state` has no mode of its own, because operators have never changed it.
+    /// [`KeyRights::leaves_of`]. The argument `genesis` is the ledger's initial registry mode. The
+    /// state stores a mode only once operators have changed it; until then the initial mode
+    /// applies.
     ///
     /// # Errors
     /// If the number of leaves is wrong, or a leaf is malformed. Neither happens with a state that
@@ -128,7 +129,7 @@ struct File {
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct LeafFile {
-    /// The leaf; null if it was absent.
+    /// The leaf's value; null if the state has no such leaf.
     value: Option<String>,
     path: Vec<String>,
     path_end: Option<PathEndFile>,

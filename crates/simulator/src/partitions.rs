@@ -23,7 +23,8 @@ impl Partition {
         Self(parts)
     }
 
-    /// Every way to split `processes` processes into at most `most` parts, in order.
+    /// Returns all partitions of the given number of processes, sorted. `most` is the maximum
+    /// number of parts.
     pub(crate) fn all(processes: usize, most: u8) -> Vec<Self> {
         let mut found = vec![Vec::new()];
         for _ in 0..processes {

@@ -44,7 +44,7 @@ pub enum BackupError {
     /// A state file cannot be used.
     #[error("{0}")]
     State(#[from] StateError),
-    /// The new log cannot be written.
+    /// The log of the restored node cannot be written.
     #[error("{0}")]
     Log(#[from] LogError),
     /// The backup needs blocks that the source has already pruned.
@@ -57,7 +57,7 @@ pub enum BackupError {
         /// The first block of the source.
         first: Seq,
     },
-    /// The last block of the backup is below the height of the new state.
+    /// The state to be stored comes from a block that the backup has not copied yet.
     #[error("the blocks end at {tip}, but the state is from block {state}")]
     Short {
         /// The last block.
@@ -71,8 +71,8 @@ pub enum BackupError {
     /// The source or the backup has no state with a checkpoint certificate.
     #[error("there is no state with a checkpoint certificate")]
     NoCheckpoint,
-    /// The ledger has no checkpoint yet, so the backup needs all blocks, but the first blocks are
-    /// missing.
+    /// The first blocks of the ledger are missing. The backup needs them because the ledger has no
+    /// checkpoint yet, so a restored node must execute every block.
     #[error("the blocks begin at {0}, and there is no state of an earlier block")]
     NoBeginning(Seq),
     /// Another process holds a conflicting lock. A writer excludes all other processes, and a
@@ -108,7 +108,8 @@ pub struct Backup {
     blocks: BlockStore<RealDisk>,
     handovers: Handovers<RealDisk>,
     state: StateFile,
-    /// The lock on the backup. This field is the last one, so it is dropped after all others.
+    /// The lock on the backup. Rust drops fields in order, so keep this field last: the lock must
+    /// be held until the backup's files are closed.
     _lock: File,
 }
 
@@ -144,8 +145,8 @@ fn check_directory(path: &Path) -> Result<(), BackupError> {
     if !path.exists() || !at(path, std::fs::read_dir(path))?.any(is_other) {
         return Ok(());
     }
-    // [`Backup::open`] creates the state file before the blocks, so even an interrupted backup has
-    // a state file.
+    // A directory without a state file is not a backup. Even an interrupted backup has that file,
+    // because [`Backup::open`] creates it before the blocks.
     if !path.join(STATE_FILE).is_file() {
         return Err(BackupError::NoBackup(path.to_owned()));
     }
@@ -183,8 +184,9 @@ impl Backup {
     /// Opens the backup at `path`, creating it if necessary.
     ///
     /// # Errors
-    /// If the disk fails. Also fails, without changing any block, if another process is using the
-    /// backup or if `path` holds unrelated files, a damaged backup or another ledger's backup.
+    /// If the disk fails. Also fails if another process is using the backup, or if `path` holds
+    /// unrelated files, a damaged backup or another ledger's backup. Such a refusal changes no
+    /// block.
     pub fn open(path: &Path, ledger: LedgerId) -> Result<Self, BackupError> {
         check_directory(path)?;
         at(path, create_folder(path))?;
@@ -199,10 +201,10 @@ impl Backup {
         };
         let blocks = disk("blocks")?;
         // Read all blocks before opening the block store, and fail on any damage other than an
-        // incomplete frame at the end. The block store itself detects damage only up to block
-        // `durable`. It would mistake later damage for an interrupted write. The store would then
-        // discard the damaged block and all later blocks. If the source has already pruned these
-        // blocks, the backup would lose them for good.
+        // incomplete frame at the end. The block store's own check is not enough, because it
+        // reports damage only up to the height `durable`. Above that height it takes damage for an
+        // interrupted write, and discards the damaged block and all later ones. If the node being
+        // backed up has already pruned those blocks, they could not be copied again.
         let durable = state.position()?.unwrap_or(Seq::ZERO);
         match read_entries(&blocks, ledger, |_, _| true) {
             Ok(_) => {}
@@ -246,13 +248,13 @@ impl Backup {
     }
 
     /// Copies missing blocks and their certificates from `source`, up to height `upto`. A node may
-    /// be writing to the source at the same time. `see` is called with the number of bytes read so
-    /// far.
+    /// be writing to the source at the same time. The progress callback `see` receives the number
+    /// of bytes read so far.
     ///
-    /// If the source has no block `upto` yet, the backup gets the blocks that exist. That is not an
-    /// error: the caller can copy again once the node has written the rest. A backup cannot be
-    /// finished while blocks are missing, because [`Backup::finish`] refuses a state above the last
-    /// copied block.
+    /// If the source has not reached height `upto` yet, this method copies the blocks that exist
+    /// and succeeds. The caller can call it again once the node has written more blocks. The caller
+    /// cannot finish an incomplete backup by mistake: [`Backup::finish`] refuses a state whose
+    /// block has not been copied.
     ///
     /// # Errors
     /// If a file cannot be read or written, or the source has removed the next block that the

@@ -5,7 +5,8 @@ use crate::error_code::ErrorCode;
 use crate::layout::{LayoutError, Reader, Writer};
 use bincode::{Decode, Encode};
 
-/// Why a transaction failed. The failure is final, and the transaction has used up its number.
+/// Why a transaction failed. The failure is final: the transaction's number in its session is now
+/// used, so the ledger never executes the transaction again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum FailReason {
     /// The payload cannot be decoded, or the transaction names an application that the ledger does
@@ -17,7 +18,8 @@ pub enum FailReason {
     KeyExists,
     /// A key, name or output is too long, or a duration is too short or too long.
     LimitExceeded,
-    /// The application refused the transaction. The output has the application's reason.
+    /// The application refused the transaction. The application gives its reason in the
+    /// transaction's output.
     Application,
     /// Someone else holds the requested lease.
     LeaseHeld,
@@ -33,15 +35,19 @@ pub enum VoidReason {
     Unregistered,
     /// The block's time is after `valid_until`.
     Expired,
-    /// `valid_until` is more than `max-validity` (V in the protocol) after the block's time.
+    /// The transaction expires too far in the future: its `valid_until` exceeds the block's time by
+    /// more than the parameter `max-validity` (V in the protocol).
     ValidTooLong,
-    /// The transaction's number is below the session's window, and so has already been used.
+    /// The transaction's number has already been used: it is below the session's window. That
+    /// window is the range of numbers that the ledger accepts, starting at the lowest unused one.
     NumberBelowWindow,
-    /// The transaction's number is above the session's window.
+    /// The transaction's number is too far above the lowest unused number of its session.
     NumberAboveWindow,
-    /// The transaction's number is within the session's window, but has already been used.
+    /// The transaction's number is in the range that its session accepts, but has already been
+    /// used.
     NumberUsed,
-    /// The sender has reached its session limit.
+    /// The transaction would open a new session, but its sender already has the maximum number of
+    /// sessions.
     TooManySessions,
 }
 
@@ -54,7 +60,7 @@ pub enum TransactionResult {
         /// [`crate::operation::OperationOutput`]s.
         output: Vec<u8>,
     },
-    /// The transaction used up its number and changed nothing else.
+    /// The transaction failed. Its only effect is that its number in the session is now used.
     Failed {
         /// Why it failed.
         reason: FailReason,
@@ -126,7 +132,8 @@ impl From<VoidReason> for ErrorCode {
 }
 
 impl TransactionResult {
-    /// The bytes of the leaf: id ‖ kind ‖ fields (docs/formats.md).
+    /// Encodes this result as a leaf of the result tree: the transaction's id, one byte for the
+    /// variant, and then the variant's fields (docs/formats.md).
     pub fn leaf_bytes(&self, id: &TransactionId) -> Vec<u8> {
         let mut writer = Writer::untagged();
         writer.fixed(&id.0);

@@ -1,5 +1,6 @@
-//! Behaviour 35: a member that has lost no data sends RECOVER repeatedly, naming a new store each
-//! time. RECOVER needs only the member's key (L2), and every accepted RECOVER ends an epoch.
+//! Behaviour 35: a member abuses RECOVER, the transaction that replaces a member's lost store (L2).
+//! The member has lost nothing, but sends RECOVER again and again, naming a new store each time.
+//! RECOVER needs only the member's own key, and every accepted RECOVER ends an epoch.
 
 use crate::governance::{CallResult, GovernanceCaller};
 use crate::report::Report;
@@ -8,7 +9,7 @@ use quorate_types::{Governance, StoreId};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The pause between two calls. The ledger accepts one RECOVER per epoch.
+/// The pause between two attempts to send RECOVER. The ledger accepts one RECOVER per epoch.
 const PAUSE: Duration = Duration::from_millis(20);
 
 pub(crate) async fn storm(mut caller: GovernanceCaller, mut random: Random, report: Arc<Report>) {

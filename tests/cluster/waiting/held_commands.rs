@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// A TTL just above the minimum that the testnet's `max-clock-skew` allows. With this TTL, a client
-/// that cannot renew its lease ends its command after 3 seconds.
+/// A lease duration just above the minimum, which depends on the testnet's `max-clock-skew`. If
+/// `quorate lock` cannot renew such a lease, it stops its child command after 3 seconds.
 const TTL: [&str; 2] = ["--ttl", "5s"];
 
 /// Builds a `quorate lock` or `quorate elect` command from `arguments`. The command runs the shell
@@ -44,8 +44,9 @@ fn a_signal_ends_the_command_and_what_it_started() {
     assert_eq!(holder.wait().unwrap().code(), Some(7), "the command handles the signal itself");
 }
 
-/// All processes of the command must end when the lock holder exits, even those in a new process
-/// group (started by `timeout`) or a new session (started by `setsid`).
+/// When `quorate lock` exits, every process that its command has started must end too. This
+/// includes processes in a new process group (started by `timeout`) or a new Unix session (started
+/// by `setsid`).
 #[test]
 fn what_the_command_started_in_other_groups_ends_with_the_lock() {
     let place = Place::waiting(105);
@@ -86,8 +87,9 @@ fn a_lost_lease_ends_a_command_that_ignores_signals() {
     until("all processes of the command end", || !pids.iter().any(|pid| is_alive(*pid)));
 }
 
-/// The lock holder reaches only one replica, which is then cut off from the others. The holder's
-/// command must end before the other replicas grant the lock to the next client.
+/// The client that holds the lock is connected to only one replica. The test then cuts that replica
+/// off from the others. The holder's command must end before the other replicas grant the lock to
+/// the next client.
 #[test]
 fn a_command_that_is_cut_off_ends_before_another_starts() {
     let place = Place::waiting(112);

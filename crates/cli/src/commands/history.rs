@@ -13,7 +13,8 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 use std::time::Duration;
 
-/// How long a gateway may take to find the certificate of an old block.
+/// The timeout for fetching the receipt of a past write. The gateway needs this time to find the
+/// certificate of an old block.
 const RECEIPT_WAIT: Duration = Duration::from_secs(2);
 /// If the search for the next write takes this long, the command prints a note that it is scanning
 /// older blocks.
@@ -42,7 +43,8 @@ impl Source {
         }
     }
 
-    /// Says which older writes are missing; `None` if the answer is complete.
+    /// Returns a note for the user if the listing lacks older writes because no reachable gateway
+    /// still has their blocks. Returns `None` if the listing is complete.
     fn gap(&self, down_to: Option<u64>) -> Option<String> {
         let first = self.complete_from();
         match self {

@@ -1,7 +1,7 @@
 """Sessions: they give each transaction a number that no other transaction uses.
 
 A session can be kept in a directory. Then it survives the process, and the `quorate` command and
-other programs can share it. The client syncs each number to disk before using it.
+other programs can share it. The client then syncs each number to disk before using it.
 """
 
 from __future__ import annotations
@@ -43,9 +43,9 @@ class Session:
         return self._id, number
 
     def renew(self, full: int) -> None:
-        """Replaces the session whose id is `full`, because the ledger accepts no more numbers in it.
+        """Starts a new session, because the ledger accepts no more numbers in the old one.
 
-        Does nothing if `full` is no longer the current session.
+        `full` is the id of the old session. Does nothing if that session has already been replaced.
         """
         if self._id == full:
             self._id, self._next = secrets.randbits(64), 0
@@ -135,8 +135,8 @@ class StoredSession(Session):
                 data = bytes.fromhex(path.read_text(encoding="ascii").strip())
                 signed = SignedTransaction(Transaction.from_signed_bytes(data[:-64]), data[-64:])
             except (OSError, ValueError):
-                # Skip this file. Another process may have just deleted it. Or a process crashed
-                # while writing it, in which case the transaction was never sent.
+                # It is safe to skip an unreadable file. Either another process has just deleted it,
+                # or a process crashed while writing it and so never sent the transaction.
                 continue
             inner = signed.transaction
             if (inner.ledger.hex(), inner.sender.hex()) == (self._owner["ledger"], self._owner["sender"]):
@@ -147,9 +147,10 @@ class StoredSession(Session):
 class SessionWindow:
     """Tracks a session's window: the range of transaction numbers that the ledger accepts.
 
-    The window starts at the lowest unused number. A number stays unused while its transaction is in
-    flight, so gateways refuse numbers that are too far above it. The client therefore holds each
-    transaction back until its number fits in the window.
+    The window starts at the lowest unused number, and gateways refuse numbers above the window. A
+    number stays unused until its transaction executes, so a transaction in flight keeps the window
+    from moving past it. The client therefore delays each transaction until its number fits in the
+    window.
 
     A number stays unused for ever if, for example, its transaction is signed but never sent. The
     window cannot move past that gap, so the session is blocked permanently. The client then needs a
@@ -159,10 +160,10 @@ class SessionWindow:
     def __init__(self, window: int) -> None:
         self._window, self._moved = window, asyncio.Event()
         self._in_flight: dict[tuple[bytes, int], list[int]] = {}
-        # The numbers that this client has taken. Each stays here until the client learns that the
-        # ledger has used it.
+        # For each session, the numbers that this client has assigned to transactions. A number
+        # stays here until the client learns that the ledger has executed a transaction with it.
         self._taken: dict[tuple[bytes, int], list[int]] = {}
-        # For each session, the last known end of its window. The ledger accepts lower numbers.
+        # For each session, the first number above its window, as of the last query to the gateways.
         self._open: dict[int, int] = {}
         self._blocked: set[int] = set()
         self._looking = asyncio.Lock()
@@ -174,19 +175,20 @@ class SessionWindow:
         return copy
 
     def take(self, transaction: Transaction) -> None:
-        """Records the number, so that `has_gap` notices if the transaction is never sent."""
+        """Records the transaction's number, so that `has_gap` notices if the transaction is never sent."""
         bisect.insort(self._taken.setdefault((transaction.sender, transaction.session), []), transaction.number)
 
     def forget(self, transaction: Transaction) -> None:
-        """Forgets a number that the ledger has used."""
+        """Stops tracking the transaction's number. Call this once the ledger has used the number."""
         numbers = self._taken.get((transaction.sender, transaction.session), [])
         with contextlib.suppress(ValueError):
             numbers.remove(transaction.number)
 
     def has_gap(self, sender: bytes, session: int, number: int) -> bool:
-        """Whether this client has left a gap that blocks `number`.
+        """Whether the ledger would refuse `number` because this client has left a much lower number unused.
 
-        A gap is a much lower number that is taken, unused and not in flight.
+        That happens if the client assigned the lower number to a transaction that has not executed
+        and is not in flight.
         """
         in_flight = self._in_flight.get((sender, session), [])
         too_low = itertools.takewhile(lambda taken: number >= taken + self._window, self._taken.get((sender, session), []))
@@ -201,8 +203,9 @@ class SessionWindow:
         async with self._looking:
             if number < self._open.get(session, self._window) or session in self._blocked:
                 return session in self._blocked
-            # A number in flight does not count as a gap. The ledger will use that number soon, and
-            # `enter` holds higher numbers back until then.
+            # The session is not blocked if its lowest unused number belongs to a transaction in
+            # flight. The ledger will soon execute that transaction, and until then `enter` delays
+            # the transactions that are too far ahead.
             lowest_in_flight = self._in_flight.get((sender, session), [number])[0]
             low = await find_low()
             if low is None:
@@ -214,7 +217,7 @@ class SessionWindow:
 
     @asynccontextmanager
     async def enter(self, transaction: Transaction) -> AsyncIterator[None]:
-        """Waits until the number is in the window.
+        """Waits until the transaction's number is in the session's window.
 
         The transaction counts as in flight until the `async with` block ends.
         """
@@ -234,9 +237,9 @@ class SessionWindow:
                 self._moved.set()
                 self._moved = asyncio.Event()
 
-    # An alias: the first release had this name.
+    # `turn` is the name that `enter` had in the first release.
     turn = enter
 
 
-# An alias: the first release had this name.
+# `Turns` is the name that `SessionWindow` had in the first release.
 Turns = SessionWindow

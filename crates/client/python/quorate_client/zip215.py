@@ -1,8 +1,8 @@
-"""Ed25519 verification by the rule of ZIP-215, which the members use for signatures of clients.
+"""Verifies Ed25519 signatures by the rules of ZIP-215. Members verify clients' signatures the same way.
 
 ZIP-215 accepts every signature that libsodium accepts, and some more. So the client asks libsodium
-first, and uses this module only for signatures that libsodium refuses. A check here takes
-milliseconds, but is rare: libsodium accepts every honest signer's signature.
+first, and uses this module only for signatures that libsodium refuses. This module takes
+milliseconds per signature, but is rarely needed: libsodium accepts every honest signer's signature.
 """
 
 from __future__ import annotations

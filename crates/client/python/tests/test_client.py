@@ -1,4 +1,4 @@
-"""The client with real replicas, some of them stopped."""
+"""Tests the client against real replicas. Some tests stop replicas."""
 
 from __future__ import annotations
 

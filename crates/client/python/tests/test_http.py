@@ -1,4 +1,4 @@
-"""Random requests to the HTTP interface, generated from its OpenAPI description."""
+"""Tests the HTTP interface with random requests, generated from its OpenAPI description."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ def test_every_response_matches_the_description(net: Net, tmp_path: Path) -> Non
     # Some generated requests ask for the outcome of a transaction that does not exist. Set
     # `wait_ms` to 0, so that the node does not wait for such an outcome.
     (tmp_path / "schemathesis.toml").write_text("[parameters]\nwait_ms = 0\n", encoding="utf-8")
-    # Skip /v1/events, because that stream never ends; tests/cluster/http.rs tests it. Also allow
-    # nodes to refuse a request that matches the schema. The schema cannot say which bytes form a
-    # valid transaction, so a matching request can still be invalid.
+    # Skip /v1/events, because that stream never ends; tests/cluster/http.rs tests it. Also, do not
+    # fail when a node refuses a request that conforms to the schema. The node may be right, because
+    # the schema cannot say which bytes form a valid transaction.
     options = [
         "--exclude-path",
         "/v1/events",

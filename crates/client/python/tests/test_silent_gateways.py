@@ -1,4 +1,7 @@
-"""Gateways that accept connections and never answer, as when a machine hangs. These tests need no ledger."""
+"""Tests the client against gateways that accept connections and never answer, as when a machine hangs.
+
+These tests need no ledger.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,11 @@ def test_a_silent_gateway_delays_neither_the_connection_nor_reads() -> None:
 
 
 def enough(clocks: list[float], gateways: int) -> bool:
-    """Whether a client stops waiting once gateways have reported the times in `clocks`. The ledger has four members."""
+    """Whether a client has heard from enough gateways to stop waiting for the others.
+
+    `clocks` holds the time that each answering gateway reported. `gateways` is the number of
+    gateways that the client asked. The ledger has four members.
+    """
     return is_enough(clocks, gateways, faults=1, quorum=3, now=_NOW)
 
 

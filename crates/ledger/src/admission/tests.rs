@@ -45,9 +45,10 @@ fn c1_admission_reads_the_later_of_ledger_time_and_wall_clock() {
     assert_eq!(of(time + VALIDITY + 1, time + 1), Admission::Ok);
 }
 
-/// An idle ledger makes no blocks, and only blocks evict sessions. Suppose that a sender has
-/// reached the session limit, and an eviction is due. The gateway must admit the sender's
-/// transaction. Otherwise no block would follow, and the sender could never open a session again.
+/// A sender has the maximum number of sessions, but they are old enough to be evicted. The gateway
+/// must admit a transaction that opens another session. The reason is that the ledger evicts
+/// sessions only when it executes a block, and an idle ledger makes no blocks. If the gateway
+/// refused the transaction, the old sessions would stay, and the sender could never open a new one.
 #[test]
 fn c1_a_full_sender_is_admitted_when_the_next_block_evicts() {
     let mut ledger = Ledger::new();
@@ -94,8 +95,9 @@ fn shortest_checks(clients: u32) -> [std::time::Duration; 2] {
     shortest
 }
 
-/// A check that scanned all clients would be about 200 times slower on the larger ledger. The test
-/// allows a factor of 5, in case the machine is busy.
+/// Compares the time to admit a transaction on ledgers with 100 and with 20,000 clients. If
+/// admission scanned all clients, the larger ledger would be about 200 times slower. The test
+/// allows it to be 5 times slower, in case the machine is busy.
 #[test]
 fn many_clients_do_not_slow_admission_down() {
     let (few, many) = (shortest_checks(100), shortest_checks(20_000));

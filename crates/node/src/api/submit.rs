@@ -20,8 +20,8 @@ use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-/// The stream id that all unary calls share. The verification queue serves streams in turn, so all
-/// unary calls together get the share of one stream.
+/// The stream id that all unary calls share. The queue for signature verification serves streams
+/// round-robin. So all unary calls together get as many turns as a single stream.
 const UNARY_CALLS: u64 = 0;
 /// The maximum wait time that a client may request for a call.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(300);
@@ -72,9 +72,9 @@ impl Service {
     }
 
     /// Whether a refused transaction may already have executed in a block that has since been
-    /// pruned. If so, the client must not get a plain refusal. After a plain refusal, the client
-    /// would conclude that the transaction had no effect, and might perform the same operation
-    /// twice. `code` is the core's reason for the refusal.
+    /// pruned. `code` is the core's reason for the refusal. If the transaction may have executed,
+    /// the client must get `Pruned` instead of that reason. Otherwise the client would conclude
+    /// that the transaction had no effect, and might perform the same operation twice.
     fn may_be_pruned(&self, Submitted { nonce, valid_until, .. }: &Submitted, code: ErrorCode) -> bool {
         if !matches!(code, ErrorCode::NumberUsed | ErrorCode::Expired | ErrorCode::Unregistered) {
             return false;
@@ -105,15 +105,16 @@ impl Service {
             let name = || access_log::name_of(&self.shared.state.read(), &sender);
             access_log::refused_sender(&sender, name);
         }
-        // After `Busy` or `BadSignature`, the signature is unverified or invalid, so anybody could
-        // have created the transaction. Only the owner of the sender's key may learn which
-        // transaction used this number of the session. So do not look the number up.
+        // The lookup below reveals which transaction used this number of the session. Only the
+        // owner of the sender's key may learn that. So skip the lookup if the signature is
+        // unverified (`Busy`) or invalid (`BadSignature`): anybody could have sent such a
+        // transaction.
         if matches!(refusal.code, ErrorCode::Busy | ErrorCode::BadSignature) {
             return answered(id, answer);
         }
         match self.look_up(|found| found.number(&number_key(&sender, session, number))) {
-            // This replica may have pruned the block that used the number, or skipped that block in
-            // a state transfer.
+            // The lookup found no transaction with this number, but one may still have executed.
+            // This replica may have pruned its block, or skipped the block in a state transfer.
             Ok(None) if self.may_be_pruned(submitted, refusal.code) => refused(id, ErrorCode::Pruned, 0),
             Ok(None) => answered(id, answer),
             Ok(Some((height, index))) => match self.receipt_at(height, index) {
@@ -127,8 +128,8 @@ impl Service {
                     };
                     v1::Outcome { txid: id.0.to_vec(), result: Some(result) }
                 }
-                // A replica that is not ready still serves the receipts that it has. This replica
-                // has no receipt for this transaction, so the client gets the `NotReady` refusal.
+                // This replica is not ready, and has no receipt that it could return instead of the
+                // refusal. So pass the `NotReady` refusal on to the client.
                 Ok(None) if refusal.code == ErrorCode::NotReady => answered(id, answer),
                 Ok(None) if self.is_pruned(height) => refused(id, ErrorCode::Pruned, 0),
                 // The block is committed, but this replica has no certificate for it yet, so the

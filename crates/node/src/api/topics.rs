@@ -63,8 +63,8 @@ impl Service {
                 break;
             }
         }
-        // A new entry raises the topic's length in the state first, and appears in the index
-        // shortly afterwards. A client that asks for the entry in between gets an empty answer
+        // The state counts a new entry in the topic's length shortly before the index lists the
+        // entry. During that interval the entry only seems to be missing, so return an empty answer
         // instead of an error.
         let is_indexed = self.shared.status().executed >= height;
         if entries.is_empty() && read.from < length && is_indexed {
@@ -124,8 +124,8 @@ fn first_held<E>(
     length: u64,
     mut is_held: impl FnMut(u64) -> Result<bool, E>,
 ) -> Result<Option<u64>, E> {
-    // Search backwards from the newest entry, doubling the step each time, to skip the entries that
-    // are not indexed yet.
+    // First find any available entry, as the upper bound for the binary search below. The newest
+    // entries may not be indexed yet, so step backwards from the end, doubling the step each time.
     let mut step = 1_u64;
     let mut held = loop {
         let Some(index) = length.checked_sub(step).filter(|index| *index > from) else { return Ok(None) };

@@ -1,5 +1,5 @@
-//! Behaviour 29: the replica sends CHECKPOINTs for a wrong state, for two states, and for slots far
-//! ahead.
+//! Behaviour 29: the replica sends CHECKPOINTs for a wrong state, and for slots far ahead. Some
+//! peers also get the correct CHECKPOINT, and so see two conflicting ones.
 
 use super::{Behaviour, Held, Liar, at_once, with_flipped_digest};
 use quorate_types::{Message, ReplicaId, Seq, Statement};

@@ -31,7 +31,8 @@ pub(crate) fn begins(
     outcomes::certificate(sets, closing)
 }
 
-/// Checks that no key has two owners or two purposes, even across epochs.
+/// Checks that no two members share a key, and that no key serves as both a vote key and a
+/// transport key. Both checks span all epochs.
 pub(crate) fn have_keys_of_their_own(sets: &BTreeMap<Epoch, Members>) -> Result<(), Violation> {
     let mut owners: BTreeMap<PublicKey, (&str, bool)> = BTreeMap::new();
     for (_, member) in sets.values().flat_map(Members::iter) {

@@ -1,11 +1,11 @@
-//! Tests a request that the primary never proposes.
+//! Tests that the members replace a primary that keeps ignoring one client's request.
 
 use crate::world::{World, id, small};
 use quorate_types::{Message, Parameters};
 
 /// V10: the request timer tracks the oldest request. Executing other requests does not reset the
-/// timer. In this test the view timeout is so short that slow-primary detection (V12) does not
-/// apply. So only the request timer can cause a view change.
+/// timer. This test needs the request timer to be the only possible cause of a view change. So it
+/// sets a very short view timeout, which turns off the detection of slow primaries (V12).
 #[test]
 fn v10_a_request_that_the_primary_skips_changes_the_view() {
     a_skipped_request_changes_the_view();

@@ -35,7 +35,8 @@ fn widen<D: Disk>(disk: &mut D, ledger: LedgerId, from: Seq, to: Seq) -> io::Res
 }
 
 /// Marks all heights up to `to` as disputed, so that the replica signs nothing more at these
-/// heights. A replica calls this function before it sets aside its damaged state and its blocks.
+/// heights. A replica whose state is damaged calls this function first, and then sets aside its
+/// state and blocks.
 pub(crate) fn abstain_up_to<D: Disk>(disk: &mut D, ledger: LedgerId, to: Seq) -> io::Result<()> {
     widen(disk, ledger, Seq::new(1), to).map(drop)
 }

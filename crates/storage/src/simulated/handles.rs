@@ -1,4 +1,4 @@
-//! Open files on a simulated disk.
+//! Handles for the files that are open on a simulated disk.
 
 use super::SimulatedDisk;
 use crate::disk::{Access, Disk, OpenFile, SharedDisk};

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 const START_SECONDS: f64 = 2.0;
 const CHANGE_SECONDS: f64 = 0.5;
-/// The check always allows a replica to read this much. Even a replica with a tiny state has to
-/// read its log.
+/// A replica may read up to a tenth of its state's size from disk, or this many MiB if that is
+/// more. The minimum is needed because even a replica with a tiny state has to read its log.
 const READ_FLOOR_MIB: f64 = 64.0;
 
 /// Restarts one member and rotates the keys of another. Then waits, and checks how much each member
@@ -40,7 +40,8 @@ pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
     let seconds = write_and_read(ledger, restarted)?;
     results.push(in_time("write and proven read after the change", seconds, CHANGE_SECONDS));
 
-    // Wait before counting, to catch a replica that loads its state in the background.
+    // Wait before measuring how much each member has read, so that the result includes any state
+    // that a member loads in the background.
     std::thread::sleep(Duration::from_secs(ledger.plan.settle_seconds));
     for (member, before) in before.into_iter().enumerate() {
         let state = disk_mib(&net.path(member, "data/state"));

@@ -14,10 +14,10 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The time limit for every wait. It exceeds the longest gap between two commits that V6 allows
-/// with the default timeouts.
+/// The time limit for every wait. With the default timeouts, the protocol guarantees the next
+/// commit in less time than this (V6).
 pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(60);
-/// The maximum resident memory of an honest process, in KiB.
+/// The most resident memory that an honest process may use in a test, in KiB.
 const MAX_RESIDENT_KIB: u64 = 256 * 1024;
 /// The maximum virtual memory of an honest process, in KiB. This limit catches a process that
 /// trusts a wrong length in a message and allocates that much memory. Virtual memory grows even if
@@ -28,7 +28,7 @@ const MAX_VIRTUAL_KIB: u64 = 768 * 1024;
 /// each other down, and the tests would exceed their time limits.
 static TURN: Mutex<()> = Mutex::new(());
 
-/// The size of a testnet.
+/// The number of members and the checkpoint interval of a testnet.
 #[derive(Clone, Copy)]
 pub(crate) struct Plan {
     pub(crate) n: usize,
@@ -56,8 +56,9 @@ pub(crate) struct Net {
 }
 
 impl Net {
-    /// Starts a testnet in which the member `liar` shows the behaviours in `ways`. The replicas
-    /// listen on 127.78.`number`.1.
+    /// Starts a testnet with one Byzantine member, whose index is `liar`. `ways` lists that
+    /// member's Byzantine behaviours, numbered as in docs/assurance.md. The replicas listen on
+    /// 127.78.`number`.1.
     pub(crate) fn new(number: u8, plan: Plan, liar: usize, ways: &[u16]) -> Self {
         let mut net = Self::prepare(number, plan);
         net.honest = (0..plan.n).filter(|index| *index != liar).map(|index| (index, None)).collect();
@@ -75,7 +76,8 @@ impl Net {
         net
     }
 
-    /// Starts a testnet but leaves the member `away` down, so that an attacker can use its key.
+    /// Starts all members of a testnet except the one with index `away`, so that an attacker can
+    /// use that member's key.
     pub(crate) fn without(number: u8, plan: Plan, away: usize) -> Self {
         let mut net = Self::prepare(number, plan);
         net.honest = (0..plan.n).filter(|index| *index != away).map(|index| (index, None)).collect();
@@ -152,7 +154,7 @@ impl Net {
         }
     }
 
-    /// Starts an honest member that is down.
+    /// Starts the process of an honest member. The member must not be running.
     pub(crate) fn start(&mut self, index: usize) {
         let node = self.node(index);
         let arguments = ["node", "run", "--dir", node.to_str().unwrap()];
@@ -236,14 +238,14 @@ impl Net {
         epochs.expect("a replica answers")
     }
 
-    /// Whether every behaviour in `ways` has occurred.
+    /// Whether the Byzantine process has performed every behaviour whose number is in `ways`.
     pub(crate) fn lied(&self, ways: &[u16]) -> bool {
         let Ok(text) = std::fs::read_to_string(self.report()) else { return false };
         let report: Value = serde_json::from_str(&text).unwrap();
         ways.iter().all(|way| report["lies"][way.to_string()].as_u64().is_some_and(|count| count > 0))
     }
 
-    /// Waits until every behaviour in `ways` has occurred.
+    /// Waits until the Byzantine process has performed every behaviour whose number is in `ways`.
     pub(crate) fn until_lied(&self, ways: &[u16]) {
         let start = Instant::now();
         while !self.lied(ways) {

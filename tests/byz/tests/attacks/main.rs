@@ -27,9 +27,9 @@ fn one_member_equivocates() {
     net.verify_ledgers(load.stop());
 }
 
-/// Forces up to 20 view changes, and stops once the Byzantine member has shown all behaviours in
-/// `ways`. One view change may not be enough, because some lies need the member to be the new
-/// primary. The member is the primary only in views 1, 5, 9 and so on.
+/// Forces up to 20 view changes, and stops once the Byzantine member has performed every behaviour
+/// whose number is in `ways`. One view change may not be enough, because some lies need the member
+/// to be the new primary. The member is the primary only in views 1, 5, 9 and so on.
 fn with_view_changes(number: u8, checkpoint_every: u64, ways: &[u16]) {
     let liar = 1;
     let mut net = Net::new(number, Plan { n: 4, checkpoint_every }, liar, ways);
@@ -46,21 +46,23 @@ fn with_view_changes(number: u8, checkpoint_every: u64, ways: &[u16]) {
     net.verify_ledgers(load.stop());
 }
 
-/// Checkpoints are frequent, so that the member can name an old checkpoint in its VIEW-CHANGE.
+/// One of the Byzantine member's lies is to name an outdated checkpoint in its VIEW-CHANGE. The
+/// test makes checkpoints frequent, so that an outdated one exists.
 #[test]
 fn one_member_lies_about_what_it_prepared_and_splits_its_new_view() {
     with_view_changes(2, 8, &[20, 22, 24, 25]);
 }
 
-/// Checkpoints are rare, so that there are prepared slots which the member can leave out of its
-/// VIEW-CHANGE.
+/// One of the Byzantine member's lies is to omit prepared slots from its VIEW-CHANGE. A VIEW-CHANGE
+/// lists only slots above the stable checkpoint, so the test makes checkpoints rare to ensure that
+/// such slots exist.
 #[test]
 fn one_member_sends_two_view_changes_and_a_wrong_new_view() {
     with_view_changes(3, 128, &[21, 23, 26, 27]);
 }
 
-/// One of seven members lies to peers that catch up, while another member is killed and restarted
-/// repeatedly.
+/// One of seven members sends wrong data to peers that are catching up. To create such a peer, the
+/// test repeatedly kills and restarts an honest member.
 #[test]
 fn one_member_sends_wrong_repairs() {
     let mut net = Net::new(4, Plan { n: 7, checkpoint_every: 4 }, 6, &[29, 30, 31, 32, 33, 34]);
@@ -103,14 +105,16 @@ fn one_primary_skips_requests() {
     }
 }
 
-/// The new primary sends a valid NEW-VIEW, and then nothing for some seconds.
+/// The Byzantine member becomes primary, sends a valid NEW-VIEW, and then stays silent for some
+/// seconds.
 #[test]
 fn one_member_is_silent_after_its_new_view() {
     with_view_changes(11, 128, &[28]);
 }
 
-/// The member sends COMMITs without a certificate. It also sends votes under other members' names,
-/// votes for other views, and votes for other ledgers. It sends nothing to one of its peers.
+/// The Byzantine member sends COMMITs for slots that are not prepared. It also sends votes under
+/// other members' names, votes for other views, and votes for other ledgers. It sends nothing to
+/// one of its peers.
 #[test]
 fn one_member_sends_votes_that_do_not_count() {
     let ways = [4, 6, 7, 8, 19];
@@ -121,7 +125,8 @@ fn one_member_sends_votes_that_do_not_count() {
     net.verify_ledgers(load.stop());
 }
 
-/// The member makes small changes to its messages, and drops and repeats some.
+/// The Byzantine member alters its messages slightly. It also drops some messages and repeats
+/// others.
 #[test]
 fn one_member_changes_its_messages() {
     let net = Net::new(5, FOUR, 0, &[0]);
@@ -131,7 +136,8 @@ fn one_member_changes_its_messages() {
     net.verify_ledgers(load.stop());
 }
 
-/// The member sends malformed frames and wrong lengths, and abuses streams.
+/// The Byzantine member attacks the transport: it sends malformed frames and wrong length fields,
+/// and misuses streams.
 #[test]
 fn one_member_abuses_frames_and_streams() {
     let net = Net::new(6, FOUR, 0, &[40, 41, 42]);

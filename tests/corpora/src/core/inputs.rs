@@ -71,15 +71,16 @@ fn digest_of(batch: &Arc<Batch>) -> Digest {
     HashedBatch::new(batch.clone()).digest()
 }
 
-/// HELLO replies from all peers of `me`. Each reply claims that the peer has no statement from
-/// `me`.
+/// Builds each peer's reply to the HELLO that the member `me` sends at startup. Every reply claims
+/// that the peer holds no statement signed by that member.
 pub(super) fn hello_replies(me: ReplicaId, nonce: u8) -> Vec<Sent> {
     let reply = HelloReply { nonce: [nonce; 32], view: None, vote: None, commits: Vec::new() };
     let reply = Message::Notice(Notice::HelloReply(Box::new(reply)));
     ReplicaId::all(4).filter(|peer| *peer != me).map(|peer| (peer, reply.clone())).collect()
 }
 
-/// What the Byzantine peers know about the member: its status and the statements that it has sent.
+/// What the Byzantine peers know about the member under test: its status and the statements that it
+/// has sent.
 pub(super) struct LiarContext<'s> {
     pub(super) status: ReplicaStatus,
     pub(super) sent: &'s SentStatements,
@@ -94,8 +95,9 @@ impl LiarContext<'_> {
         ledger().members.primary(view)
     }
 
-    /// Returns `statement` signed by `signer`, or `None` if `signer` is the member under test and
-    /// has never sent `statement`.
+    /// Returns `statement` with the signature of `signer`. The Byzantine peers cannot forge the
+    /// signature of the member under test. So for that member, returns `None` unless the member has
+    /// really sent the statement.
     fn signed(&self, signer: ReplicaId, statement: Statement) -> Option<SignedStatement> {
         if signer == self.sent.me {
             return self.sent.signed(&statement);
@@ -109,8 +111,8 @@ impl LiarContext<'_> {
         self.signed(signer, statement.clone()).map(|signed| signed.signature)
     }
 
-    /// Signatures on `statement` from up to `count` members, sorted by member. The member
-    /// `without`, if given, does not sign.
+    /// Signatures on `statement` from up to `count` members, sorted by member. The argument
+    /// `without` optionally names a member to leave out.
     fn signatures(
         &self,
         statement: &Statement,
@@ -225,7 +227,7 @@ impl LiarContext<'_> {
         self.others().into_iter().filter_map(vote).collect()
     }
 
-    /// A VIEW-CHANGE from every peer for the same view, usually followed by a NEW-VIEW from that
+    /// Generates one VIEW-CHANGE per peer, all for the same view. Usually adds a NEW-VIEW from that
     /// view's primary.
     pub(super) fn all_leave(&self, cursor: &mut Cursor<'_>) -> Vec<Sent> {
         let view = self.view(cursor);

@@ -22,9 +22,9 @@ async fn c2_a_repeated_refusal_does_not_delay_the_next_attempt() {
     assert_eq!(task.submissions[&id][0].attempts.next, next);
 }
 
-/// A sample is a transaction that goes first to a gateway other than the preferred one, to measure
-/// that gateway's latency. Even if transactions come at a steady rate, the samples must reach every
-/// non-preferred gateway.
+/// The client normally sends a transaction to its preferred gateway first. Now and then it starts
+/// with another gateway, to sample that gateway's latency. Every gateway must get such samples,
+/// even if transactions come at a steady rate.
 #[tokio::test]
 async fn v12_samples_go_to_every_other_gateway() {
     let (routes, _waiting) = routes(4);
@@ -37,8 +37,8 @@ async fn v12_samples_go_to_every_other_gateway() {
     assert_eq!(asked.len(), 4);
 }
 
-/// Once all gateways have refused, none is left to ask. So the submission ends, even if the reasons
-/// differ.
+/// A submission ends when enough gateways refuse it for the same reason. It also ends when all
+/// gateways have refused it for different reasons, because no gateway is left to ask.
 #[tokio::test]
 async fn c3_an_attempt_ends_with_enough_equal_refusals_or_with_the_last_one() {
     use ErrorCode::{Expired, NumberUsed, TooManySessions, Unregistered};

@@ -52,8 +52,8 @@ fn a_transaction_submitted_twice_stays_until_the_first_submission_ends() {
 }
 
 /// If a session skips a number, the ledger refuses all numbers far above the skipped one. The
-/// client must detect this before it sends a transaction with such a high number. Because the
-/// transaction is still unsent, the client can safely sign it again in a new session.
+/// client must notice that a transaction's number is too high before sending the transaction. An
+/// unsent transaction cannot execute, so the client can safely sign it again in a new session.
 #[test]
 fn a_number_that_was_never_sent_blocks_its_session() {
     let window = SessionWindow::default();

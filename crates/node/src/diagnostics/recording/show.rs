@@ -1,4 +1,4 @@
-//! Describes the inputs of a recording in words, for `quorate debug`.
+//! Turns a recording of the core's inputs into readable text, for `quorate debug`.
 
 use super::{
     CHECKPOINT_DURABLE, DEADLINE, EXECUTED, Executed, Frames, INSTALLED, InputFrame, MESSAGE, OutcomeFrame,
@@ -34,7 +34,7 @@ pub struct ShownInput {
     pub signed: u64,
 }
 
-/// A signed statement without its content.
+/// A summary of a signed statement: its signer, kind, view and slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShownStatement {
     pub signer: ReplicaId,
@@ -144,7 +144,7 @@ fn describe(message: &Message) -> String {
             format!("a slice of part {} of the state after block {}", slice.index, slice.height)
         }
         Message::StateLeaves(leaves) => match leaves.too_large_part() {
-            Some(index) => format!("part {index} of the state after block {} needs slices", leaves.height),
+            Some(index) => format!("part {index} of the state after block {} is too large", leaves.height),
             None => format!("part {} of the state after block {}", leaves.index, leaves.height),
         },
     }

@@ -41,9 +41,10 @@ fn d7_a_lost_prepare_is_never_contradicted() {
     cluster.assert_safe();
 }
 
-/// A restarted member abstains: it sends no new PREPARE in the slots that it reserved before the
-/// restart. The other members go on. The restarted member may still send COMMIT for slots that they
-/// have prepared.
+/// A member logs a reservation for a range of slots, so that it can send PREPAREs for them without
+/// waiting for the disk. A restart may lose those PREPAREs, so the restarted member abstains: it
+/// sends no new PREPARE in the reserved slots. The other members must still make progress. The
+/// restarted member may send COMMIT for slots that they have prepared.
 #[test]
 fn d7_one_abstaining_member_delays_nobody() {
     let mut cluster = Cluster::new(4);
@@ -61,8 +62,9 @@ fn d7_one_abstaining_member_delays_nobody() {
     cluster.assert_safe();
 }
 
-/// If two members abstain, the view has too few PREPAREs. All members leave it at once, before any
-/// request timer could expire.
+/// Two of four members restart, and so abstain from sending PREPAREs in the current view. No slot
+/// can be prepared without them. All members must leave the view at once, without waiting for a
+/// request timer to expire.
 #[test]
 fn d7_two_abstaining_members_change_the_view() {
     let mut cluster = Cluster::new(4);
@@ -80,8 +82,9 @@ fn d7_two_abstaining_members_change_the_view() {
     cluster.assert_safe();
 }
 
-/// D7, V11: the primary's proposal is missing from its log after a restart. The primary must
-/// nevertheless make no other proposal in that view.
+/// D7, V11: the primary sends a proposal, and crashes before the proposal is durable in its log.
+/// After the restart it does not know what it proposed, so it must propose nothing more in that
+/// view.
 #[test]
 fn d7_a_restarted_primary_abdicates_though_its_proposal_was_lost() {
     let mut cluster = Cluster::new(4);
@@ -97,8 +100,8 @@ fn d7_a_restarted_primary_abdicates_though_its_proposal_was_lost() {
     cluster.assert_safe();
 }
 
-/// D6: a log may lack PREPAREs that a reservation covers, but it must contain every COMMIT that was
-/// sent. A missing COMMIT proves that the log is an old copy.
+/// D6: a replica may send a PREPARE for a reserved slot before logging it, but always logs a COMMIT
+/// before sending it. So if the log lacks a COMMIT that was sent, the log must be an old copy.
 #[test]
 fn d7_a_lost_commit_is_amnesia() {
     let mut cluster = Cluster::new(4);
@@ -115,8 +118,9 @@ fn d7_a_lost_commit_is_amnesia() {
     assert_eq!(cluster.status(3).phase, Phase::Learner);
 }
 
-/// D6: a replica may send COMMIT for slot 2 before slot 1. If the replica has sent both, but its
-/// log has only the COMMIT for slot 2, the log has lost a vote.
+/// D6: a replica sends COMMIT for slot 2 and then for slot 1, and its log loses the COMMIT for
+/// slot 1. After a restart the replica must detect the loss, even though the log still has the
+/// COMMIT for the highest slot.
 #[test]
 fn d7_a_lost_commit_below_another_is_amnesia() {
     let mut cluster = Cluster::new(4);

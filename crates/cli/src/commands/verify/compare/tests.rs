@@ -111,7 +111,8 @@ impl Ledgers {
         store.sync().unwrap();
     }
 
-    /// Stores a ledger that has pruned the block `removed` and all earlier ones.
+    /// Stores a pruned ledger. `removed` is the last pruned block, and `blocks` are the blocks
+    /// after it.
     fn write_after(&self, name: &str, removed: &StoredBlock, blocks: &[StoredBlock]) {
         let header = removed.block.header.clone();
         self.store(name).restart_after(header, certificate(&self.trust, removed)).unwrap();
@@ -135,7 +136,8 @@ fn assert_has(text: &str, parts: &[&str]) {
     }
 }
 
-/// Both ledgers have the same signed header, so the report must blame a changed file, not a member.
+/// Block 2 has different contents in the two ledgers, but the same signed header. So no member
+/// signed anything wrong, and the report must say that a file was changed.
 #[test]
 fn equal_headers_with_other_contents_mean_a_changed_file() {
     let ledgers = Ledgers::new();
@@ -158,7 +160,8 @@ fn equal_headers_with_other_contents_mean_a_changed_file() {
     assert!(!text.contains("in a, ") && !text.contains("signed"), "{text}");
 }
 
-/// M8: block 2 of `a` has no certificate of its own, but the certificate of block 3 proves it.
+/// M8: in ledger `a`, block 2 has no certificate of its own. Block 3 contains the hash of block 2,
+/// so the certificate of block 3 proves block 2 as well.
 #[test]
 fn m8_a_later_certificate_proves_a_block_that_differs() {
     let ledgers = Ledgers::new();
@@ -175,7 +178,8 @@ fn m8_a_later_certificate_proves_a_block_that_differs() {
     );
 }
 
-/// The certificate of a later block proves an earlier block only if the later one links back to it.
+/// A block's certificate also proves an earlier block, but only if a chain of parent hashes
+/// connects the two blocks.
 #[test]
 fn m8_a_certificate_of_another_chain_proves_nothing() {
     let ledgers = Ledgers::new();
@@ -258,7 +262,8 @@ fn states_are_compared_if_both_files_were_closed() {
     let mut draft = file.begin_replacing().unwrap();
     draft.add(leaves).unwrap();
     draft.finish(position, Some(&proof)).unwrap();
-    // Copying the file while it is open simulates a killed node.
+    // Copy the file while it is open. The copy looks like the file of a node that was killed before
+    // it could close the file.
     std::fs::copy(&paths[0], &paths[1]).unwrap();
     drop(file);
     assert!(compared().contains("b, the file was not closed"), "{}", compared());
