@@ -85,8 +85,8 @@ fn a_generated_client_needs_no_settings() {
             })
             .collect();
         let mut other = client.clone();
-        // `select!` polls its branches in order. So the client first sends all the calls that wait
-        // for an outcome, and then `get_status`. The waiting calls must not block `get_status`.
+        // Check that many pending `get_outcome` calls do not block `get_status`. With `biased`,
+        // `select!` polls its branches in order, so the client sends the `get_outcome` calls first.
         let status = tokio::select! {
             biased;
             outcome = waiting.next() => panic!("there is no such transaction: {outcome:?}"),

@@ -1,5 +1,5 @@
-//! Tests testnets of real processes. Each test has its own loopback address, directory and home
-//! directory.
+//! End-to-end tests, which run each replica of a testnet as a real process. Each test has its own
+//! loopback address, directory and home directory.
 
 mod alone;
 mod audit;

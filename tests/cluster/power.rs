@@ -47,9 +47,10 @@ fn d1_power_cuts_lose_no_acknowledged_transaction() {
     stop_and_verify(&net, load);
 }
 
-/// The disks of all replicas sync slowly. The replicas are killed under load and started again, and
-/// a moment later the power fails. A kill does not lose unsynced data, so the power cut also undoes
-/// unsynced writes and directory changes from before the restart.
+/// The test kills all replicas under load, restarts them, and cuts the power a moment later. Their
+/// disks sync slowly, so the kill leaves unsynced writes and directory changes. These survive in
+/// the operating system's cache, where the restarted replicas see them. The power cut then loses
+/// whatever the replicas have still not synced.
 #[test]
 fn d4_a_power_cut_soon_after_a_restart_loses_no_acknowledged_transaction() {
     const SYNC_MS: u64 = 20;
@@ -93,9 +94,9 @@ fn d4_a_power_cut_soon_after_a_restart_loses_no_acknowledged_transaction() {
     }
 }
 
-/// Injects a full disk or failing syncs into node2, for one kind of file at a time. The replica
-/// logs the reason and exits, while the others keep running. After the repair, node2 votes as
-/// before.
+/// Makes node2's writes fail with a full disk, or its syncs fail with an IO error. Each round
+/// affects one of its directories. Node2 must log the reason and exit, while the other replicas
+/// keep running. Once the disk works again, node2 must vote as before.
 #[test]
 fn d3_a_full_or_failing_disk_ends_a_replica_until_it_is_mended() {
     let mut place = Place::beside_others(61);

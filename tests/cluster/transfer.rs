@@ -23,8 +23,9 @@ pub(crate) fn first_file(net: &Net<'_>, node: usize) -> String {
     names.filter(|name| name.ends_with(".blk")).min().unwrap()
 }
 
-/// Checks `history` after all replicas have pruned the blocks with the early writes. It must list
-/// the later writes, and say that the older part of the history is missing.
+/// Checks the `history` command after all replicas have pruned the blocks that held the test's
+/// first writes. The command must list the later writes, and report that the older history is
+/// missing.
 fn histories_say_what_is_missing(net: &Net<'_>) {
     assert_eq!(net.json(&["history", "early"])["writes"], json!([]));
     let late = net.json(&["history", "late"]);

@@ -9,10 +9,11 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// How long gateways may take to send names. After this time, commands show the keys without names.
+/// The timeout for looking up the names of keys. If no gateway answers in time, the command shows
+/// the keys without names.
 const LIMIT: Duration = Duration::from_secs(2);
-/// How long a watch command waits before it looks up an unnamed key again. The key may have been
-/// given a name in the meantime.
+/// If a key has no name, a long-running command such as a watch looks it up again after this time,
+/// because the key may have been given a name since.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A cache that maps keys to their registered names.
@@ -72,8 +73,9 @@ impl KeyNames {
         self.get(key).map_or_else(|| public_key_to_text(key), word)
     }
 
-    /// Returns the suffix "by AUTHOR" for a line of output. Returns an empty string if a script
-    /// might be parsing the output.
+    /// Returns "by NAME", to end a line of output with the name of `sender`. Returns an empty
+    /// string if the output may go to a script, which expects fixed columns (see
+    /// [`Output::shows_names`]).
     pub(crate) fn end_of_line(&self, output: Output, sender: Option<&PublicKey>) -> String {
         let sender = sender.filter(|_| output.shows_names());
         sender.map_or_else(String::new, |sender| format!("\tby {}", self.author(sender)))

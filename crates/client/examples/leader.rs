@@ -9,7 +9,8 @@ use quorate_client::{Client, Operation, Operations};
 use std::error::Error;
 use std::time::Duration;
 
-/// After a leader has crashed, the other processes wait at most this long for the next election.
+/// The duration of the leader's lease. If the leader crashes, another process can take over after
+/// at most this time.
 const LEASE: Duration = Duration::from_secs(15);
 
 #[tokio::main]
@@ -30,7 +31,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
             _ = term.tick() => {}
             () = leadership.lost() => return Err("the lease is lost: stop acting as leader".into()),
         }
-        // The ledger executes the append only if this process is still the leader.
+        // The transaction begins with `leadership.guard()`, so the ledger executes the append only
+        // if this process is still the leader.
         let append = Operation::Append { topic: b"work".to_vec(), entry: format!("step {number}").into() };
         client.execute(&Operations(vec![leadership.guard(), append])).await?.committed()?;
         println!("step {number} done");

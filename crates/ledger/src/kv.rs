@@ -1,5 +1,5 @@
-//! The built-in application `kv`: keys with values, log topics and leases. Either all operations of
-//! a transaction take effect, or none of them.
+//! The built-in application `kv`, which stores key-value pairs, append-only logs (topics) and
+//! leases. Either all operations of a transaction take effect, or none of them.
 
 mod blind_puts;
 
@@ -20,9 +20,10 @@ use std::sync::{Arc, LazyLock};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kv;
 
-/// The only instance of [`Kv`] that makes blind puts (see `kv/blind_puts.rs`). A blind put's output
-/// can be wrong until the machine corrects it. Any other instance may be wrapped by an application,
-/// which would see the wrong output.
+/// The instance of [`Kv`] that the ledger calls directly. Only this instance makes blind puts,
+/// which skip reading the old value (see `kv/blind_puts.rs`). The output of a blind put can be
+/// wrong until `Machine` corrects it. Other instances must not make blind puts, because an
+/// application that wraps `Kv` would see the output before the correction.
 pub(crate) static BUILT_IN: LazyLock<Arc<dyn Application>> = LazyLock::new(|| Arc::new(Kv));
 
 /// Why an operation failed. If the operation found an unexpected value or lease, `found` holds it.
@@ -99,7 +100,8 @@ fn operations_in(payload: &[u8], rules: &RuleSet) -> Option<Operations> {
 }
 
 /// Whether `payload` is valid under the `newest` rules but not under the `active` rules. Versions
-/// can differ in which operations they allow, how many, and how large.
+/// of the rules can differ in the kinds of operation they allow, and in their limits on the number
+/// and size of operations.
 pub(crate) fn needs_later_rules(payload: &[u8], active: &RuleSet, newest: &RuleSet) -> bool {
     let accepts = |rules: &RuleSet| {
         operations_in(payload, rules).is_some_and(|operations| {
@@ -125,7 +127,8 @@ fn output_bytes(outputs: &[OperationOutput]) -> usize {
     4 + outputs.iter().map(output_size).sum::<usize>()
 }
 
-/// Runs one operation. Its output will begin at `offset` in the output of the transaction.
+/// Runs one operation. `offset` is the byte position that the operation's output will have within
+/// the transaction's encoded output.
 fn run(
     operation: Operation,
     context: &TransactionContext,
@@ -159,9 +162,9 @@ fn run(
                 return Err(Failure::lease(FailReason::LeaseHeld, held));
             }
             remove_ended_leases(context, state);
-            // A renewal keeps the fencing token and never shortens the lease. Acquiring an expired
-            // lease is not a renewal, because the former holder may have stopped the work that the
-            // lease protects. So after the expiry, even the former holder gets a new token.
+            // A renewal keeps the fencing token and never shortens the lease. Once a lease has
+            // expired, even its former holder gets a new token. That holder may have stopped its
+            // work at the expiry, so this is a new grant rather than a renewal.
             let asked = LedgerTime(context.time.0.saturating_add(lasts_ms));
             let (fence, expires) = match held {
                 Some(lease) => (lease.fence, lease.expires.max(asked)),
@@ -210,9 +213,10 @@ fn check_limits(operation: &Operation, rules: &RuleSet) -> Result<(), Failure> {
         | Operation::Get { key }
         | Operation::Cas { key, .. }
         | Operation::PutIfAbsent { key, .. } => key.len() <= rules.max_key_bytes,
-        // The range `rules.expire_ms` excludes zero. A lifetime of zero could put the key's expiry
-        // entry before the cursor of [`remove_expired`]. That function searches only after its
-        // cursor, so it would never remove the key.
+        // This check also rejects a lifetime of zero, which is outside `rules.expire_ms`.
+        // [`remove_expired`] processes expiry entries in sorted order and never goes back. With a
+        // lifetime of zero, the new entry could sort before one that is already processed, and the
+        // key would never be removed.
         Operation::Expire { key, lasts_ms } => {
             key.len() <= rules.max_key_bytes && rules.expire_ms.contains(lasts_ms)
         }
@@ -252,9 +256,9 @@ fn write(
     remove_expired(context, state);
     remove_ended_leases(context, state);
     let entry = entry_key(key);
-    // If this put is blind, the machine later corrects the `existed` flag in the output (see
-    // `kv/blind_puts.rs`). The flag is at `offset + 1`, because an encoded output begins with one
-    // byte for its kind.
+    // A blind put skips reading the old value and reports `existed: false`. `Machine` later
+    // corrects that flag in the encoded output (see `kv/blind_puts.rs`), so it needs the flag's
+    // position. This operation's output begins at `offset` with a kind byte, and the flag follows.
     let existed = !state.add_blind_put(&entry, offset + 1) && read(context, state, key).is_some();
     let stored = StoredValue { value, height: context.height.get(), index: context.index, expires: None };
     state.put(&entry, stored.to_bytes());
@@ -276,22 +280,24 @@ fn expire(
     let Some(stored) = read(context, state, key) else { return OperationOutput::Done { existed: false } };
     let expires = LedgerTime(context.time.0.saturating_add(lasts_ms));
     state.put(&entry_key(key), StoredValue { expires: Some(expires), ..stored }.to_bytes());
-    // Round up the time in the expiry entry's key. A client that keeps postponing an expiry then
-    // usually overwrites the same entry instead of adding a new one.
+    // The expiry entry tells [`remove_expired`] when to delete the key. Round its time up, so that
+    // nearby times share one entry. Otherwise a client that keeps postponing an expiry would add a
+    // new entry each time.
     let step = (lasts_ms / 8).next_power_of_two();
     let due = LedgerTime(expires.0.div_ceil(step).saturating_mul(step));
     state.put(&expiry_key(due, key), Vec::new());
     OperationOutput::Done { existed: true }
 }
 
-/// Processes the earliest expiry entry if it is due. Removes the expired key, unless a client has
-/// set that key again. A cursor under the one-byte key [`KV_EXPIRY`] records the last entry
-/// processed. The next search starts after the cursor, so it does not have to step over the entries
-/// that this block has removed. The search misses nothing, because new entries always sort after
-/// the cursor.
+/// Removes at most one expired key. The state has an expiry entry for each scheduled expiry, sorted
+/// by time. If the earliest entry is due, this function deletes it. It also deletes the entry's
+/// key, unless a client has since set the key again or extended its life. A cursor, stored under
+/// the one-byte key [`KV_EXPIRY`], records the last entry deleted. The next call searches from the
+/// cursor, so it need not step over the entries that this block has deleted. No entry is missed,
+/// because new entries always sort after the cursor.
 fn remove_expired(context: &TransactionContext, state: &mut Namespace<'_>) {
     const LAST: [u8; 1] = [KV_EXPIRY];
-    // Return early if the ledger has no expiries.
+    // Return early if no key has ever been scheduled to expire.
     let Some((mut due, last)) = state.next(&LAST) else { return };
     if due == LAST {
         let Some((next, _)) = state.next(&[&last[..], &[0]].concat()) else { return };
@@ -307,15 +313,15 @@ fn remove_expired(context: &TransactionContext, state: &mut Namespace<'_>) {
 
 /// Checks the next few leases in name order, and removes the expired ones. A cursor under
 /// [`KV_LEASE_REVIEW`] records the last name checked. The next write resumes after that name. An
-/// index by expiry time cannot replace this scan: leases granted under version 1 of the rules would
-/// have no index entries.
+/// index sorted by expiry time would avoid the scan, but it would miss old leases: version 1 of the
+/// rules wrote no such index.
 fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) {
     const POSITION: [u8; 1] = [KV_LEASE_REVIEW];
     let reviews = state.ledger_rules().lease_reviews_per_write;
     let position = if reviews > 0 { state.get(&POSITION) } else { return };
     let begin = position.as_deref().map_or(Review::Begin, Review::from_bytes);
-    // Stop if earlier writes in this block have already scanned up to the last lease. A second scan
-    // would have to skip every leaf that this block has removed.
+    // If the scan has already reached the last lease during this block, do not restart it. A second
+    // pass would be slow, because it would step over every leaf that this block has removed.
     if begin == Review::Ended(context.height.get()) {
         return;
     }
@@ -327,7 +333,8 @@ fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) 
         };
         let next = state.next(&from).filter(|(key, _)| key.starts_with(&[KV_LEASE]));
         let Some((key, leaf)) = next else {
-            // Do not create the [`KV_LEASE_REVIEW`] leaf on a ledger that has never had a lease.
+            // If the ledger has never had a lease, leave the cursor at `Begin`. The code below then
+            // writes no [`KV_LEASE_REVIEW`] leaf.
             if review != Review::Begin {
                 review = Review::Ended(context.height.get());
             }
@@ -343,7 +350,8 @@ fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) 
     }
 }
 
-/// The position of the scan for expired leases. Each write continues the scan.
+/// How far the scan for expired leases has come. Each write operation advances the scan by a few
+/// leases.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Review {
     /// No write has examined a lease yet.
@@ -363,8 +371,8 @@ impl Review {
         }
     }
 
-    /// Decodes the cursor stored under [`KV_LEASE_REVIEW`]. Only execution writes these bytes, so
-    /// they are always valid.
+    /// Decodes the cursor stored under [`KV_LEASE_REVIEW`]. The bytes always come from
+    /// [`Review::to_bytes`], so they need no validation.
     fn from_bytes(bytes: &[u8]) -> Self {
         match bytes.split_first() {
             Some((0, name)) => Self::After(name.to_vec()),

@@ -14,7 +14,8 @@ pub struct StoredState {
     pub tree: Tree,
 }
 
-/// Proves a state with the header and certificate of the block that produced it.
+/// The proof that a state is correct: the header and the certificate of the block that produced the
+/// state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateProof {
     /// The header, which has the state root.

@@ -8,7 +8,7 @@ use crate::tree::Tree;
 use quorate_types::{LedgerTime, PublicKey, Seq, TransactionId, rules};
 use std::sync::Arc;
 
-/// A test ledger has no clients, sessions or members.
+/// The leaves that would describe clients, sessions and members. A test ledger has none.
 static NO_LEAVES: Leaves = Leaves::new();
 const IN_MEMORY: &str = "a tree in memory reads no pages";
 
@@ -47,11 +47,12 @@ const IN_MEMORY: &str = "a tree in memory reads no pages";
 /// ```
 #[derive(Clone, Debug)]
 pub struct TestLedger<A> {
-    /// The context of the next payload. After each payload, [`TestLedger::execute`] increases the
-    /// height by one, and sets a new id. The other fields stay unchanged.
+    /// The context that the application receives with the next payload. After each payload,
+    /// [`TestLedger::execute`] increases the height by one and sets a new transaction id. The other
+    /// fields stay unchanged.
     pub context: TransactionContext,
-    /// The version of the application's rules that the next payload follows. A new test ledger
-    /// starts with the newest version.
+    /// The version of the application's rules under which the next payload will be executed. A new
+    /// test ledger starts with the newest version.
     pub rules_version: u32,
     application: A,
     tree: Tree,
@@ -90,7 +91,8 @@ impl<A: Application> TestLedger<A> {
         execution
     }
 
-    /// The result of [`Application::obligation`] for the current state and ledger time.
+    /// The ledger time at which the application next needs a block, even if no transaction arrives.
+    /// Calls [`Application::obligation`] with the current state and ledger time.
     pub fn obligation(&self) -> Option<LedgerTime> {
         let block = BlockState::new(&NO_LEAVES, &self.tree);
         let state = Namespace::new(&block, self.application.name(), self.rules());
@@ -117,7 +119,8 @@ impl<A: Application> TestLedger<A> {
     }
 }
 
-/// The ledger's own rules, which set the size limit for transaction outputs.
+/// The newest version of the ledger's rules, as opposed to the application's rules. The test ledger
+/// takes its size limit for transaction outputs from them.
 fn ledger_rules() -> &'static quorate_types::RuleSet {
     rules::rules(rules::NEWEST).expect("the program must know its newest version of the rules")
 }

@@ -11,10 +11,11 @@ use quorate_types::probes::hit;
 use quorate_types::{Now, PublicKey, Seq, ViewTimeouts, limits};
 
 impl<S: Signer> Replica<S> {
-    /// Attests the block that the host has just executed, and removes its requests from the pool.
+    /// Attests the block that the host has just executed, and removes the block's requests from the
+    /// pool.
     ///
     /// # Panics
-    /// If the block is not the next one (N9).
+    /// If the block does not directly follow the previously executed block (N9).
     pub(crate) fn on_executed(&mut self, now: Now, execution: ExecutedSlot, out: &mut Outbox) -> Verdict {
         let ExecutedSlot { seq, header_hash, time, consumed, pending_work } = execution;
         let oldest = self.pool.oldest().map(|(id, _)| id);
@@ -56,8 +57,9 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// A9: adopts `timeouts` as the range for the view timeout. If the current timeout equals the
-    /// old minimum, it becomes the new minimum. Otherwise it is clamped to the new range.
+    /// A9: sets a new minimum and maximum for the view timeout. If the current timeout was at the
+    /// old minimum, this function sets it to the new minimum. Any other timeout is clamped to the
+    /// new range.
     pub(crate) fn on_view_timeouts(&mut self, timeouts: ViewTimeouts) -> Verdict {
         let parameters = &mut self.config.parameters;
         let first = parameters.view_timeout();
@@ -67,17 +69,17 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// T1: drops the [overtaken](Self::overtaken) slots. This replica fetches them later as
-    /// certified blocks. Otherwise the slots and their ATTESTs would pile up in memory during
-    /// catch-up.
+    /// T1: drops the committed slots that are too far ahead for this replica to execute soon (see
+    /// [`Self::overtaken`]). If the replica kept them while it catches up, the slots and their
+    /// ATTESTs would pile up in memory. It fetches their certified blocks later.
     pub(crate) fn drop_overtaken_slots(&mut self) {
         let overtaken = self.overtaken();
         if overtaken.is_empty() {
             return;
         }
-        // The requests in the overtaken slots are committed, so no primary needs to propose them.
-        // Remove them from the pool right away, since this replica may execute them much later, or
-        // never (T4).
+        // The requests in these slots are already committed, so no primary needs to propose them.
+        // Normally execution removes a request from the pool. But this replica may execute these
+        // slots much later, or skip them by fetching a state (T4). So remove the requests now.
         for slot in self.slots.range(overtaken.clone()).map(|(_, slot)| slot) {
             hit("overtaken slots are dropped");
             for id in slot.batches.values().flat_map(|batch| batch.ids()) {
@@ -88,9 +90,10 @@ impl<S: Signer> Replica<S> {
         self.attestations.tallies.retain(|seq, _| !overtaken.contains(seq));
     }
 
-    /// The slots up to the stable checkpoint that this replica will not execute soon. These slots
-    /// have not been handed to execution, and lie more than `2 * limits::FETCH_BLOCKS` blocks above
-    /// the last executed block.
+    /// Returns the slots that a quorum has already executed, but that are too far ahead for this
+    /// replica to execute soon. The range ends at the stable checkpoint. It excludes slots that are
+    /// already queued for execution, and the `2 * limits::FETCH_BLOCKS` slots after the last
+    /// executed block.
     pub(crate) fn overtaken(&self) -> std::ops::RangeInclusive<Seq> {
         let near =
             self.progress.executed().plus(2 * limits::FETCH_BLOCKS as u64).max(self.progress.committed());
@@ -98,8 +101,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V1, V6: called when the oldest request has been executed. If this replica suspects the
-    /// primary, it withdraws the suspicion. After `checkpoint_every` calls in a row without a
-    /// suspicion, this replica halves the view timeout.
+    /// primary, it withdraws the suspicion. If the replica had no suspicion in `checkpoint_every`
+    /// consecutive calls, it halves the view timeout.
     fn oldest_was_executed(&mut self, out: &mut Outbox) {
         if self.doubts_primary() {
             self.view.break_streak();
@@ -113,8 +116,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// N8, T1: handles a certified block from a peer. If this replica has not executed the block
-    /// yet, it marks the block's slot as committed. Otherwise it uses only the block's certificate,
-    /// which it may still lack.
+    /// yet, it marks the block's slot as committed. If it has executed the block, it takes only the
+    /// certificate, in case it has none for that block yet.
     pub(crate) fn on_block(&mut self, block: &std::sync::Arc<CheckedBlock>, out: &mut Outbox) -> Verdict {
         let seq = block.header.height;
         if seq <= self.progress.executed() {
@@ -144,10 +147,10 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// Whether the queue of committed slots that await execution is full. Without a limit, slots
-    /// would pile up in a replica with a slow disk. While the queue is full, this replica adds no
-    /// slots to it. If the stable checkpoint moves past a slot that is not queued yet, this replica
-    /// later fetches the slot as a certified block (N9).
+    /// Whether the queue of committed slots that await execution is full. The queue is limited
+    /// because slots would otherwise pile up in a replica with a slow disk. While the queue is
+    /// full, newly committed slots wait outside it. The stable checkpoint may meanwhile move past a
+    /// waiting slot. The replica then fetches that slot's certified block later (N9).
     pub(crate) fn execution_is_full(&self) -> bool {
         let most = self.config.parameters.window.max(2 * limits::FETCH_BLOCKS as u64);
         self.progress.committed().above(self.progress.executed()) >= most

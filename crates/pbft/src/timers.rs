@@ -1,32 +1,35 @@
-//! The timers of a replica. They are a part of its state: the host asks for the next deadline and
-//! tells the replica when that deadline is reached.
+//! The timers of a replica. The core reads no clock, so it only stores deadlines. The host asks for
+//! the earliest deadline, and tells the replica when that time has come.
 
 use quorate_types::Monotonic;
 
-/// The timers. Each variant says what its expiry means.
+/// The timers of a replica. The comment on each variant describes the situation when that timer
+/// fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Timer {
-    /// The oldest pending work has waited too long (V10). That work is an unexecuted request, a
-    /// block that is due at a set ledger time (K6), or the next checkpoint if the window is full.
+    /// The replica has waited too long for progress (V10). It may be waiting for a request to be
+    /// executed, or for a block that is due at a set ledger time (K6). If the window is full, it is
+    /// waiting for the next checkpoint.
     Request,
     /// No NEW-VIEW came in time (V6).
     NewView,
-    /// The next STATUS is due (R1).
+    /// It is time to send the next STATUS message (R1).
     Status,
-    /// The next FORWARD to all members is due (C2).
+    /// It is time to forward waiting requests to all members in a FORWARD message (C2).
     Forward,
-    /// The next HELLO is due (D6).
+    /// It is time to send the next HELLO message (D6).
     Hello,
-    /// It is time to check again whether the ledger has timed work that needs a new block (K6).
+    /// It is time to check again whether a scheduled event, such as the expiry of a key, is due and
+    /// needs a new block (K6).
     Tick,
-    /// The next FETCH of blocks is due (T1).
+    /// It is time to ask a peer for missing blocks with a FETCH message (T1).
     Fetch,
     /// The primary must decide whether to propose, or to collect more requests (N1).
     Gather,
-    /// The primary did not propose waiting requests in time (V12).
+    /// Requests are waiting, and the primary has not proposed them in time (V12).
     Order,
-    /// A peer's byte budget has been refilled, so its deferred state-transfer requests can be
-    /// served (T2).
+    /// The rate limit on state transfers again allows this replica to send to a peer. The replica
+    /// can now answer the requests that it had postponed (T2).
     Supply,
 }
 
@@ -45,7 +48,7 @@ impl Timer {
     ];
 }
 
-/// At most one deadline for each timer.
+/// The deadlines of all timers. Each timer is either stopped or has one deadline.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Timers {
     deadlines: [Option<Monotonic>; Timer::ALL.len()],

@@ -22,14 +22,15 @@ pub struct Receipt {
     pub result_path: MerklePath,
     /// The header of the transaction's block.
     pub header: Header,
-    /// The headers of the blocks after `header`, up to the header that the certificate proves.
-    /// Empty if the certificate is for `header` itself (M8).
+    /// The certificate may be for a later block than the transaction's (M8). In that case, this is
+    /// the chain of headers after `header`, up to and including the certified one. Otherwise it is
+    /// empty.
     pub links: Vec<Header>,
     /// The handovers from the first epoch to the block's epoch. They let a verifier derive that
     /// epoch's members from the genesis (G4).
     pub handovers: Vec<Handover>,
-    /// A quorum's ATTEST or CHECKPOINT signatures. They cover the last header in `links`, or
-    /// `header` if `links` is empty.
+    /// A quorum's ATTEST or CHECKPOINT signatures. The members signed the last header in `links`.
+    /// If `links` is empty, they signed `header` itself.
     pub certificate: BlockCertificate,
 }
 
@@ -44,17 +45,18 @@ pub enum ReceiptError {
         /// The ledger id of the genesis.
         expected: String,
     },
-    /// A header names the wrong members.
+    /// A header's hash of the next block's members does not match the members that the verifier
+    /// knows.
     #[error("a header does not name the members of the next block")]
     OtherMembers,
-    /// The verifier does not know the members of this epoch, and the receipt lacks the handovers
-    /// that would prove them.
+    /// The verifier does not know the members of the certificate's epoch, and the receipt lacks the
+    /// handovers that would prove them.
     #[error("it belongs to epoch {0}, but has no handovers that prove who the members of epoch {0} are")]
     UnknownEpoch(u64),
     /// A handover is invalid.
     #[error("a handover to the next members does not verify: {0}")]
     Handover(HandoverError),
-    /// The certificate is for another header.
+    /// The certificate is not for the last header in the proof.
     #[error("the certificate is for another header")]
     OtherHeader,
     /// The headers in `links` do not form a chain of parents and children, or there are too many of
@@ -106,9 +108,9 @@ pub(crate) fn following(
     Ok(Some(followed))
 }
 
-/// Checks that `certificate` is for the last of `links`, or for `header` if `links` is empty. Also
-/// checks that the members of the certificate's epoch are known (M8, G4). Does not verify the
-/// certificate's signatures.
+/// Checks that `header` and the headers in `links` form a hash chain, and that `certificate` is for
+/// the last header of that chain. Also checks that `trust` knows the members of the certificate's
+/// epoch (M8, G4). Does not verify the certificate's signatures.
 pub(crate) fn check_header(
     trust: &TrustRoot,
     header: &Header,
@@ -142,7 +144,8 @@ pub struct VerifiedReceipt {
     pub index: u32,
     /// The time of the block.
     pub time: LedgerTime,
-    /// The result: committed or failed, never void.
+    /// The transaction's result, which is either committed or failed. A receipt with a void result
+    /// does not pass verification.
     pub result: TransactionResult,
     /// The members that signed the certificate. The certificate is for the transaction's block or a
     /// later one.
@@ -163,12 +166,12 @@ impl Receipt {
     }
 
     /// Verifies everything except the certificate's signatures. The caller must check the
-    /// signatures with [`TrustRoot::check_certificate`]. One check is enough for all receipts that
-    /// share a certificate.
+    /// signatures with [`TrustRoot::check_certificate`]. If several receipts share a certificate,
+    /// the caller needs to check it only once.
     ///
     /// `sent` is the transaction that the caller submitted, if available. If the receipt's
-    /// transaction equals `sent`, this method trusts the caller and skips the check of the sender's
-    /// signature.
+    /// transaction equals `sent`, this method assumes that the caller signed it correctly, and does
+    /// not verify the sender's signature.
     ///
     /// # Errors
     /// Returns the error from the first check that fails.

@@ -17,8 +17,8 @@ pub const CODE: &str = env!("QUORATE_CODE");
 /// A run with at least this many seeds must meet the thresholds in [`MIN_SHARES_PERCENT`].
 const MIN_SEEDS_FOR_SHARES: u64 = 1_000;
 
-/// In a run with at least this many seeds, each rare event listed in `quorate_types::probes` must
-/// occur.
+/// A run with at least this many seeds is expected to trigger every rare event listed in
+/// `quorate_types::probes`.
 const MIN_SEEDS_FOR_PROBES: u64 = 20_000;
 
 /// The events that a campaign must cover. Each must occur in at least the given percentage of
@@ -35,10 +35,10 @@ const POWER_CUT_AFTER_KILL: &str = "with a kill, a restart and then a power cut 
 /// At least half of the seeds must produce at least this many blocks.
 const MIN_MEDIAN_BLOCKS: u64 = 100;
 
-/// The sum of the reports of all seeds that passed.
+/// Statistics summed over all simulated runs (seeds) that passed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Total {
-    /// The number of seeds that ended at each height.
+    /// A histogram: for each block height, how many simulated runs ended at that height.
     heights: BTreeMap<u64, u64>,
     counts: BTreeMap<String, u64>,
     lies: BTreeMap<u16, u64>,
@@ -59,7 +59,8 @@ impl Total {
         self.heights.values().sum()
     }
 
-    /// Records that a part of the run took `time` of wall-clock time on `jobs` threads.
+    /// Records the wall-clock duration (`time`) and the number of threads (`jobs`) of the latest
+    /// part of the campaign.
     pub fn took(&mut self, time: std::time::Duration, jobs: usize) {
         self.millis += u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         self.jobs = jobs;
@@ -104,8 +105,8 @@ impl Total {
         100.0 * count as f64 / self.seeds().max(1) as f64
     }
 
-    /// A percentile of the heights at which the seeds ended. For example, a `share` of 50 gives the
-    /// median.
+    /// Returns a percentile of the final block heights of all simulated runs. `share` selects the
+    /// percentile: 50 gives the median.
     fn height_at(&self, share: u64) -> u64 {
         let place = self.seeds() * share / 100;
         let mut below = 0;
@@ -134,7 +135,7 @@ impl Total {
         table
     }
 
-    /// The summary as text.
+    /// Formats all figures as plain text.
     pub fn text(&self) -> String {
         let mut text = String::new();
         let mut line = |words: std::fmt::Arguments<'_>| {
@@ -176,9 +177,9 @@ impl Total {
         text
     }
 
-    /// Lists why the run does not yet count as a campaign. Possible reasons are too few blocks, too
-    /// few faults, or rare events that never occurred. The list is always empty for a run of fewer
-    /// than 1,000 seeds.
+    /// Lists the coverage targets that the campaign has missed: too few blocks, too few faults, or
+    /// rare events that never occurred. The targets apply only from 1,000 seeds on, so a shorter
+    /// campaign gets an empty list.
     pub fn shortfalls(&self) -> Vec<String> {
         if self.seeds() < MIN_SEEDS_FOR_SHARES {
             return Vec::new();
@@ -212,7 +213,7 @@ pub struct Campaign {
 }
 
 impl Campaign {
-    /// Begins a campaign whose first seed is `from`.
+    /// Begins a new campaign. `from` is its first seed.
     pub fn begin(from: u64) -> Self {
         Self { code: CODE.to_owned(), from, total: Total::default() }
     }
@@ -222,8 +223,8 @@ impl Campaign {
         self.from + self.total.seeds()
     }
 
-    /// Loads a campaign from `path`. If the file does not exist, begins a new campaign at seed
-    /// `from`.
+    /// Loads a campaign from `path`. If the file does not exist, begins a new campaign, with `from`
+    /// as its first seed.
     ///
     /// # Errors
     /// If the file cannot be read, or if the saved campaign ran on a different version of the code.
@@ -254,19 +255,21 @@ impl Campaign {
         std::fs::rename(new, path)
     }
 
-    /// The main figures as Markdown, with the hash of the simulated code and the range of seeds.
+    /// Formats the main figures of the campaign as Markdown. The first line gives the hash of the
+    /// source code ([`CODE`]) and the range of seeds.
     pub fn table(&self) -> String {
         format!("Code {}, seeds {} to {}:\n\n{}", self.code, self.from, self.next() - 1, self.total.table())
     }
 
-    /// The summary as text, with the hash of the simulated code and the range of seeds.
+    /// Formats all figures of the campaign as plain text. The first line gives the hash of the
+    /// source code ([`CODE`]) and the range of seeds.
     pub fn text(&self) -> String {
         format!("code {}, seeds {} to {}\n{}", self.code, self.from, self.next() - 1, self.total.text())
     }
 }
 
-/// Writes `text` into the file at `path`. It replaces everything between the lines
-/// `<!-- begin SECTION -->` and `<!-- end SECTION -->`.
+/// Replaces a section of the file at `path` with `text`. The section lies between the lines
+/// `<!-- begin NAME -->` and `<!-- end NAME -->`, where NAME is the value of `section`.
 ///
 /// # Errors
 /// If the file cannot be read or written, or has no such lines.

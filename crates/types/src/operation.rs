@@ -12,10 +12,11 @@ pub const APP: &str = "kv";
 /// only in the trial rules, an extra rules version for testing upgrades.
 #[cfg(feature = "trial-rules")]
 pub const TRIAL_KIND: u8 = 12;
-/// The value that the trial operation sets.
+/// The value written by the trial operation ([`TRIAL_KIND`]), which exists only to test upgrades.
 #[cfg(feature = "trial-rules")]
 pub const TRIAL_VALUE: &[u8] = b"set by the trial operation";
-/// A `Put` whose key starts with this prefix is encoded as the trial operation.
+/// Lets upgrade tests send the trial operation ([`TRIAL_KIND`]). If the key of a `Put` starts with
+/// this prefix, the encoder writes the trial operation in place of the `Put`.
 #[cfg(feature = "trial-rules")]
 pub const TRIAL_PREFIX: &[u8] = b"trial:";
 
@@ -34,7 +35,7 @@ pub enum Operation {
         /// The key.
         key: Vec<u8>,
     },
-    /// Reads a key. The result shows the writes of earlier operations in the same transaction.
+    /// Reads a key. The read sees what earlier operations of the same transaction have written.
     Get {
         /// The key.
         key: Vec<u8>,
@@ -71,7 +72,7 @@ pub enum Operation {
         holder: Holder,
         /// The duration, in milliseconds of ledger time.
         lasts_ms: u64,
-        /// The holder's human-readable description of itself.
+        /// A human-readable description of the lease holder, supplied by the holder.
         about: Vec<u8>,
     },
     /// Ends the lease `name`. If `holder` does not hold it, the operation succeeds and changes
@@ -83,15 +84,15 @@ pub enum Operation {
         holder: Holder,
     },
     /// Fails the transaction unless the lease `name` is still valid and has the fencing token
-    /// `fence`. So the other operations of the transaction take effect only while the lease is
-    /// valid.
+    /// `fence`. A holder adds this operation to a transaction so that the other operations take
+    /// effect only if it still holds the lease.
     Guard {
         /// The name of the lease.
         name: Vec<u8>,
         /// The fencing token.
         fence: u64,
     },
-    /// Reads the current lease on `name`.
+    /// Reads the lease called `name`, if anyone currently holds it.
     Holds {
         /// The name of the lease.
         name: Vec<u8>,
@@ -112,8 +113,8 @@ pub enum Operation {
 pub struct Operations(pub Vec<Operation>);
 
 /// The output of one operation in a committed transaction. A failed transaction has at most one
-/// output. That output is the value or lease that the failing operation found instead of the
-/// expected one.
+/// output: if an operation failed because it found an unexpected value or lease, the output holds
+/// what it found.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum OperationOutput {
     /// The output of `Put`, `Delete`, `Cas`, `PutIfAbsent`, `Expire`, `Release` and `Guard`.
@@ -129,11 +130,12 @@ pub enum OperationOutput {
         /// The zero-based index of the new entry.
         index: u64,
     },
-    /// The output of `Acquire` and `Holds`: the current lease, or `None` if the name has no holder.
+    /// The output of `Acquire` and `Holds`: the current lease, or `None` if nobody holds it.
     Lease(Option<Lease>),
 }
 
-/// A value with its revision: the position of the last transaction that set the key.
+/// A key's value and its revision. The revision identifies the last transaction that set the key,
+/// by block height and index in the block.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct StoredValue {
     /// The value.
@@ -183,8 +185,9 @@ impl Operations {
         writer.finish()
     }
 
-    /// Reads a payload. Malformed bytes cause an error and never a panic. The application later
-    /// checks the lengths of keys and names.
+    /// Reads a payload. Malformed bytes cause an error and never a panic. This function does not
+    /// check the lengths of keys and names; the application does so when it executes the
+    /// operations.
     ///
     /// # Errors
     /// If the bytes are not exactly one list of at most [`limits::MAX_OPERATIONS`] operations.
@@ -276,7 +279,7 @@ impl StoredValue {
 }
 
 impl OperationOutput {
-    /// The output bytes of a transaction: count ‖ outputs.
+    /// Encodes the outputs of a transaction's operations: their number, followed by each output.
     pub fn list_to_bytes(outputs: &[OperationOutput]) -> Vec<u8> {
         let mut writer = Writer::untagged();
         writer.count(outputs.len());

@@ -1,11 +1,11 @@
 //! A raise is a transaction that upgrades a ledger to the next version of its rules. This module
 //! defines the payload of a raise, and the statements that operators and members sign for it.
 //!
-//! Old and new programs must agree on the result of a raise. An old program, which does not support
-//! raises, records every raise as malformed. A new program also records a raise as malformed if any
-//! precondition of the raise fails. One precondition is that every member has signed a declaration
-//! of support. An old program never signs a declaration. So while any member runs an old program,
-//! all programs record the raise as malformed, and it changes nothing.
+//! Members must agree on the result of a raise even if some run an old release, which does not
+//! support raises and records each one as malformed. A new release therefore gives the same result,
+//! malformed, whenever a precondition of the raise fails. One precondition is that every member has
+//! signed a declaration of support, and an old release never signs one. So while any member runs an
+//! old release, all members record the raise as malformed, and it changes nothing.
 
 use crate::bytes::{LedgerId, PublicKey, Signature, StoreId};
 use crate::ids::Epoch;
@@ -13,29 +13,30 @@ use crate::layout::{LayoutError, Reader, Writer};
 use crate::limits;
 use crate::time::LedgerTime;
 
-/// The empty application name, which refers to the rules of the ledger itself.
+/// Use this empty string as the application name to upgrade the rules of the ledger itself.
 pub const LEDGER: &str = "";
 
-/// How far a raise's deadline ([`RaiseTarget::until`]) may be ahead of the current ledger time, in
-/// milliseconds. A member that has signed a [`Declaration`] cannot downgrade its program until the
-/// deadline has passed. The limit bounds that wait.
+/// The deadline of a rules upgrade ([`RaiseTarget::until`]) may be at most this many milliseconds
+/// after the current ledger time. The limit exists because a member that has signed a
+/// [`Declaration`] cannot downgrade its program until the deadline has passed.
 pub const LONGEST_MS: u64 = 86_400_000;
 
-/// The first byte of the payload. No [`crate::Governance`] payload begins with this byte.
+/// The first byte of the payload. It distinguishes a [`Raise`] from the [`crate::Governance`]
+/// payloads, which go to the same application but never begin with this byte.
 const KIND: u8 = 5;
 
-/// Specifies which rules to raise, to which version, and by what deadline.
+/// Specifies which rules to upgrade, to which version, and by what deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RaiseTarget {
     /// The name of an application, or [`LEDGER`].
     pub application: String,
     /// The next version: one more than the current one.
     pub version: u32,
-    /// The last block time at which the raise can take effect.
+    /// The deadline. The upgrade cannot take effect in a block whose time is later than this.
     pub until: LedgerTime,
 }
 
-/// An operator's approval of a raise.
+/// An operator's signed approval of a rules upgrade (a [`Raise`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Approval {
     /// The operator's key.
@@ -50,13 +51,14 @@ pub struct Approval {
 pub struct Declaration {
     /// The member's vote key.
     pub vote: PublicKey,
-    /// The member's data directory.
+    /// The id of the member's data directory.
     pub store: StoreId,
     /// The signature on [`RaiseTarget::declared_bytes`].
     pub signature: Signature,
 }
 
-/// A raise: the payload of a transaction for the application [`crate::governance::APP`].
+/// A request to upgrade the rules to their next version. It is sent as the payload of a transaction
+/// for the application [`crate::governance::APP`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Raise {
     /// The rules to change, their new version and the deadline.
@@ -110,7 +112,8 @@ impl RaiseTarget {
         })
     }
 
-    /// Names the ledger or application whose rules this raise changes; see [`subject`].
+    /// Returns "the ledger" or "application NAME", depending on whose rules are being upgraded. See
+    /// [`subject`].
     pub fn subject(&self) -> String {
         subject(&self.application)
     }

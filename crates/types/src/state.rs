@@ -17,11 +17,11 @@ pub const KV_ENTRY: u8 = 1;
 pub const KV_TOPIC: u8 = 2;
 /// The byte that marks a lease in the `kv` namespace.
 pub const KV_LEASE: u8 = 3;
-/// The byte that marks an expiry entry in the `kv` namespace. The expiry time follows this byte in
-/// the state key, so the entries sort by time.
+/// The byte that marks an expiry entry in the `kv` namespace. An expiry entry schedules the removal
+/// of a key. The time follows this byte in the entry's state key, so the entries sort by time.
 pub const KV_EXPIRY: u8 = 4;
-/// The byte that marks the lease cursor in the `kv` namespace. Each write checks a few leases and
-/// removes the expired ones. The cursor is a leaf that records which lease was checked last.
+/// In the `kv` namespace, the one-byte key of the leaf that records how far the scan for expired
+/// leases has come. Each write operation advances that scan by a few leases.
 pub const KV_LEASE_REVIEW: u8 = 5;
 
 /// A key of the certified state. Every encoded key begins with a namespace, which is a
@@ -44,22 +44,24 @@ pub enum StateKey<'a> {
     MemberSet(Epoch),
     /// A proposed membership change (G0); the leaf is a [`crate::governance::Pending`].
     Proposal(TransactionId),
-    /// The rate limit on a member's changes of data directory (L2). The field is the member's vote
-    /// key. The leaf is a ledger time, as a `u64`. From that time on, the member may again make
-    /// [`crate::RuleSet::recoveries_in_a_row`] changes without waiting.
+    /// Limits how often a member can replace its data directory (L2). The field is the member's
+    /// vote key. The leaf is a `u64`: the ledger time at which the member regains its full
+    /// allowance of [`crate::RuleSet::recoveries_in_a_row`] replacements.
     Recovery(PublicKey),
     /// The rules version of the named application, or of the ledger itself if the name is empty.
     /// The leaf is a `u32`, and is absent for version 1.
     RulesVersion(&'a str),
-    /// The rate limit on the sessions that a sender opens beyond `sessions-per-client`. The leaf is
-    /// a ledger time, as a `u64`. From that time on, the sender may again open
-    /// [`crate::rules::ExtraSessions::burst`] extra sessions at once.
+    /// Limits how fast a sender can open extra sessions, that is, sessions beyond the number that
+    /// `sessions-per-client` allows. The leaf is a `u64`: the ledger time at which the sender
+    /// regains its full allowance of [`crate::rules::ExtraSessions::burst`] extra sessions.
     ExtraSessions(PublicKey),
     /// The history and status of a client key (A). The leaf is a [`crate::KeyRecord`].
     KeyRecord(PublicKey),
-    /// A proposed change of clients and operators (A); the leaf is a [`crate::PendingAccess`].
+    /// A proposal to change which clients and operators are registered (A). The leaf is a
+    /// [`crate::PendingAccess`].
     AccessProposal(TransactionId),
-    /// The scheduled expiry of a replaced client key, at the given ledger time. The leaf is empty.
+    /// Records that a client's old key, which a new key has replaced, expires at the given ledger
+    /// time. The leaf is empty.
     KeyEnd(LedgerTime, PublicKey),
     /// The owner and status of an operator key (A). The leaf is a [`crate::OperatorRecord`].
     OperatorRecord(PublicKey),
@@ -72,9 +74,9 @@ pub enum StateKey<'a> {
     /// How long replicas wait for a primary (V6). The leaf is a [`crate::ViewTimeouts`]. If the
     /// leaf is absent, the timeouts in the genesis apply.
     ViewTimeouts,
-    /// One operator's proposals to change clients and operators. An operator with several keys is
-    /// identified by its first key. The leaf lists the ids of all the operator's open proposals. It
-    /// may also list proposals that have ended.
+    /// An index of the [`StateKey::AccessProposal`]s that one operator has made. The field is the
+    /// operator's key, or its first key if it has several. The leaf lists the ids of all the
+    /// operator's open proposals, and may still list some that have ended.
     OwnProposals(PublicKey),
     /// A key of the built-in application; the leaf is a [`operation::StoredValue`].
     Kv(&'a [u8]),
@@ -89,10 +91,10 @@ pub enum StateKey<'a> {
 /// One part of a state transfer (T2). The sender cuts the state tree at some depth, and each of the
 /// 2^depth subtrees is a part.
 ///
-/// The hash of a subtree with a single leaf does not depend on the subtree's position in the tree.
-/// From that hash alone, the receiver could not check that the leaf is in the right part.
-/// [`StatePart::One`] therefore carries the key hash and the value hash separately. The key hash
-/// determines the leaf's position in the tree.
+/// A subtree with a single leaf has the same hash wherever it is in the tree. From that hash alone,
+/// the receiver could not check that the leaf is in the right part. [`StatePart::One`] therefore
+/// carries the leaf's key hash and value hash instead, and the receiver derives the leaf's position
+/// from the key hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum StatePart {
     /// A subtree without leaves.
@@ -227,16 +229,17 @@ impl StateKey<'_> {
     }
 }
 
-/// Whether a transaction number has been used in a session (C1).
+/// Whether a transaction number has been used in a session (C1). A client may only use numbers in
+/// the session's window, a range that begins at the lowest unused number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NumberState {
     /// The number is below `SessionLeaf::low`, and so has been used.
     BelowLow,
-    /// The number is in the window, and a transaction has used it.
+    /// The number is in the session's window, and a transaction has used it.
     Used,
-    /// The number is in the window and unused.
+    /// The number is in the session's window and unused.
     Unused,
-    /// The number is above the window, and cannot be used yet.
+    /// The number is above the session's window, so the client cannot use it yet.
     AboveWindow,
 }
 
@@ -253,7 +256,8 @@ pub struct SessionLeaf {
 }
 
 impl SessionLeaf {
-    /// Whether `number` is used. `window` is the `session_window` of the genesis.
+    /// Tells whether the session has used the transaction number `number`. `window` is the genesis
+    /// parameter `session_window`: how many numbers, starting at `low`, the client may use.
     pub fn state_of(&self, number: Number, window: u32) -> NumberState {
         if number < self.low {
             return NumberState::BelowLow;
@@ -266,7 +270,7 @@ impl SessionLeaf {
         if byte >> (offset % 8) & 1 == 1 { NumberState::Used } else { NumberState::Unused }
     }
 
-    /// The bytes of the leaf: low ‖ last_activity ‖ short(used).
+    /// Encodes the leaf as `low` ‖ `last_activity` ‖ `used`. A two-byte length precedes `used`.
     ///
     /// # Panics
     /// If the bitmap is longer than 65,535 bytes. The largest session window needs only 128 bytes.

@@ -10,13 +10,14 @@ use std::time::{Duration, Instant};
 
 const ELECTION_TIME_LIMIT: Duration = Duration::from_secs(120);
 /// The script that an elected candidate runs. It appends the candidate's process id to the file
-/// `terms`, then sleeps. The candidate is the parent of the script's parent. So the script finds
-/// the candidate's id in `/proc`, in the entry of its own parent.
+/// `terms`, then sleeps. The candidate is the script's grandparent process, so the script reads
+/// that id from `/proc/$PPID/stat`.
 const PROGRAM: &str =
     "read -r _ _ _ candidate _ < /proc/$PPID/stat; echo $candidate >> terms; exec sleep 100000";
 
-/// Repeatedly ends the elected candidate while two other candidates wait. For each TTL, sends
-/// SIGKILL `kills` times and then SIGTERM `kills` times.
+/// Repeatedly kills the leader while two other candidates wait, and measures the time until one of
+/// them is elected. For each lease duration in `ttls`, runs one series with SIGKILL and one with
+/// SIGTERM. `kills` is the number of kills in a series.
 ///
 /// # Errors
 /// If a command fails, or no candidate is elected in time.
@@ -38,7 +39,7 @@ pub(crate) fn run(program: &Path, kills: usize, ttls: &[String]) -> Result<Strin
 fn pauses(net: &Net<'_>, kills: usize, ttl: &str, signal: Signal) -> Result<Vec<f64>, String> {
     let terms = net.place.path().join("terms");
     let _ = std::fs::remove_file(&terms);
-    // Each line is the process id of a candidate, in the order of election.
+    // Each newly elected candidate adds a line with its process id to the file `terms`.
     let elected = || std::fs::read_to_string(&terms).unwrap_or_default();
     let candidate = || net.spawn(&["elect", "job", "--ttl", ttl, "--", "sh", "-c", PROGRAM]).map(Running);
     let mut candidates = vec![candidate()?, candidate()?, candidate()?];

@@ -25,10 +25,11 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Instant;
 
-/// A figure with its name.
+/// The name and the value of one measurement.
 type Figure = (&'static str, f64);
 
-/// For each number of keys in `plan`, fills a new testnet, measures it, and runs the checks on it.
+/// Runs the benchmark once for each ledger size in `plan`. Each run fills a new testnet with that
+/// many keys, takes measurements, and runs the checks.
 ///
 /// # Errors
 /// If a command or a check fails, or a step takes too long.
@@ -82,8 +83,8 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
         add("wiped member executes all blocks, s", ledger.refill()?);
         ledger.admit()?;
     }
-    // The check `start` must catch a member that reads all its blocks at startup. So run the check
-    // before pruning, while the members still have many blocks.
+    // One purpose of `Check::Start` is to detect a member that reads all its blocks at startup.
+    // That only shows while the members still have many blocks, so run the check before pruning.
     checks.run(Check::Start, start::check);
     checks.run(Check::Checkpoints, checkpoints::check);
     add("pause at a change of members, s", ledger.pause(contents)?);
@@ -99,8 +100,8 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
         add("`kv list` of all keys, peak MiB", mib);
     }
 
-    // Make the members prune the blocks that filled the ledger. A wiped member then cannot replay
-    // those blocks and must fetch the state.
+    // Make the members prune the blocks in which the test data was written. A member whose data is
+    // wiped then cannot replay those blocks, and must fetch the state instead.
     net.configure("retain-blocks = 10\n")?;
     (0..MEMBERS).try_for_each(|member| ledger.restart(member).map(drop))?;
     let first_file = |member| net.path(member, &format!("data/blocks/{:016}.blk", 1));
@@ -117,13 +118,14 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
     ledger.note_peaks();
     net.run(&["testnet", "down", "."])?;
     checks.record("verify", (0..MEMBERS).try_for_each(|member| net.verify(member, &[]).map(drop)));
-    // The check needs an estimate of the store's size after the migration. About half of that
-    // store's pages are unused, so pass twice the size of a freshly fetched store.
+    // The migration check needs the expected size of the migrated state store. A migration leaves
+    // about half of the pages unused, so expect twice the size of a state store that was just
+    // fetched from peers.
     checks.run(Check::Migration, |ledger| migration::check(ledger, 2.0 * fresh_mib));
     Ok(figures)
 }
 
-/// A table with a column for each number of keys.
+/// Formats the results as a Markdown table, with one column for each ledger size.
 fn text(keys: &[u64], size: usize, columns: &[Vec<Figure>]) -> String {
     let mut text = format!("| {MEMBERS} replicas, values of {size} bytes |");
     for count in keys {

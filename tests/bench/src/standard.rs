@@ -1,4 +1,5 @@
-//! The standard set of cases: clients, value sizes, keys, members and reads.
+//! The standard benchmark cases. They vary the number of clients, keys and members, and the size of
+//! values. Some cases measure reads.
 
 use crate::net::{self, Load};
 use crate::{Runs, plot, table};
@@ -40,8 +41,8 @@ pub(crate) fn cases() -> Vec<Case> {
     cases
 }
 
-/// Measures every case once per run, in turn, so that other load on the machine affects all cases
-/// alike.
+/// Measures all cases in rounds, each case once per round. Interleaving the cases spreads any
+/// background load on the machine evenly over them.
 pub(crate) fn run(program: &Path, runs: &Runs, svg: Option<&Path>) -> Result<String, String> {
     let cases: Vec<_> = cases().into_iter().filter(|case| runs.wants(&case.name)).collect();
     let mut samples = vec![Vec::new(); cases.len()];

@@ -43,7 +43,8 @@ pub fn record(bytes: &[u8]) {
     let _ = verify_one(&ledger().members, &TestVerifier, &cache, record);
 }
 
-/// Fuzzes the decoders of the values found in stores and messages. The first byte chooses the type.
+/// Fuzzes the decoders of the values found in stores and messages. The first byte of the input
+/// selects the type to decode.
 pub fn vocabulary(bytes: &[u8]) {
     macro_rules! one {
         ($kind:ty, $bytes:expr) => {{
@@ -79,7 +80,8 @@ pub(crate) fn canonical<T: PartialEq + Debug>(
     }
 }
 
-/// Fuzzes the decoders for signed or hashed values. The first byte chooses the type.
+/// Fuzzes the decoders for signed or hashed values. The first byte of the input selects the type to
+/// decode.
 pub fn layouts(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
     match kind % 16 {

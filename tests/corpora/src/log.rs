@@ -21,8 +21,8 @@ const SEGMENT_BYTES: usize = 2_048;
 /// A position in the log: segment and offset.
 type Position = (u64, usize);
 
-/// A frame of a log file, as docs/formats.md describes it. `claim` is the frame's sync mark. It
-/// records how far the log had been synced when the frame was written.
+/// A frame of a log file, as docs/formats.md describes it. `claim` is the frame's sync mark: the
+/// position up to which the log had been synced when the frame was written.
 struct Frame {
     at: Position,
     end: usize,
@@ -64,8 +64,8 @@ fn write(log: &mut SegmentedLog<SimulatedDisk>, numbers: std::ops::Range<u64>, p
     log.sync().expect("the disk must work");
 }
 
-/// Disks that hold logs with different histories: synced after every record, synced after several
-/// records, restarted, compacted, or ending in a torn write.
+/// Builds sample disks, each with a log that was written in a different way. The logs are synced
+/// after every record or after several. Some were reopened or compacted, or end in a torn write.
 fn disks() -> [SimulatedDisk; 7] {
     let one_by_one = SimulatedDisk::new();
     let mut log = open(&one_by_one);
@@ -156,13 +156,14 @@ impl Image {
         Self { files, frames, records }
     }
 
-    /// How many records the log must recover if it opens at all. The count follows from the
-    /// undamaged frames:
-    /// - The log must find every record that lies before the sync mark of an undamaged frame.
-    /// - If an undamaged segment header continues an existing log, the log must find all records in
-    ///   the earlier segments.
-    /// - If a segment begins a compacted log, the log must find all records that the compaction
-    ///   kept, because the earlier log is gone.
+    /// The minimum number of records that the log must recover from the damaged `files`, unless it
+    /// refuses to open. Each undamaged frame proves that certain records were durable:
+    /// - Every frame states up to which position the log was synced. All records before that
+    ///   position were durable.
+    /// - The header of an ordinary segment proves that all records in earlier segments were
+    ///   durable.
+    /// - A frame in the first segment after a compaction proves that all records kept by the
+    ///   compaction were durable. The older segments are gone, so no other copy exists.
     fn claimed(&self, files: &Files) -> usize {
         let left = |frame: &&Frame| {
             let name = format!("{:016}.log", frame.at.0);
@@ -187,8 +188,8 @@ impl Image {
     }
 }
 
-/// The first byte chooses one of several logs. The remaining bytes describe edits to that log's
-/// files.
+/// The first byte of the fuzzer's input selects one of several sample logs. The remaining bytes say
+/// how to damage that log's files.
 pub fn log(bytes: &[u8]) {
     let mut cursor = Cursor::new(bytes);
     let image = &images()[cursor.below(images().len())];

@@ -1,4 +1,4 @@
-//! The members, parameters, transactions and signatures that all explorations share.
+//! The members, parameters, transactions and signatures that all runs of the model checker share.
 
 use quorate_crypto::{Signer, sha256};
 use quorate_test_signer::TestSigner;

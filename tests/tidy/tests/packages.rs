@@ -1,4 +1,5 @@
-//! Checks the packages that users depend on, and the files that the container build can read.
+//! Checks the contents and dependencies of the published crates. Also checks that `.dockerignore`
+//! lets only source files into the container build.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -35,8 +36,8 @@ fn packages_contain_what_they_need() {
                 "{name} must be public: cargo does not package a crate that depends on a private one"
             );
             for other in package.dependencies.iter().filter(|other| other.name.starts_with("quorate")) {
-                // Only a dev-dependency may lack a version, because cargo then leaves it out of the
-                // published package.
+                // Every dependency of a published crate needs a version. Dev-dependencies are
+                // exempt, because cargo drops unversioned ones when it publishes the crate.
                 let for_tests = other.kind == cargo_metadata::DependencyKind::Development;
                 let versioned = !other.req.comparators.is_empty();
                 assert!(versioned || for_tests, "{name}: {} has no version", other.name);

@@ -9,7 +9,7 @@ use std::time::Duration;
 /// How far the ledger's time may run ahead of correct clocks, as a multiple of `max-clock-skew`.
 const LEDGER_SKEWS: u64 = 4;
 
-/// What is wrong with the clocks of a ledger.
+/// The problems found by comparing the replicas' clocks with each other and with the ledger's time.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Clocks {
     /// How far the ledger's time is ahead of the replicas' clocks, in milliseconds. `None` if the
@@ -59,8 +59,8 @@ impl Clocks {
         }
     }
 
-    /// Returns a warning if the ledger's time is ahead of the replicas' clocks. The warning
-    /// explains the consequences.
+    /// Returns a warning for the user if the ledger's time is too far ahead of the replicas'
+    /// clocks.
     pub(crate) fn ledger_text(&self) -> Option<String> {
         self.ledger_ahead_ms.map(|ahead| {
             format!(

@@ -254,8 +254,8 @@ fn init(dir: &Path, index: usize) -> Result {
     Ok(())
 }
 
-/// A node's configuration. Since all nodes share one machine, each uses one thread for the network
-/// and one for signatures.
+/// The text of a node's configuration file. All nodes share one machine, so each gets only one
+/// network thread and one signature thread.
 fn node_config(name: &str, place: SocketAddr) -> String {
     format!(
         "[node]\nname = \"{name}\"\n\n[api]\nlisten = \"{place}\"\n\n[peer]\nlisten = \"{place}\"\n\n\

@@ -40,10 +40,9 @@ _NAMES = {
     "name": ("the lease's name", _MAX_NAME_BYTES),
     "about": ("the description of the holder", _MAX_NAME_BYTES),
 }
-# Operations that can create a key, topic or lease. This client refuses an empty name in these
-# operations. The ledger would accept the name, but other parts of the API cannot refer to an empty
-# name. The client still allows an empty name in reads and deletions, because another client may
-# have used that name.
+# The operations that can create a key, topic or lease. This client refuses to create one with an
+# empty name: the ledger would accept it, but some API calls could not refer to it afterwards. Reads
+# and deletions may use an empty name, because another client may have created such an entry.
 _CREATING = (Put, PutIfAbsent, Cas, Append, Acquire)
 
 
@@ -60,7 +59,7 @@ def as_bytes(data: str | bytes, what: str = "the argument") -> bytes:
 
 
 def milliseconds(seconds: float, what: str = "a duration") -> int:
-    """Seconds as a whole number of milliseconds."""
+    """Converts `seconds` to a whole number of milliseconds."""
     if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not math.isfinite(seconds):
         raise InputError(f"{what} must be a number of seconds, not {seconds!r}")
     return round(seconds * 1_000)

@@ -1,4 +1,6 @@
-"""Keys of the state, and proofs of their values or their absence under a certified header."""
+"""Builds the keys of the ledger's state, and verifies proofs that a key has a given value or is
+absent. A proof links the key to the state root in a certified header.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ def kv_key(key: bytes) -> bytes:
 
 
 def session_key(sender: bytes, session: int) -> bytes:
-    """The state key of a session. Its leaf shows which numbers the sender has used."""
+    """The state key of a session. Its leaf shows which transaction numbers the sender has used."""
     return b"\0\3" + sender + u64(session)
 
 
@@ -40,9 +42,10 @@ def _bit(place: bytes, depth: int) -> int:
 
 @dataclass(frozen=True)
 class StatePath:
-    """A path in the state tree: siblings from the root down, and the leaf at the end if there is one.
+    """A Merkle path in the state tree.
 
-    `end` describes that leaf as a pair: the hash of its key, and the hash of its value.
+    `siblings` holds the sibling hashes from the root down. If the path ends at a leaf, `end` holds
+    the hash of that leaf's key and the hash of its value. Otherwise `end` is `None`.
     """
 
     siblings: tuple[bytes, ...]
@@ -83,7 +86,9 @@ class ProvenState:
     leaves: tuple[tuple[bytes | None, StatePath], ...]
 
     def verify(self, trust: Trust, keys: Sequence[bytes]) -> list[int]:
-        """Checks that these keys have these values. Returns the members that signed the block."""
+        """Verifies that each of `keys` has the value at the same position in `leaves`. Returns the
+        members that signed the block.
+        """
         signers = trust.signers_of(self.header, self.links, self.certificate)
         if len(self.leaves) != len(keys):
             raise ProofError(f"it answers {len(self.leaves)} keys, {len(keys)} were requested")

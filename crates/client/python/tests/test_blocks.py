@@ -1,4 +1,4 @@
-"""Streams of blocks from a live ledger."""
+"""Tests streaming blocks from a live ledger."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from quorate_client import AsyncClient, Client, Committed, Delete, Entry, Genesi
 
 def test_changes_and_entries_in_order(net: Net) -> None:
     genesis = Genesis.read(net.directory / "genesis.toml")
-    # Nothing listens at the first endpoint.
+    # Nothing listens at the first endpoint, so the client must fall back to the others.
     endpoints = ["127.0.0.1:1", *(member.api for member in genesis.members)]
     with Client(genesis, key=net.directory / "keys" / "client.pem", endpoints=endpoints) as client:
         first = client.put("watched", "1")

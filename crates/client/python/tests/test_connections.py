@@ -1,4 +1,4 @@
-"""Nodes with clients that keep connections and streams open."""
+"""Tests how a node behaves when clients keep connections and streams open."""
 
 from __future__ import annotations
 

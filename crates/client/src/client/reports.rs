@@ -13,12 +13,15 @@ impl Client {
         self.pool.statuses().await
     }
 
-    /// Asks each gateway what its replica is waiting for.
+    /// Asks each gateway what it is waiting for, such as missing votes. The answers help to explain
+    /// why nothing commits.
     pub async fn waits(&self) -> Vec<(String, Result<v1::Waits, String>)> {
         self.pool.ask_all(|mut api: Api| async move { api.get_waits(v1::GetWaitsRequest {}).await }).await
     }
 
-    /// The members, as reported by the gateway with the highest block. The list is not proven.
+    /// Asks all gateways for the list of members, and returns the answer of the gateway that
+    /// reports the greatest height. The list comes without a proof, so a faulty gateway can falsify
+    /// it.
     ///
     /// # Errors
     /// If no gateway answers.
@@ -39,18 +42,19 @@ impl Client {
         best.ok_or(ClientError::Unreachable(why))
     }
 
-    /// Asks each gateway for a READY message. READY is a node's signed statement that it is
-    /// following the ledger (G3).
+    /// Asks each gateway for a READY message. In this signed message, a node states up to which
+    /// block it has caught up (G3).
     pub async fn readies(&self) -> Vec<(String, Result<v1::Ready, String>)> {
         self.pool.ask_all(|mut api: Api| async move { api.get_ready(v1::GetReadyRequest {}).await }).await
     }
 
     /// Asks every gateway to declare that its software supports the next version of the rules.
     ///
-    /// Each member records the declaration in its store. From then on, only software that supports
-    /// the declared version can open the store. `approvals` holds the signatures with which
-    /// operators authorize the declaration. If the ledger has no operators, each member requires a
-    /// signature from its own vote key instead.
+    /// Each member records the declaration in its data directory. From then on, only software that
+    /// supports the declared version can open that directory. A member therefore declares only with
+    /// authorization: `approvals` must hold the operators' signatures. If the ledger has no
+    /// operators, each member instead looks in `approvals` for a signature made with its own vote
+    /// key.
     pub async fn declare_rules(
         &self,
         target: &RaiseTarget,
@@ -70,8 +74,9 @@ impl Client {
         self.pool.ask_all(|mut api: Api| async move { api.declare_rules(request.clone()).await }).await
     }
 
-    /// Asks each gateway for its header at `height`, and returns the hashes. Use them to check that
-    /// the gateways agree. The hashes are not proven.
+    /// Asks each gateway for the block header at `height`, and returns the hash of each header.
+    /// Compare the hashes to see whether the gateways agree. This method verifies no certificate
+    /// for the headers.
     pub async fn hashes_at(&self, height: u64) -> Vec<(String, Result<Digest, String>)> {
         let ask = |mut api: Api| async move {
             api.get_block(v1::GetBlockRequest { height, ..Default::default() }).await

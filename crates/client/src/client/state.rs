@@ -13,8 +13,9 @@ const STATE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Client {
     /// Asks the gateways to list the parts of a checkpoint's state. The checkpoint's height must be
-    /// greater than `above`. Passes each answer to `accept`, and returns the first value that
-    /// `accept` returns in a `Some`. This function itself checks only the encoding of the answers.
+    /// greater than `above`. This function checks only the encoding of each answer, and leaves
+    /// verification to the callback `accept`. The callback returns `None` to reject an answer, or
+    /// `Some(value)` to make this function return `value`.
     ///
     /// # Errors
     /// If no gateway sends an answer that passes `accept`. If any gateway reports that it has no
@@ -33,8 +34,8 @@ impl Client {
         self.state_message(asked, accept).await
     }
 
-    /// Fetches the keys and values in one part of a state. `height` selects the state, and `index`
-    /// selects the part. Uses `accept` as [`Client::state_parts`] does.
+    /// Fetches the keys and values in part number `index` of the state at `height`. The callback
+    /// `accept` checks each answer, as in [`Client::state_parts`].
     ///
     /// # Errors
     /// Fails in the same cases as [`Client::state_parts`].

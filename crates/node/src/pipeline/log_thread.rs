@@ -1,5 +1,6 @@
-//! The log thread: makes the records of many turns durable with one sync, and only then performs
-//! the effects of these turns (D1).
+//! The thread that writes the log. For each event that the core handles (a turn), this thread
+//! receives log records and effects, such as messages to send. It makes the records of many turns
+//! durable with one sync, and only then performs their effects (D1).
 
 use crate::diagnostics::fatal::disk_failed;
 use crate::diagnostics::faults::LogDisk;
@@ -13,10 +14,11 @@ use std::time::{Duration, Instant};
 /// If no sync has happened for this long, the thread syncs any remaining records. It then marks the
 /// log as durable up to that point.
 const IDLE_LIMIT: Duration = Duration::from_millis(500);
-/// The largest number of turns that one sync covers.
+/// One sync covers the records of at most this many turns (events handled by the core).
 const TURNS_PER_SYNC: usize = 1_024;
 
-/// Runs until the core thread drops its sender. A failed write or sync ends the process (D3).
+/// Runs the log thread until the core thread closes the channel `turns`. A failed write or sync
+/// ends the process (D3).
 pub(crate) fn run(mut log: SegmentedLog<LogDisk>, turns: &Receiver<Outbox>, dispatcher: &Dispatcher) {
     let mut last_sync = Instant::now();
     loop {
@@ -56,10 +58,10 @@ pub(crate) fn run(mut log: SegmentedLog<LogDisk>, turns: &Receiver<Outbox>, disp
     }
 }
 
-/// Syncs the records that are still unsynced because no effect depended on them (D7). Then marks
-/// the log as durable up to that point. The mark tells a restarted node that the records before it
-/// were completely written. If the node then finds one of those records damaged, an interrupted
-/// write cannot be the cause. The node therefore treats the disk as lost (D4).
+/// Syncs the log, then writes a mark that says how far the log is durable. The sync is needed
+/// because a record is not synced at once if nothing waits for it (D7). The mark lets a restarted
+/// node tell an interrupted write from a disk fault. Records before the mark were completely
+/// written, so if one of them is damaged, the node treats its disk as lost (D4).
 fn settle(log: &mut SegmentedLog<LogDisk>) {
     if let Err(error) = log.sync().and_then(|()| log.mark_synced()) {
         disk_failed("log", &error);

@@ -7,7 +7,8 @@ use quorate_types::{
 };
 use std::sync::Arc;
 
-/// The view of the VIEW-CHANGEs in these tests. With four members, member 2 is its primary.
+/// The view that the VIEW-CHANGEs in these tests ask for. With four members, the primary of view 6
+/// is member 2.
 const VIEW: u64 = 6;
 const PRIMARY: u16 = 2;
 
@@ -58,8 +59,8 @@ fn change(sender: u16, height: u64, prepared: Vec<PreparedCertificate>) -> Arc<V
     change_to(VIEW, sender, stable_checkpoint(height), prepared)
 }
 
-/// Computes the NEW-VIEW for the VIEW-CHANGEs in `named`, and applies `alter` to it. Returns
-/// whether the result passes verification with `signer` as its sender.
+/// Builds the correct NEW-VIEW from the VIEW-CHANGEs in `named`, then lets the closure `alter`
+/// modify it. Returns whether a replica would accept that NEW-VIEW from member `signer`.
 fn taken(signer: u16, named: &[Arc<ViewChange>], alter: impl FnOnce(&mut Statement)) -> bool {
     let reproposals = compute_reproposals(named);
     let mut statement = Statement::NewView {
@@ -85,8 +86,9 @@ fn v7_the_highest_view_wins_and_gaps_get_the_null_batch() {
     let reproposals = compute_reproposals(&three());
     assert_eq!(reproposals.min.height(), Seq::ZERO);
     assert_eq!(reproposals.proposals, [digest(1), digest(3), null_batch_digest(), digest(4)]);
-    // The VIEW-CHANGEs name different checkpoints. The reproposals (O) begin above the highest
-    // checkpoint, even if certificates name lower slots.
+    // Here the VIEW-CHANGEs report different stable checkpoints. The reproposals (the set O in
+    // PBFT) must begin above the highest of them. Prepared certificates for lower slots are
+    // ignored.
     let apart = [
         change(0, 4, vec![entry(2, 6, 6)]),
         change(1, 0, vec![entry(3, 1, 1), entry(3, 4, 4)]),
@@ -110,7 +112,7 @@ fn v8_a_new_view_names_exactly_q_distinct_senders() {
         let named: Vec<_> = repeated.iter().map(|at: &usize| all[*at].clone()).collect();
         assert!(!taken(PRIMARY, &named, |_| {}), "{repeated:?}: one VIEW-CHANGE counts once");
     }
-    // Two VIEW-CHANGEs of one sender count once.
+    // Two different VIEW-CHANGEs from the same sender count as only one towards the quorum.
     let twice = [all[0].clone(), change(0, 0, Vec::new()), all[2].clone()];
     assert!(!taken(PRIMARY, &twice, |_| {}));
     let unsorted = [all[1].clone(), all[0].clone(), all[2].clone()];

@@ -3,7 +3,7 @@
 //!
 //! A correct replica does not vote in a view that it has left (N10). All correct replicas that send
 //! a COMMIT for a given view and slot name the same digest. If a member breaks these rules, its own
-//! signed statements convict it: they prove that it is faulty.
+//! signed statements prove that it is faulty.
 
 use super::{Violation, own_statement};
 use quorate_types::{
@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 type Place = (ReplicaId, StatementKind, Option<View>, Option<Seq>);
 
-/// The statements that each member has signed and sent.
+/// Records the statements that each member has signed and sent, and checks them for contradictions.
 #[derive(Debug, Default)]
 pub(crate) struct Auditor {
     statements: BTreeMap<Place, Statement>,
@@ -24,8 +24,8 @@ pub(crate) struct Auditor {
     /// For each member and slot, the member's COMMIT with the highest view.
     commits: BTreeMap<(ReplicaId, Seq), (View, Digest)>,
     offenders: BTreeSet<ReplicaId>,
-    /// Members that contradicted a statement in their own log. Contradictory ATTESTs do not count
-    /// here, because ATTESTs are not logged.
+    /// The `offenders` that contradicted a statement of a kind that replicas write to their logs.
+    /// That covers every kind except ATTEST.
     against_log: BTreeSet<ReplicaId>,
 }
 
@@ -47,8 +47,9 @@ impl Auditor {
         Ok(())
     }
 
-    /// Records a message from a faulty member. A contradiction proves that the member is faulty,
-    /// but does not count as a property violation.
+    /// Records a message from a faulty member. If the message contradicts the member's earlier
+    /// statements, adds the member to `offenders`. That is not a property violation, because the
+    /// properties apply only to correct members.
     pub(crate) fn lied(&mut self, from: ReplicaId, message: &Message) {
         if self.convicts(from, message).is_err() {
             self.offenders.insert(from);
@@ -60,7 +61,8 @@ impl Auditor {
         }
     }
 
-    /// Members whose statements contradict their logs.
+    /// The faulty members that contradicted a statement of a kind that replicas write to their
+    /// logs, that is, any kind except ATTEST.
     pub(crate) fn against_log(&self) -> &BTreeSet<ReplicaId> {
         &self.against_log
     }
@@ -104,8 +106,8 @@ impl Auditor {
             *left = (*left).max(view);
             return Ok(());
         }
-        // Replicas resend a NEW-VIEW on request, even after they have left its view (R2). So a
-        // NEW-VIEW does not count as a vote here.
+        // A replica must not vote in a view that it has left. A NEW-VIEW is exempt from this check,
+        // because replicas resend it on request even after they have left the view (R2).
         let vote = !matches!(signed.statement, Statement::NewView { .. });
         match self.left.get(&signed.signer).filter(|_| vote) {
             Some(left) if view < *left => Err(Violation {
@@ -119,9 +121,9 @@ impl Auditor {
         }
     }
 
-    /// V2: checks that a VIEW-CHANGE omits no prepared slot above the stable checkpoint. The
-    /// auditor sees only messages, so it treats a slot as prepared if `from` sent a COMMIT for the
-    /// slot in a lower view.
+    /// V2: checks that a VIEW-CHANGE lists every slot above the stable checkpoint that its sender
+    /// has prepared. The auditor cannot see the sender's internal state. It infers that the sender
+    /// prepared a slot if the sender sent a COMMIT for that slot in an earlier view.
     fn forgotten_commit(&self, from: ReplicaId, view_change: &ViewChange) -> Result<(), Violation> {
         let Statement::ViewChange { view: to, stable_checkpoint, .. } = view_change.statement.statement
         else {

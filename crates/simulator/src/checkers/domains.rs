@@ -4,8 +4,9 @@
 use super::{Violation, signed};
 use quorate_types::{Epoch, LedgerId, Members, Message, SignedStatement, Statement};
 
-/// Copies the fields of `statement` into every kind of statement that has those fields. The result
-/// includes `statement` itself. Returns an empty list for a VIEW-CHANGE or NEW-VIEW.
+/// Returns `statement` and all statements that differ from it only in their kind. For a PREPARE,
+/// for example, these are the PRE-PREPARE and COMMIT with the same view, slot and digest. Returns
+/// an empty list for a VIEW-CHANGE or NEW-VIEW.
 fn other_kinds(statement: &Statement) -> Vec<Statement> {
     match statement.clone() {
         Statement::PrePrepare { view, seq, digest }

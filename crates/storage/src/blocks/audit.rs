@@ -8,7 +8,7 @@ use crate::disk::Disk;
 use quorate_types::{BlockCertificate, LedgerId, Seq};
 use std::io;
 
-/// What follows the last intact frame of the block files.
+/// Describes the leftover bytes after the last intact frame in the block files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tail {
     /// The length in bytes of the incomplete frame left by an interrupted write. A node truncates
@@ -19,7 +19,7 @@ pub struct Tail {
 /// An error that prevents reading all the blocks.
 #[derive(Debug, thiserror::Error)]
 pub enum AuditError {
-    /// The disk failed, or a metadata file, such as the base file, is damaged.
+    /// The disk failed, or one of the block store's metadata files is damaged.
     #[error("{0}")]
     Io(#[from] io::Error),
     /// A frame is damaged. An interrupted write is not the cause, since more frames follow.
@@ -35,11 +35,13 @@ pub enum AuditError {
     Missing(String),
 }
 
-/// Calls `see` for each entry, in the order in which the store wrote the entries. `see` also gets
-/// the number of bytes read so far. Reading stops when `see` returns `false`.
+/// Reads the entries of the block files in the order in which they were written. Passes each entry
+/// to the callback `see`, together with the number of bytes read so far. Reading stops when `see`
+/// returns `false`.
 ///
 /// # Errors
-/// If the directory cannot be read, or a file or frame before the end is missing or damaged.
+/// If the directory cannot be read, a file is missing, or a frame is damaged. An incomplete frame
+/// at the very end is not an error.
 pub fn read_entries<D: Disk>(
     disk: &D,
     ledger: LedgerId,
@@ -115,8 +117,9 @@ pub fn newest_certificate<D: Disk>(disk: &D, ledger: LedgerId) -> io::Result<Opt
     })
 }
 
-/// Calls `see` on each entry of the last file, and returns the last `Some` result. If `see` returns
-/// only `None`, continues with the previous file.
+/// Searches the block files from newest to oldest. Passes all entries of a file to the callback
+/// `see`, oldest first. Stops after the first file in which `see` returned a `Some`, and returns
+/// the last such value.
 fn from_last_file<D: Disk, T>(
     disk: &D,
     ledger: LedgerId,

@@ -95,8 +95,8 @@ impl FrameReader {
         self.window.get(self.offset - self.start..).unwrap_or_default()
     }
 
-    /// Moves the window so that it holds the next `needed` bytes, if the file has them. The window
-    /// never grows larger than the file, even if a frame's length field is corrupt.
+    /// Refills the buffer `window` so that it holds the next `needed` bytes, if the file has them.
+    /// The buffer never grows larger than the file, even if a frame's length field is corrupt.
     fn fill<D: Disk>(&mut self, disk: &D, needed: usize) -> io::Result<()> {
         if needed <= self.unread().len() {
             return Ok(());
@@ -111,8 +111,9 @@ impl FrameReader {
                 }
             }
         }
-        // The frame is damaged, or a running node has changed the length of the file. Read the
-        // whole file at once, so that the remaining checks all see the same content.
+        // The file ends before the frame does. Either the frame is damaged, or a running node has
+        // changed the file's length. Read the whole file at once, so that further changes by the
+        // node cannot affect this reader.
         self.read_whole(disk)
     }
 

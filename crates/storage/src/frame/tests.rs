@@ -1,8 +1,8 @@
 use super::*;
 use std::time::{Duration, Instant};
 
-/// A reused file still contains values that a client wrote, and these values look like the
-/// beginnings of long frames. They must not slow down recovery.
+/// A reused file still contains its old bytes, including values chosen by clients. In this test,
+/// the old bytes look like the headers of many long frames. Recovery must still be fast.
 #[test]
 fn old_content_of_a_reused_file_does_not_slow_a_start() {
     let binding = FrameBinding::new(LedgerId([7; 32]), 9);

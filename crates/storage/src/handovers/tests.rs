@@ -53,9 +53,10 @@ fn d4_a_damaged_handover_is_refused_by_name() {
     assert!(handovers.get(Epoch::new(1)).is_err());
 }
 
-/// A process is killed before the file name of a handover is durable. The next process reads this
-/// handover, so it begins the next epoch and drops the log records of the previous epoch. A later
-/// power cut must therefore not lose the handover.
+/// In this test, a replica writes a handover file but is killed before it syncs the directory.
+/// After a restart, the replica can read the file, so it would begin the next epoch and drop the
+/// old epoch's log records. It then depends on the handover, so the file must survive a later power
+/// cut.
 #[test]
 fn g2_the_handover_that_a_start_reads_survives_a_power_cut() {
     let counting = SimulatedDisk::new();

@@ -22,7 +22,8 @@ use quorate_types::{
 use std::io;
 use std::sync::Arc;
 
-/// Where a replica keeps its ledger, and how it executes blocks.
+/// Everything needed to open a replica's ledger: where its files are, and the program that executes
+/// its blocks.
 pub struct LedgerSource<'a, D> {
     pub program: &'a Program,
     pub genesis: &'a Genesis,
@@ -35,28 +36,29 @@ pub struct LedgerSource<'a, D> {
     pub handovers: &'a Handovers<D>,
 }
 
-/// The stores of a ledger, and a machine that has executed all stored blocks.
+/// The result of opening a ledger: the block store, the state store, and a [`Machine`] that has
+/// executed all stored blocks.
 #[derive(Debug)]
 pub struct OpenedLedger<D> {
     pub blocks: BlockStore<D>,
     pub state: StateStore,
     pub machine: Machine,
-    /// How the block store was opened.
+    /// Whether the blocks were intact, or which repair was needed to open the block store.
     pub opened: Opened,
-    /// The heights at which this replica may have signed wrong headers (K4). Recovery has set the
-    /// blocks at these heights aside.
+    /// The heights at which this replica may have signed wrong headers (K4). Recovery has moved the
+    /// blocks at these heights out of the block store.
     pub disputed: Option<Disputed>,
 }
 
 /// How a replica replaces a damaged state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Repair {
-    /// The state itself is intact. The replica rebuilds the index from its blocks.
+    /// Only the state store's index is damaged. The replica rebuilds the index from its blocks.
     Index,
     /// The replica executes all blocks again.
     Execute,
-    /// The replica has pruned old blocks, so it cannot re-execute them. It sets the remaining
-    /// blocks aside and catches up from its peers.
+    /// The replica has pruned old blocks, so it cannot re-execute them. It moves the remaining
+    /// blocks out of its block store and fetches a state from its peers.
     Fetch,
 }
 
@@ -89,14 +91,14 @@ impl<D: Disk> LedgerSource<'_, D> {
             self.check_log(records)?;
         }
         on_damage(&why, if is_pruned { Repair::Fetch } else { Repair::Execute });
-        // Only the last step of the repair removes this mark. If a crash interrupts the repair, the
-        // restarted replica finds the mark and repairs the state again.
+        // Mark the state as damaged on disk until the repair is complete. If a crash interrupts the
+        // repair, the restarted replica finds the mark and starts the repair again.
         state::mark_damaged(&*self.state, &why)?;
         if is_pruned {
             hit("a replica fetches a state in place of a damaged one");
-            // Record the heights at which this replica may already have signed headers, so that it
-            // does not sign there again. The protocol core receives the heights in
-            // `Recovered::disputed`.
+            // This replica may already have signed headers up to the stable checkpoint. Record
+            // these heights before the blocks are gone, so that it never signs a second header at
+            // one of them. The protocol core receives the heights in `Recovered::disputed`.
             let stable = stable_checkpoint_in(records);
             blocks::abstain_up_to(&mut (self.blocks)()?, self.ledger, stable)?;
             *records =
@@ -108,15 +110,17 @@ impl<D: Disk> LedgerSource<'_, D> {
         self.open_stores(records)
     }
 
-    /// Verifies that the state is intact, then calls `begin` and rebuilds the index.
+    /// Rebuilds the state store's index from the blocks. First verifies that the state itself is
+    /// intact. If it is, calls the callback `begin` before the rebuild starts.
     fn rebuild_index(&self, records: &[Record], begin: impl FnOnce()) -> Result<Opened, RecoveryError> {
         const ENTRIES_PER_COMMIT: usize = 100_000;
         let store = StateStore::without_index(self.state.clone(), self.ledger, self.sizes)
             .map_err(RecoveryError::of_state)?;
         let (state, proof) = store.stored().expect("a whole state is stored");
         begin();
-        // The rebuild reads every block, so damaged blocks must be found first. Removing the
-        // `*.places` files forces `open_blocks` to scan all block files.
+        // The loop below reads every block and would fail at a damaged one. So let `open_blocks`
+        // find any damage first. It scans all block files only if their `*.places` index files are
+        // missing.
         remove_places(&mut (self.blocks)()?)?;
         let opening = self.handovers.opening(records)?;
         let (blocks, opened) =
@@ -167,9 +171,9 @@ impl<D: Disk> LedgerSource<'_, D> {
 
     fn open_stores(&self, records: &[Record]) -> Result<OpenedLedger<D>, RecoveryError> {
         match self.open_once(records) {
-            // The damage may be in a sealed block file, which the block store does not scan when it
-            // opens (see `BlockStore::seal`). Remove the `*.places` files and retry, so that the
-            // store scans all block files and finds the damage.
+            // When the block store opens, it skips each block file that has a `*.places` index file
+            // (see `BlockStore::seal`). The damage may be in a skipped file. Remove the index files
+            // and retry, so that the store scans every block file and finds the damage.
             Err(RecoveryError::Disk(error)) if is_damage(&error) => {
                 remove_places(&mut (self.blocks)()?)?;
                 self.open_once(records)
@@ -184,9 +188,9 @@ impl<D: Disk> LedgerSource<'_, D> {
         let opening = self.handovers.opening(records)?;
         let (mut blocks, opened) =
             open_blocks(self.blocks, (self.ledger, self.block_file_bytes), &state, (records, opening))?;
-        // Opening the store does not check sealed blocks. The rest of recovery reads at most one
-        // sealed block, the one at height `certified`. Read that block now, so that any damage
-        // shows up early.
+        // When the block store opens, it does not check its older, sealed files for damage (see
+        // `BlockStore::seal`). The only block that recovery may still need from a sealed file is
+        // the one at height `blocks.certified()`. Read it now, so that any damage shows up early.
         blocks.header(blocks.certified())?;
         let certificate = self.local_certificate(records)?;
         let Replayed { machine, disputed } = replay(
@@ -199,9 +203,10 @@ impl<D: Disk> LedgerSource<'_, D> {
     }
 }
 
-/// Removes the local checkpoint from `record`. Applied to all records, this function yields the log
-/// of a replica that knows the stable checkpoint but has executed nothing. The log keeps the
-/// replica's votes, so that the replica does not contradict them later.
+/// Rewrites or drops `record` so that it no longer claims a local checkpoint. A replica that
+/// discards its state applies this function to its whole log. The log then still names the stable
+/// checkpoint, but says that nothing has been executed. Votes stay unchanged, so that the replica
+/// does not contradict them later.
 fn without_local_checkpoint(mut record: Record, stable: Seq) -> Option<Record> {
     if let Record::Anchor { local_checkpoint, .. } = &mut record {
         *local_checkpoint = CheckpointProof::Genesis;

@@ -9,7 +9,7 @@ use crate::processes::resident_mib;
 use quorate_client::Client;
 use std::time::Instant;
 
-/// Gives every key a new value, unless an earlier check has done so.
+/// Gives every key a new value, unless an earlier step of the benchmark has already done so.
 pub(super) fn change(ledger: &Ledger<'_>, client: &Client) -> Result<(), String> {
     if ledger.contents.get().generation == 0 {
         let (changed, start) = (Contents { generation: 1, ..ledger.contents.get() }, Instant::now());

@@ -1,6 +1,6 @@
-//! Runs one target without a fuzzer: `run-target TARGET MUTATIONS FILE...` runs the target on each
-//! file and on mutated copies of it. `MUTATIONS` is the number of copies per file. If the target
-//! panics, writes the input to the file `failing-input`.
+//! Runs one fuzz target without a fuzzer: `run-target TARGET MUTATIONS FILE...` runs the target on
+//! each file and on mutated copies of it. `MUTATIONS` is the number of copies per file. If the
+//! target panics, writes the input to the file `failing-input`.
 
 use quorate_fuzz_targets::TARGETS;
 use quorate_fuzz_targets::mutate::{Random, mutate};

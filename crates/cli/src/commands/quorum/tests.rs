@@ -12,9 +12,9 @@ fn members(n: u8) -> Members {
         .unwrap()
 }
 
-/// The status of a replica that reports two results for the block at `height`. Each entry of
-/// `sides` lists the members that computed one of the results. If `sides` is empty, the replica
-/// reports no disagreement.
+/// Builds the status of a replica that has seen members disagree on the result of the block at
+/// `height`. Each entry of `sides` is a group of members that computed the same result. If `sides`
+/// is empty, the replica reports no disagreement.
 fn status(height: u64, sides: &[&[u32]]) -> v1::Status {
     let sides: Vec<v1::Side> = sides.iter().map(|side| v1::Side { members: side.to_vec() }).collect();
     let two_results = (!sides.is_empty()).then_some(v1::TwoResults { height, sides });
@@ -32,8 +32,8 @@ fn two_results_count_if_more_replicas_report_them_than_may_be_faulty() {
     assert_eq!(found(&[fine.clone(), fine.clone(), bad.clone(), bad.clone()]), text);
     assert_eq!(found(std::slice::from_ref(&bad)), text, "no other replica was asked");
     assert_eq!(found(&[]), None);
-    // `found` picks the report on the lowest block. Among reports on the same block, it picks the
-    // one that names the most members.
+    // If replicas report different disagreements, `found` picks the one at the lowest height. In a
+    // tie, it picks the report that names the most members.
     let (later, fewer) = (status(9, &[&[0, 1], &[2, 3]]), status(7, &[&[0], &[2, 3]]));
     assert_eq!(found(&[later, fewer, bad]), text);
 }
@@ -56,7 +56,8 @@ fn a_member_that_does_not_answer_votes_if_others_are_connected_to_it() {
     let voters = Voters::connected([&alice].into_iter(), &nowhere);
     assert_eq!((voters.present(), voters.view), (4, Some((0, 3))));
     assert_eq!(voters.verdict(&members(4).quorums()).0, 0);
-    // In a local testnet, a replica that does not answer is down.
+    // Now Bob and Carol belong to a testnet on this machine, where the network cannot be the reason
+    // for their silence. They count as down, even though Alice reports connections to them.
     let local = ["alice", "bob", "carol"].map(str::to_owned).into();
     let voters = Voters::connected([&alice].into_iter(), &local);
     assert_eq!(voters.heard, BTreeSet::from(["dave"]));

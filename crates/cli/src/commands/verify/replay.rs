@@ -20,8 +20,8 @@ pub(super) struct Replay {
     _folder: tempfile::TempDir,
 }
 
-/// How many bytes to write between commits of the state store. Infrequent commits are enough:
-/// during a replay, their only purpose is to free obsolete pages.
+/// How many bytes to write between commits of the state store. A replay needs no durability and
+/// commits only to free obsolete pages, so it can commit rarely.
 const BYTES_PER_COMMIT: u64 = 64 << 20;
 
 pub(super) fn failure(error: &io::Error) -> Failure {

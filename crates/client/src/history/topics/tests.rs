@@ -5,8 +5,8 @@ fn append(topic: &str, entry: &str) -> Operation {
     Operation::Append { topic: topic.into(), entry: entry.into() }
 }
 
-/// The entries that a transaction with `operations` appends to the topic `log`. The transaction's
-/// outputs say that the first append got the index 7, the next one 8, and so on.
+/// Builds a transaction from `operations`, and returns the entries that `appended` finds in it for
+/// the topic `log`. In the made-up result, the operations get the indexes 7, 8, and so on.
 fn entries(operations: Vec<Operation>, committed: bool) -> Vec<(u64, Option<Vec<u8>>)> {
     let outputs: Vec<_> =
         (7..).take(operations.len()).map(|index| OperationOutput::Appended { index }).collect();
@@ -45,8 +45,9 @@ fn a_receipt_proves_the_entries_that_its_transaction_appended_to_the_topic() {
     assert_eq!(entries(operations(), false), [], "a failed transaction appends nothing");
 }
 
-/// If a gateway names the wrong transactions, their receipts leave a gap in the page, and the
-/// client refuses the page.
+/// A client builds a page of topic entries from the receipts of the transactions that a gateway
+/// lists. If the gateway lists the wrong transactions, an entry is missing, and the client must
+/// refuse the page.
 #[test]
 fn a_page_with_a_gap_is_refused() {
     assert_eq!(in_order(0..0, Vec::new(), b"log"), Some(Vec::new()));
