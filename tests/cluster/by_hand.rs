@@ -35,8 +35,8 @@ pub(crate) const SECRET: [&str; 2] = ["--passphrase-file", "words"];
 
 /// Sets up and starts a ledger of four members as docs/set-up.md describes, with encrypted keys.
 /// `options` are passed to `genesis new`. `api` maps a member's name to extra lines for the `[api]`
-/// section of that member's configuration. The replicas listen on 127.77.`subnet`.1 to .4. Returns
-/// the replicas and their addresses.
+/// section of that member's configuration. The replicas listen on the addresses 127.77.N.1 to
+/// 127.77.N.4, where N is `subnet`. Returns the replicas and their addresses.
 pub(crate) fn set_up(
     place: &Place,
     subnet: u8,
@@ -97,9 +97,9 @@ fn four_operators_set_up_a_ledger() {
     let locked = place.fail(&[&["kv", "put", "deal", "broken"][..], &signing].concat(), 8);
     assert!(locked["what"].as_str().unwrap().contains("encrypted"), "{locked}");
     place.succeed(&["node", "status", "--dir", "alice"]);
-    // Dave's disk is lost. His node needs a RECOVER transaction to vote again. The node cannot be
-    // the gateway for that transaction, so `node recover` also contacts the members listed in the
-    // genesis.
+    // Simulate the loss of Dave's disk. His node may vote again only after a RECOVER transaction
+    // has admitted its new data directory. `node recover` cannot submit that transaction through
+    // Dave's own node, so it also contacts the members listed in the genesis.
     let dave = &mut nodes.0[3];
     dave.kill().unwrap();
     dave.wait().unwrap();

@@ -92,8 +92,8 @@ fn admit(net: &Net<'_>, name: &str) -> (Ed25519Signer, u64) {
     (Ed25519Signer::read_file(&net.dir().join(file), None).unwrap(), added)
 }
 
-/// The block heights at which each key may write. The ranges come from the output of the commands
-/// that changed the permissions.
+/// For each key, the ranges of block heights in which the key may write. The test learns these
+/// heights from the output of the commands that change the permissions.
 type Rights = BTreeMap<PublicKey, Vec<RangeInclusive<u64>>>;
 
 /// Checks the transactions in `blocks` against `rights`. The ledger must have executed a
@@ -119,9 +119,9 @@ fn judge(blocks: &[StoredBlock], rights: &Rights) -> BTreeMap<PublicKey, usize> 
     void
 }
 
-/// Operators remove a client and freeze another one, while both clients have transactions in flight
-/// at all gateways. Other clients write all the time through one of the gateways, and none of their
-/// transactions fails.
+/// An operator removes one client, and then freezes (suspends) another. Each of the two has
+/// transactions in flight at all gateways when it loses its rights. Meanwhile, other clients keep
+/// writing through one gateway, and none of their transactions may fail.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_lose_their_rights_while_they_use_them() {
     let place = Place::beside_others(150);
@@ -152,8 +152,9 @@ async fn clients_lose_their_rights_while_they_use_them() {
     let blocks = read(&net.dir(), 0, &trust(&net.dir())).unwrap();
     can_read(&blocks);
     let void = judge(&blocks, &rights);
-    // Gateways refuse transactions that arrive after the change. So a transaction can be void only
-    // if it was already in flight at the time of the change.
+    // Once a client has lost its rights, the gateways refuse its new transactions, which therefore
+    // never reach a block. Only the transactions already in flight can end up void: at most
+    // `AT_ONCE` at each of the four gateways.
     assert!(void.values().all(|count| *count <= 4 * AT_ONCE), "{void:?}");
 }
 
@@ -201,7 +202,8 @@ impl Reader {
         text.split(' ').nth(1).unwrap().parse().unwrap()
     }
 
-    /// Checks that the client has lost read access, although its token is valid for an hour.
+    /// Checks that the client can no longer read the ledger, even though its access token has not
+    /// expired (a token lasts an hour).
     fn ends(self, net: &Net<'_>) {
         until("every gateway refuses the token", || (0..4).all(|node| self.asks(net, node) == 401));
         until("the stream of events ends", || self.events.is_finished());

@@ -112,8 +112,8 @@ pub fn refusal(chain: &[CertificateDer<'_>], host: Option<&str>, now: UnixTime) 
         algorithms.all,
     );
     match signed {
-        // Accept an unknown issuer. The client may trust an issuer whose certificate is not in
-        // `chain`.
+        // An unknown issuer is not an error here. This check knows only the issuers in `chain`,
+        // whereas a real client may trust others.
         Ok(()) | Err(Error::InvalidCertificate(UnknownIssuer | Expired | ExpiredContext { .. })) => {}
         Err(error) => return Some(reason(&error)),
     }

@@ -77,8 +77,9 @@ pub fn members_hash(members: &Members) -> Digest {
     sha256(&members.hashed_bytes())
 }
 
-/// The height and hash of the last header in `links`, or of `header` if there are no links (M8).
-/// `None` if one of the links does not follow the header before it.
+/// Follows the chain of headers that begins with `header` and continues with `links`. Returns the
+/// height and hash of the last header in the chain (M8). Returns `None` if the chain is broken,
+/// that is, if some header is not the successor of the one before it.
 pub fn last_linked(header: &Header, links: &[Header]) -> Option<(Seq, Digest)> {
     links.iter().try_fold((header.height, header_hash(header)), |(height, hash), link| {
         let follows = link.ledger == header.ledger && link.height == height.next() && link.parent == hash;
@@ -100,12 +101,14 @@ pub fn null_batch_digest() -> Digest {
     sha256(&Writer::tagged(Batch::NULL_TAG).finish())
 }
 
-/// The digest of the proof of a stable checkpoint. A VIEW-CHANGE contains this digest as H(C) (V2).
+/// Hashes the proof of a stable checkpoint. A VIEW-CHANGE contains this digest, which clause V2
+/// calls H(C).
 pub fn checkpoint_proof_digest(proof: &CheckpointProof) -> Digest {
     sha256(&proof.hashed_bytes())
 }
 
-/// The digest of a list of prepared certificates. A VIEW-CHANGE contains this digest as H(P) (V2).
+/// The digest of a list of prepared certificates. A VIEW-CHANGE contains this digest, which clause
+/// V2 calls H(P).
 pub fn prepared_set_digest(prepared: &[PreparedCertificate]) -> Digest {
     sha256(&ViewChange::prepared_bytes(prepared))
 }

@@ -1,4 +1,5 @@
-//! ATTESTs of executed blocks. Matching ATTESTs from q members form a block's certificate (M8, K4).
+//! Sends and counts the ATTESTs for executed blocks. When a quorum of members has attested the same
+//! header, their ATTESTs form the block's certificate (M8, K4).
 
 use crate::checkpoint::agreeing;
 use crate::outbox::{Effect, Outbox, Report};
@@ -21,15 +22,15 @@ pub(crate) type Tally = BTreeMap<ReplicaId, (Digest, Signature)>;
 pub(crate) struct Attestations {
     /// The first ATTEST of each member for each block.
     pub(crate) tallies: BTreeMap<Seq, Tally>,
-    /// Recent certificates, for peers that lack them.
+    /// The certificates of recent blocks. The replica keeps them to send to peers that lack them.
     pub(crate) certificates: BTreeMap<Seq, BlockCertificate>,
     /// Every block up to this height counts as certified. For each such block, this replica has
     /// either the block's own certificate or the certificate of a later block. A certificate also
     /// proves all earlier blocks.
     certified: Seq,
-    /// The lowest block for which this replica has reported that members computed different
-    /// results. The block may have been certified since the report: see
-    /// [`Replica::two_results_at`].
+    /// When members compute different results for a block, this replica reports the disagreement.
+    /// This field is the height of the lowest reported block. That block may have been certified
+    /// since the report: see [`Replica::two_results_at`].
     pub(crate) two_results: Option<Seq>,
 }
 
@@ -68,14 +69,15 @@ impl Attestations {
     }
 
     /// M8: treats a block as certified if it is [`limits::RECENT_BLOCKS`] or more blocks below
-    /// `checkpoint`. The certificate of the checkpoint proves such a block through the chain of
-    /// headers in between. Without this rule, `certified` could never pass a block whose
-    /// certificate is missing, and the replica would keep all later certificates in memory.
+    /// `checkpoint`. The block needs no certificate of its own: the checkpoint has one, and the
+    /// chain of headers links the checkpoint back to the block. Without this rule, one missing
+    /// certificate would stop `self.certified` from advancing, and the replica would keep all later
+    /// certificates in memory.
     pub(crate) fn prove_by_links(&mut self, checkpoint: Seq) {
         let far_below = checkpoint.minus(limits::RECENT_BLOCKS as u64);
-        // Drop the certificates up to `far_below`, whatever the value of `certified`. Only a peer
-        // that is far behind could still need these certificates, and such a peer receives them
-        // with the blocks that it fetches.
+        // Always drop the certificates up to height `far_below`, even if the function returns early
+        // below. Only a peer that is far behind could still need them. That peer has to fetch the
+        // blocks anyway, and receives the certificates with the blocks.
         self.certificates.retain(|height, _| *height > far_below);
         if far_below <= self.certified {
             return;
@@ -92,7 +94,8 @@ impl Attestations {
         }
     }
 
-    /// Keeps the certificates of the last [`limits::RECENT_BLOCKS`] certified blocks.
+    /// Drops the certificates that are older than the last [`limits::RECENT_BLOCKS`] certified
+    /// blocks.
     fn forget_old(&mut self) {
         let oldest = self.certified.minus(limits::RECENT_BLOCKS as u64);
         while self.certificates.first_key_value().is_some_and(|(height, _)| *height <= oldest) {
@@ -102,7 +105,8 @@ impl Attestations {
 }
 
 impl<S: Signer> Replica<S> {
-    /// Attests an executed block, unless its certificate is known.
+    /// Signs and broadcasts an ATTEST for an executed block, unless this replica already has the
+    /// block's certificate.
     pub(crate) fn attest(&mut self, seq: Seq, header: Digest, out: &mut Outbox) {
         if self.check_certified(seq, header, out) && self.can_vote() && !self.is_disputed(seq) {
             let signed = self.safety.sign(Statement::Attest { seq, header }, out);
@@ -114,14 +118,15 @@ impl<S: Signer> Replica<S> {
         self.compare_results(seq, out);
     }
 
-    /// K4: whether an earlier run of this replica may have attested a different result for block
-    /// `seq`.
+    /// K4: whether this replica may have attested a different result for block `seq` before it
+    /// restarted. If so, it must not attest the block again.
     pub(crate) fn is_disputed(&self, seq: Seq) -> bool {
         seq <= self.disputed && !mutant(Mutant::AttestChangedResult)
     }
 
-    /// K4: compares `own`, this replica's header hash for block `seq`, with any certificate that
-    /// arrived before execution. Returns true if the block still needs a certificate.
+    /// K4: checks this replica's header hash for block `seq` (`own`) against the block's
+    /// certificate, if the certificate arrived before the replica executed the block. Halts the
+    /// replica if the hashes differ. Returns true if the block still needs a certificate.
     fn check_certified(&mut self, seq: Seq, own: Digest, out: &mut Outbox) -> bool {
         let block = self.slots.get(&seq).and_then(|slot| slot.block.clone());
         if let Some(block) = block.as_ref().filter(|block| block.header_hash != own) {
@@ -142,8 +147,9 @@ impl<S: Signer> Replica<S> {
     /// M8: re-attests the uncertified blocks that were executed before a restart.
     pub(crate) fn attest_recovered(&mut self, out: &mut Outbox) {
         if let CheckpointProof::Checkpoint(certificate) = self.progress.local_proof() {
-            // An earlier run may have stopped after logging the local checkpoint's certificate, but
-            // before adding it to the block store. So ask the host to store it again.
+            // The certificate of the local checkpoint is in the log, but the replica may have
+            // crashed before the certificate reached the block store. So ask the host to store the
+            // certificate again.
             out.push(Effect::StoreCertificate(certificate.clone()));
         }
         let uncertified: Vec<(Seq, Digest)> = self
@@ -188,8 +194,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// M8: q ATTESTs for one header certify an executed block. This replica halts if its own header
-    /// for the block differs (K4).
+    /// M8: builds the certificate of the executed block `seq`, once a quorum has attested the same
+    /// header. If this replica computed a different header, it halts instead (K4).
     fn certify(&mut self, seq: Seq, out: &mut Outbox) {
         let strong = self.quorums().strong();
         let Some(tally) = self.attestations.tallies.get(&seq) else { return };
@@ -224,8 +230,9 @@ impl<S: Signer> Replica<S> {
         certificate: BlockCertificate,
         out: &mut Outbox,
     ) -> Verdict {
-        // M8: a checkpoint certificate proves its block just as q ATTESTs do. Accept it as the
-        // block's proof, because the sender may have no ATTEST certificate for that block.
+        // M8: a checkpoint certificate proves its block just as well as a quorum of ATTESTs does.
+        // So accept either kind of certificate as proof of the block. The checkpoint certificate
+        // may be the only one that the sender has.
         let as_block = self.certify_by(&certificate, out);
         if certificate.kind == CertificateKind::Attest {
             return as_block;

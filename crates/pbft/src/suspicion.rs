@@ -1,6 +1,8 @@
-//! Decides when a replica suspects the primary or the view, and which pending work the request
-//! timer tracks (V1, V10). A suspicion alone does not end a view: `view_change.rs` decides when a
-//! view ends.
+//! Decides when a replica *suspects* its view, that is, wants a view change (V1). A replica
+//! suspects the view if the primary seems faulty, or if too few members can vote in the view. A
+//! suspicion alone does not end a view: `view_change.rs` decides when a view ends. This module also
+//! runs the request timer, which raises a suspicion if the oldest pending work takes too long
+//! (V10).
 
 use crate::outbox::{Outbox, Report};
 use crate::replica::Replica;
@@ -13,8 +15,9 @@ use quorate_types::probes::hit;
 use quorate_types::{Message, Notice, Now, Suspicion};
 
 impl<S: Signer> Replica<S> {
-    /// V1: suspects the current view. Tells the peers at once in a STATUS, and repeats the
-    /// suspicion in each later STATUS.
+    /// V1: records that this replica wants to leave the current view, for the reason `suspicion`.
+    /// The replica tells its peers at once in a STATUS, and repeats the suspicion in each later
+    /// STATUS.
     pub(crate) fn suspect(&mut self, suspicion: Suspicion, out: &mut Outbox) {
         let stronger = match self.view.suspicion() {
             None => true,
@@ -29,14 +32,16 @@ impl<S: Signer> Replica<S> {
         out.broadcast(Message::Notice(Notice::Status(self.own_status())));
     }
 
-    /// Whether this replica suspects the primary itself. Returns false if the replica suspects the
-    /// view only because too few members can vote (D7, V13).
+    /// Whether this replica suspects that the primary is faulty. A replica may also want to leave
+    /// the view because too few members can vote in it (D7, V13). That reason does not blame the
+    /// primary, so it does not count here.
     pub(crate) fn doubts_primary(&self) -> bool {
         self.view.suspicion().is_some_and(Suspicion::is_of_primary)
     }
 
-    /// V1: called after progress. Withdraws this replica's suspicion if its cause is gone. Never
-    /// withdraws a suspicion that rests on proof of misbehaviour.
+    /// V1: withdraws this replica's suspicion if its cause is gone. Call this after a sign of
+    /// progress, such as the execution of the oldest request. If the replica has proof that the
+    /// primary misbehaved, the suspicion stays.
     pub(crate) fn withdraw_suspicion(&mut self, out: &mut Outbox) {
         let lasts = |suspicion| match suspicion {
             Suspicion::Misbehaviour => true,
@@ -53,8 +58,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// V1: suspects a silent primary, if requests wait at this replica. Forwards these requests to
-    /// all members, so that they too notice if the primary does not propose them.
+    /// V1: suspects a silent primary, if this replica has pending requests. Also forwards the
+    /// requests to all members, so that the other members can see for themselves whether the
+    /// primary proposes the requests.
     pub(crate) fn on_primary_silent(&mut self, now: Now, out: &mut Outbox) -> Verdict {
         if self.is_primary() || self.catching_up || self.pool.oldest().is_none() {
             return Verdict::Ignored(Ignored::Unasked);
@@ -75,9 +81,9 @@ impl<S: Signer> Replica<S> {
     /// pending work has changed since the timer was set.
     pub(crate) fn on_request_timeout(&mut self, now: Now, out: &mut Outbox) -> Verdict {
         let bound = self.timed_work().map(|work| RequestTimer { view: self.view.number(), work });
-        // Clear the work that the timer was tracking, so that `update_request_timer` restarts the
-        // timer. Without the restart, the timer would stay off after an ignored expiry or a
-        // withdrawn suspicion.
+        // Forget which work the timer was tracking, because `update_request_timer` restarts the
+        // timer only when the work or the view changes. The timer must run again in case this
+        // expiry is ignored, or the resulting suspicion is later withdrawn.
         let expired_for = self.view.unbind_request_timer();
         if bound.is_none() || bound != expired_for {
             return Verdict::Ignored(Ignored::Stale);
@@ -91,7 +97,7 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// V10: points the request timer at the oldest pending work in the current view. Restarts the
+    /// V10: makes the request timer track the oldest pending work in the current view. Restarts the
     /// timer if the work or the view has changed.
     pub(crate) fn update_request_timer(&mut self, now: Now) {
         let due = |work: &TimedWork| match work {
@@ -107,10 +113,11 @@ impl<S: Signer> Replica<S> {
             return;
         }
         match wanted {
-            // A late checkpoint is not the primary's fault, so allow the maximum view timeout. If
-            // even that timeout expires, some members may have missed proposals. They cannot
-            // execute those slots, and so cannot sign the checkpoint. A view change then helps,
-            // because the NEW-VIEW repeats the proposals.
+            // The window is full, and the replica waits for the next checkpoint. This delay is not
+            // the primary's fault, so use the maximum view timeout. If even that timeout expires,
+            // the cause may be that some members have missed proposals. Those members cannot
+            // execute the missed slots, and so cannot sign the checkpoint. A view change then
+            // helps, because the NEW-VIEW repeats the proposals.
             Some(RequestTimer { work: TimedWork::Window(_), .. }) => {
                 let longest = self.config.parameters.view_timeout_max();
                 self.timers.set(Timer::Request, now.monotonic.plus(longest));
@@ -129,9 +136,9 @@ impl<S: Signer> Replica<S> {
             return None;
         }
         if let Some((id, in_slot)) = self.pool.oldest() {
-            // Keep timing the request until its slot and all lower slots are committed. If the
-            // primary has skipped a lower slot, the request cannot be executed until that gap is
-            // filled.
+            // Keep the timer running until the request's slot and all lower slots are committed.
+            // The request's own slot is not enough: a faulty primary could skip a lower slot, and
+            // so keep the request from being executed.
             let committed = in_slot.is_some_and(|seq| seq <= self.progress.committed());
             return (!committed).then_some(TimedWork::Request(id));
         }
@@ -149,8 +156,8 @@ impl<S: Signer> Replica<S> {
         self.follows_primary() && !self.window_waits() && !self.execution_is_full()
     }
 
-    /// V10: whether pending requests are blocked only because the window is full until the next
-    /// checkpoint.
+    /// V10: whether a full window is the only thing that blocks the pending requests. The window
+    /// moves on when the next checkpoint becomes stable.
     fn waits_for_checkpoint(&self) -> bool {
         let executed_all = self.progress.executed() == self.progress.committed();
         self.follows_primary() && executed_all && self.window_waits() && self.pool.len() > 0

@@ -1,7 +1,7 @@
-//! Kills and restarts processes. Often a power cut follows soon after the restart. A killed process
-//! can leave data that exists only in the page cache. The new process must sync that data before
-//! relying on it. If the new process skips that sync, the power cut destroys the data and so
-//! exposes the bug.
+//! Kills and restarts simulated processes, and often cuts the power soon after the restart. This
+//! sequence exposes a missing sync. A killed process can leave data that exists only in the page
+//! cache, and the new process must sync that data before relying on it. If the new process skips
+//! the sync, the power cut destroys the data.
 
 use crate::cluster::CrashPoint;
 use crate::random::Random;
@@ -10,14 +10,15 @@ use quorate_types::ReplicaId;
 /// A fault of one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ProcessFault {
-    /// Kills the process at the given point in its next log sync, or immediately if `None`.
+    /// Kills the process when it next syncs its log. The [`CrashPoint`] says whether the process
+    /// dies before or after the sync. With `None`, the process dies immediately.
     Kill(Option<CrashPoint>),
     /// The next sync of the block store fails, so the process exits (D3).
     FailBlocks,
     /// The state store fails after this many operations, and the process exits.
     FailState(u64),
-    /// Restarts the process. If a planned kill has not happened yet, the simulator kills the
-    /// process first.
+    /// Restarts the process. The process may still be running, because a `Kill` can wait for the
+    /// next log sync. In that case, the simulator kills the process first.
     Restart,
     CutPower,
 }
@@ -76,9 +77,10 @@ impl Kills {
                 0 => None,
                 1 => Some(CrashPoint::AfterEffects(random.index(12))),
                 2 => {
-                    // The block store syncs at the next checkpoint. That sync will fail and end the
-                    // process. There is no need to plan a restart: the run restarts every stopped
-                    // process at a random step.
+                    // Make the next sync of the block store fail. That sync happens at the next
+                    // checkpoint, and its failure ends the process. There is no need to plan a
+                    // restart, because the simulator restarts every stopped process at a random
+                    // step.
                     faults.push((member, ProcessFault::FailBlocks));
                     self.planned.push((step + random.between(30, 100), member, ProcessFault::CutPower));
                     continue;

@@ -1,7 +1,9 @@
-//! Moves a state between a state file (store formats 1 and 2) and the state store (format 3).
+//! Converts the ledger's state between its two layouts on disk. A data directory of format 1 or 2
+//! keeps the state in a single *state file*. A directory of format 3 keeps it in the state store.
 //!
-//! In both directions, a migration writes a new copy and leaves the source unchanged. The format in
-//! `META.toml` determines which copy is in use, so writing that file is the commit point.
+//! In both directions, a migration writes a new copy and leaves the source unchanged. The format
+//! number in `META.toml` determines which copy is in use, so the migration takes effect at the
+//! moment when it writes `META.toml`.
 
 use crate::blocks::audit::{newest_height, read_entries};
 use crate::blocks::{Entry, read_disputed, remove_places};
@@ -30,8 +32,9 @@ pub struct Progress {
     pub total: u64,
 }
 
-/// Copies the state file of `directory` into the store on `disk`: first the state, then the index.
-/// The import commits in batches, so it can resume after an interruption.
+/// Copies the state file in `directory` into the state store on `disk`: first the keys and values,
+/// then the transaction index. The import commits in batches, so it can resume after an
+/// interruption.
 ///
 /// # Errors
 /// If the disk fails, or the file is damaged ([`is_damage`]). The error kind is
@@ -87,8 +90,8 @@ fn checked(path: &Path) -> io::Result<FileReader> {
     Ok(FileReader::open(path)?)
 }
 
-/// Copies the missing keys from `file` to `store`, in order. Each commit writes about `step_bytes`
-/// bytes.
+/// Copies the keys and values from `file` to `store`, in order. Skips the keys that an interrupted
+/// import has already copied. Commits to `store` after about every `step_bytes` bytes.
 fn copy_state(
     file: &FileReader,
     store: &StateStore,
@@ -119,8 +122,9 @@ fn copy_state(
     Ok(state)
 }
 
-/// Opens the store on `disk`. Keeps the store's contents if its state matches `position`, and
-/// empties the store otherwise.
+/// Opens the state store on `disk` for an import. `position` is the height and header hash of the
+/// state to import. If the store already holds a state with that position, the function keeps the
+/// contents, so that the import can resume. Otherwise it empties the store.
 fn open_at(
     disk: &Arc<dyn SharedDisk>,
     (ledger, sizes): (LedgerId, TreeSizes),
@@ -152,8 +156,8 @@ fn unless_missing(result: io::Result<()>) -> io::Result<()> {
 }
 
 /// Switches `directory` to the state store, and removes the state file. If `was_damaged` is true,
-/// sets the file aside instead of removing it. The caller must have checked the stored state
-/// against the blocks.
+/// keeps the file instead, and adds `.damaged` to its name. The caller must have checked the stored
+/// state against the blocks.
 ///
 /// # Errors
 /// If the disk fails.
@@ -186,8 +190,9 @@ pub fn downgrade(directory: &mut DataDirectory, ledger: LedgerId) -> Result<(), 
     unless_missing(std::fs::remove_dir_all(path.join(STATE_FOLDER))).map_err(failed)
 }
 
-/// Writes the state file. Rebuilds the file's indexes from the blocks, because the file needs the
-/// original keys, and the store's index holds only their hashes.
+/// Writes a state file from the state store. The file's indexes cannot be copied from the store's
+/// index: they need the original lookup keys, and the store's index holds only hashes of those
+/// keys. So this function rebuilds the indexes from the blocks.
 fn export(directory: &DataDirectory, ledger: LedgerId) -> io::Result<()> {
     let mut blocks = RealDisk::open(&directory.blocks())?;
     let newest = newest_height(&blocks, ledger)?;
@@ -196,8 +201,8 @@ fn export(directory: &DataDirectory, ledger: LedgerId) -> io::Result<()> {
             "the node has set blocks aside; before you downgrade, run it until it has caught up",
         ));
     }
-    // Remove the `*.places` files. An older program would change the block files without updating
-    // the `*.places` files.
+    // Remove the `*.places` files, which record where each block is in the block files. An older
+    // program changes the block files without updating these records, so they would become wrong.
     remove_places(&mut blocks)?;
     std::fs::remove_dir_all(directory.transfer()?)?;
     let path = directory.path().join(state_file::NAME);

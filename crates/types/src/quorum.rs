@@ -1,4 +1,4 @@
-//! Quorum arithmetic (Q). No other file computes quorum sizes (Q7).
+//! Computes quorum sizes (section Q of the protocol). No other file may compute them (Q7).
 
 use crate::mutants::{Mutant, mutant};
 use std::fmt;
@@ -20,7 +20,7 @@ pub struct Quorums {
 pub enum QuorumError {
     /// `n` is 0.
     NoMembers,
-    /// More members than [`crate::limits::MAX_MEMBERS`].
+    /// The cluster has more than [`crate::limits::MAX_MEMBERS`] members.
     TooManyMembers {
         /// The number of members.
         n: u16,
@@ -29,7 +29,7 @@ pub enum QuorumError {
     TooManyFaults {
         /// The number of members.
         n: u16,
-        /// The declared number of faults.
+        /// How many faulty members the cluster was asked to tolerate.
         f: u16,
         /// The highest number of faults that `n` members tolerate.
         most: u16,
@@ -78,7 +78,8 @@ impl Quorums {
             return Err(QuorumError::TooManyFaults { n, f, most });
         }
         let strong = if mutant(Mutant::FixedQuorum) { 2 * f + 1 } else { u16::midpoint(n, f) + 1 };
-        // Q4: two quorums share a correct member, and the correct members are enough for a quorum.
+        // Check the two properties of Q4: any two quorums share a correct member, and the correct
+        // members alone can form a quorum.
         assert!(
             mutant(Mutant::FixedQuorum) || 2 * strong > n + f,
             "two quorums of {strong} in n={n}, f={f} may share no correct member"
@@ -102,13 +103,13 @@ impl Quorums {
         usize::from(self.strong)
     }
 
-    /// w = f + 1: among this many members, at least one is correct (Q3).
+    /// The smallest number of members that is sure to include a correct one: w = f + 1 (Q3).
     pub fn weak(&self) -> usize {
         usize::from(self.f) + 1
     }
 
-    /// u = n − q + 1: the size of a blocking set. If this many members are missing, the others are
-    /// too few for a quorum (Q3).
+    /// The size of a blocking set: if this many members do not vote, the remaining members are too
+    /// few for a quorum. The size is u = n − q + 1, where q is the size of a quorum (Q3).
     pub fn blocking(&self) -> usize {
         usize::from(self.n - self.strong) + 1
     }

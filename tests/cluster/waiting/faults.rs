@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 /// space.
 const OF_THIS_MACHINE: [&str; 4] = ["DiskFillsUp", "DiskFull", "SyncSlow", "ViewChangesFrequent"];
 
-/// How long the tools may take to agree on a fault. This must exceed 10 s, because a connection to
-/// a silent machine takes that long to time out.
+/// How long the test waits for all tools to report a fault correctly. This must exceed 10 s,
+/// because a connection to a silent machine takes that long to time out.
 const ROW_LIMIT: Duration = Duration::from_secs(30);
 
 /// The alerts that indicate that the ledger has stopped committing.
@@ -25,7 +25,7 @@ const OUTAGES: [&str; 5] = ["NoMetrics", "NoQuorum", "NoCommits", "NoCertificate
 
 /// What docs/troubleshooting.md says about one fault.
 struct Row {
-    /// The phase that `quorate why` names.
+    /// The value of `phase` in the finding that `quorate why` must report for this fault.
     phase: Option<String>,
     /// The possible exit codes of `why`, `status` and `health`.
     exits: Vec<Vec<i32>>,
@@ -67,7 +67,7 @@ fn alerts() -> Vec<(&'static str, &'static str)> {
 /// What all tools say at one moment.
 #[derive(Debug, Default)]
 struct Said {
-    /// The name and phase of each finding that `why` reports.
+    /// The findings of `quorate why`. Each pair holds a finding's `replica` and `phase` fields.
     found: BTreeSet<(String, String)>,
     /// The exit codes of `why`, `status` and `health`.
     exits: Vec<i32>,
@@ -78,7 +78,8 @@ struct Said {
     alerts: BTreeSet<String>,
 }
 
-/// A script that runs all the tools concurrently on Alice's machine, as her operator would.
+/// A shell script that queries all the operator tools concurrently. The test runs it on the machine
+/// of the member Alice.
 const ASK: &str = r#"
 for tool in why status health; do
   (quorate -o json -q $tool > $tool.json 2> /dev/null && echo 0 > $tool.exit || echo $? > $tool.exit) &
@@ -108,8 +109,8 @@ impl Operator<'_> {
         let all = |document: &Value, field: &str| document[field].as_array().cloned().unwrap_or_default();
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let exits = ["why", "status", "health"].map(|tool| read(&format!("{tool}.exit")).unwrap());
-        // The scrapes get timestamps 5 s apart, the interval in prometheus.yml. To save time, the
-        // test does not really wait that long.
+        // Pretend that the metrics are scraped every 5 s, as prometheus.yml specifies. To save
+        // time, the test only sets the timestamps that way, and does not wait between scrapes.
         let mut scrape =
             Scrape { at: 5.0 * f64::from(u32::try_from(scrapes.len()).unwrap()), samples: Vec::new() };
         let mut ready = BTreeSet::new();
@@ -153,8 +154,8 @@ impl Operator<'_> {
                 (self.table.remove(fault).unwrap_or_else(|| panic!("no row {fault:?}")), *member)
             })
             .collect();
-        // With several faults, a tool must return the worst of their exit codes: 7 is worse than
-        // 10, and 10 is worse than 0.
+        // If several faults are present at once, a tool must return the exit code of the most
+        // severe one. From least to most severe, the codes are 0, 10 and 7.
         let worst = |tool: usize| {
             rows.iter()
                 .map(|(row, _)| row.exits[tool].clone())
@@ -267,7 +268,7 @@ fn all_tools_say_the_same_about_each_fault() {
     operator.expect(&[("a link is lost", "carol")]);
     carol.run("ip rule delete pref 10");
 
-    // Give Carol an address for Dave that belongs to no machine.
+    // Configure Carol's node with a wrong address for Dave. No machine has this address.
     restart(&carol, "carol", "[peer]\naddresses = { dave = \"10.0.0.5:7238\" }");
     operator.expect(&[("a node is misconfigured (wrong `peer.addresses`)", "carol")]);
     for tool in ["why", "status"] {
@@ -301,9 +302,9 @@ fn all_tools_say_the_same_about_each_fault() {
         operator.expect(&[(fault, "dave")]);
     }
 
-    // A second machine has Bob's keys. This twin has a new data directory, so it never votes. The
-    // twin therefore cannot contradict Bob's real node, and the real node can carry on once the
-    // twin is gone.
+    // Start a second node with Bob's keys, on another machine. This twin has a new data directory,
+    // which the members have not admitted, so the twin never votes. It therefore cannot contradict
+    // the votes of Bob's real node, which can carry on once the twin is gone.
     let twin = network.machine("twin", "10.0.0.6");
     std::fs::create_dir(twin.home.join("bob")).unwrap();
     for file in std::fs::read_dir(bob.home.join("bob")).unwrap() {

@@ -1,5 +1,5 @@
-//! Mutates inputs pseudorandomly, for runs without a fuzzer. The same seed always gives the same
-//! mutations.
+//! Makes pseudorandom changes to test inputs, so that tests can try malformed data without a
+//! fuzzer. The same seed always gives the same mutations.
 
 /// A pseudorandom generator (SplitMix64).
 #[derive(Clone, Debug)]
@@ -19,7 +19,7 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// A number below `bound`.
+    /// Returns a pseudorandom number in `0..bound`.
     ///
     /// # Panics
     /// If `bound` is zero.
@@ -37,7 +37,8 @@ impl Random {
 const EDGES: [u64; 12] =
     [0, 1, 2, 0x7F, 0xFF, 0xFFFF, 0x10000, 0x7FFF_FFFF, 0xFFFF_FFFF, 0x1_0000_0000, u64::MAX >> 1, u64::MAX];
 
-/// Mutates `bytes` and sometimes inserts pieces of `other`. The result has at most `most` bytes.
+/// Returns a copy of `bytes` with a few random changes. A change may splice in a piece of a second
+/// input, `other`. The result is truncated to `most` bytes.
 pub fn mutate(bytes: &[u8], other: &[u8], random: &mut Random, most: usize) -> Vec<u8> {
     let mut mutated = bytes.to_vec();
     for _ in 0..=random.below(4) {

@@ -1,4 +1,4 @@
-"""Who may send transactions, who may read the ledger, and who may change these rights."""
+"""Reads and changes who may send transactions, read the ledger, or administer it."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from .reading import Reading
 _APP = "members"
 _APPROVE, _WITHDRAW, _PROPOSE, _ROTATE = 2, 3, 6, 7
 _REGISTRY_LEAF = b"\0\x0f\2"
-# How long a gateway may wait for a block that is new enough.
+# If a gateway lacks the block that a read asks for, it waits up to this many seconds for the block.
 _BLOCK_WAIT_S = 0.5
 
 
@@ -45,7 +45,7 @@ class Settings:
 
 @dataclass(frozen=True)
 class RegisteredClient:
-    """A key of a client. `record` says what happened to the key after its registration."""
+    """A key of a client. `record` says whether the key was ever replaced, frozen or removed."""
 
     key: bytes
     name: str
@@ -56,8 +56,8 @@ class RegisteredClient:
 class Operator:
     """A key of an operator.
 
-    `person` is the operator's first key, which identifies the person who owns `key`. If a person
-    approves with several keys, only one approval counts.
+    One person may have several operator keys. `person` is the first of these keys, and identifies
+    the owner of `key`. If a person approves with several keys, only one approval counts.
     """
 
     key: bytes
@@ -80,11 +80,11 @@ class Registry(Reading):
         return Settings(found.height, found.registry, found.approvals, found.rules)
 
     async def clients(self, name: str = "") -> list[RegisteredClient]:
-        """The keys of all clients, or of those with this name, sorted by key.
+        """Lists the clients' keys in sorted order. With `name`, lists only clients of that name.
 
-        The list includes every change that was acknowledged before this call, if the client knows a quorum of
-        gateways. One gateway sends the list, and nothing proves that it is complete; `rights` proves what a key
-        may do.
+        If this client has the addresses of a quorum of gateways, the list includes every change
+        that was acknowledged before this call. The list comes from one gateway, without a proof
+        that it is complete. To get a proof of what one key may do, call `rights`.
         """
         return [_client(one) for page in await self._access("clients", name) for one in page.clients]
 
@@ -98,7 +98,10 @@ class Registry(Reading):
         return [Operator(one.key, one.name, one.person) for page in pages for one in page.operators]
 
     async def proposals(self) -> list[AccessProposal]:
-        """The changes of clients, operators and settings that wait for approvals."""
+        """Lists the proposals that still need approvals.
+
+        These are proposals to change clients, operators or settings.
+        """
         pages = await self._access("proposals")
         return [AccessProposal.from_leaf(one.id, one.pending) for page in pages for one in page.proposals]
 
@@ -106,9 +109,10 @@ class Registry(Reading):
         return await read_access(self, kind, name, await self._known_height())
 
     async def rights(self, key: Key | bytes) -> KeyRights:
-        """Proves what a public key may do, even after its client was removed.
+        """Returns the rights of a public key, verified by a proof.
 
-        The answer includes every change that was acknowledged before this call.
+        This also works for the key of a removed client. If this client has the addresses of a
+        quorum of gateways, the answer includes every change that was acknowledged before this call.
         """
         public = key.public if isinstance(key, Key) else as_bytes(key, "the key")
         if len(public) != 32:
@@ -150,7 +154,7 @@ class Registry(Reading):
         proof = following.sign(tag("quorate/rotation/v1") + self._trust.ledger + old + following.public)
         return await self.execute_payload(_APP, u8(_ROTATE) + following.public + proof + u8(at_once))
 
-    # `AsyncClient` implements these calls.
+    # The methods below are stubs, which the subclass `AsyncClient` overrides.
 
     def _own_key(self) -> Key:
         raise NotImplementedError

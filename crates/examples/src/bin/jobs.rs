@@ -13,7 +13,8 @@ use std::error::Error;
 use std::time::Duration;
 use tokio::process::Command;
 
-/// The lease duration. If a worker dies, its job becomes available again within this time.
+/// How long a worker's lease on a job lasts unless the worker renews it. If the worker dies, the
+/// job becomes available to other workers within this time.
 const LEASE: Duration = Duration::from_secs(10);
 
 #[tokio::main]

@@ -121,7 +121,8 @@ fn g1_a_change_closes_the_epoch_with_the_next_checkpoint() {
     let first = council.ledger.block(council.ledger.time(), Vec::new());
     let epochs = [&before, &last, &first].map(|block| block.header.epoch.get());
     assert_eq!(epochs, [0, 0, 1], "slots above the last one belong to the next epoch");
-    // M7: a header's `members_hash` identifies the members who decide the next block.
+    // M7: a header's `members_hash` identifies the members who vote on the next block. So the last
+    // header of the old epoch already has the hash of the new members.
     assert_eq!(last.header.members_hash, first.header.members_hash);
     assert_ne!(before.header.members_hash, last.header.members_hash);
     assert_eq!(council.names(1).expect("the epoch has begun").1, ["r0", "r1", "r2", "r3", "eve"]);
@@ -288,8 +289,8 @@ fn l2_a_member_goes_on_with_another_store() {
     assert_eq!(store(&council, 0), None);
     let stranger = ready(&council, key(99), 1);
     assert_eq!(council.ask(1, &Governance::Recover { ready: stranger }).1, Err(Refusal::NoSuchMember));
-    // Any client may send the recovery request. The member authorises the request by signing the
-    // READY in it.
+    // Any client may send the recovery request. The request contains a READY statement, which the
+    // recovering member signs. That signature is what authorises the request.
     let first = ready(&council, key(102), 1);
     assert_eq!(council.ask(1, &Governance::Recover { ready: first }).1, Ok(()));
     council.fill(K);
@@ -303,8 +304,8 @@ fn l2_a_member_goes_on_with_another_store() {
     assert_eq!(store(&council, 1), Some(StoreId([1; 16])));
 }
 
-/// Each recovery ends the epoch. Without a limit on recoveries, a faulty member could end one epoch
-/// after the other.
+/// A recovery admits a new data directory for a member, and ends the current epoch. Without a limit
+/// on recoveries, a faulty member could force one epoch change after another.
 #[test]
 fn l2_a_member_recovers_a_few_times_in_a_row_and_then_once_an_hour() {
     let mut council = Council::new();

@@ -1,7 +1,8 @@
 //! A cache of decoded pages, with a limit on its memory use.
 //!
 //! The cache is set-associative: the address of a page selects one small set of slots. A lookup
-//! therefore reads one place in memory, and takes the same time whichever addresses are cached.
+//! searches only that set, so it reads one place in memory, and its cost does not depend on which
+//! pages are cached.
 //!
 //! Eviction follows the clock algorithm. A hand moves over all slots, and evicts each page that
 //! no tree has read since the hand's last round.
@@ -10,8 +11,9 @@ use super::node::Node;
 
 /// The number of slots in a set.
 const WAYS: usize = 8;
-/// Each cached page counts this many extra bytes against the memory limit, to cover the table of
-/// slots. Right after the table grows, it has three slots per page. The table never shrinks.
+/// The cache's table of slots also uses memory. To account for it, the cache adds this many bytes
+/// to the size of each page. The value is the size of three slots, because the table has three
+/// slots per page right after it grows. The table never shrinks.
 const TABLE_BYTES_PER_PAGE: usize = 3 * size_of::<Option<Entry>>();
 
 struct Entry {
@@ -44,7 +46,7 @@ impl Cache {
         &mut self.sets[index]
     }
 
-    /// Loads the set of slots that `address` selects into the processor's cache.
+    /// Speeds up a later lookup of `address`, by loading its set of slots into the CPU cache.
     pub(super) fn prefetch(&self, address: u64) {
         std::hint::black_box(self.sets[self.index_of(address)].iter().filter(|slot| slot.is_some()).count());
     }
@@ -87,8 +89,9 @@ impl Cache {
         }
         self.pages += 1;
         self.bytes += bytes as usize;
-        // An inner page serves many more keys than a row does. So mark a new inner page as already
-        // read. It then survives at least one round of the clock hand.
+        // Lookups of many keys pass through an inner node, whereas a row (a node at the bottom of
+        // the tree) holds only a few keys. Inner nodes are therefore more useful to keep. So mark a
+        // new inner node as already read, which makes the clock hand spare it in the next round.
         self.place(Entry { address, was_read: !matches!(node, Node::Row(_)), node, bytes });
     }
 

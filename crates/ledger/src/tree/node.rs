@@ -8,14 +8,15 @@ use std::sync::Arc;
 /// The memory overhead of one allocation: the counters of an `Arc`, and the allocator's own data.
 const ALLOCATION_BYTES: usize = 32;
 
-/// The lower bound of a B-tree child's keys, and the link to that child. The first child of a
-/// branch also holds all keys below its bound.
+/// One child of an inner B-tree node: a lower bound for the child's keys, and the link to the
+/// child. The bound does not apply to a node's first child, which also holds all smaller keys.
 pub(super) type Bounded = (Arc<[u8]>, Link);
 
 #[derive(Clone)]
 pub(super) enum Node {
     Empty,
-    /// Keys with their values: see [`super::row`].
+    /// A node at the bottom of the Merkle tree or the B-tree. It holds a few keys with their
+    /// values: see [`super::row`].
     Row(Arc<[u8]>),
     /// An inner node of the Merkle tree, with at least two leaves below it.
     Fork(Arc<[Subtree; 2]>),
@@ -33,7 +34,8 @@ pub(super) struct Subtree {
     pub(super) link: Link,
 }
 
-/// Where a page is in the log, and what it must contain.
+/// The location of a page in the page log, and the checksum that the page must have. A page is a
+/// node encoded for the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Place {
     pub(super) address: u64,
@@ -51,7 +53,8 @@ pub(super) enum Target {
     Page(Place),
 }
 
-/// A pointer to a node. It also summarises the pages that store the node and its descendants.
+/// A pointer to a node, which is either in memory or in a page on disk. The link also records the
+/// lowest address and the total size of the pages in the node's subtree.
 #[derive(Clone)]
 pub(super) struct Link {
     pub(super) target: Target,
@@ -74,7 +77,7 @@ impl Default for Subtree {
 }
 
 impl Subtree {
-    /// The parent of two subtrees that have at least two leaves together.
+    /// Joins two subtrees under a new parent. Together they must have at least two leaves.
     pub(super) fn fork(left: Self, right: Self) -> Self {
         Self {
             hash: node_hash(&left.hash, &right.hash),
@@ -124,8 +127,9 @@ impl Link {
         }
     }
 
-    /// The end address of the linked page, or zero if the node is in memory. No page of a
-    /// descendant ends later, because the log stores children before their parent.
+    /// The address at which the linked node's page ends, or zero if the node is in memory. The page
+    /// log stores children before their parent, so all pages of the subtree lie below the end of
+    /// that page.
     pub(super) fn end(&self) -> u64 {
         match self.target {
             Target::Memory { .. } => 0,
@@ -135,8 +139,9 @@ impl Link {
 }
 
 impl Node {
-    /// Calls `relink` on the link to each child. `relink` may move the child, but must not change
-    /// the child's content. If this node is shared with a snapshot, it is copied first.
+    /// Calls `relink` on the link to each child. `relink` may change where the child is stored, but
+    /// not what the child contains. If a snapshot shares this node, the function first copies the
+    /// node, so that the snapshot does not change.
     pub(super) fn relink(&mut self, mut relink: impl FnMut(&mut Link) -> io::Result<()>) -> io::Result<()> {
         match self {
             Self::Empty | Self::Row(_) => Ok(()),

@@ -13,11 +13,12 @@ use std::sync::Arc;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
-/// After this time without a request, the thread drops the state snapshots from which it answers
-/// requests.
+/// The thread answers requests from snapshots of the state. It drops the snapshots if no request
+/// arrives for this long.
 const IDLE_LIMIT: Duration = Duration::from_secs(30);
 
-/// Runs until [`StateInput::Stop`], or until the stores are closed.
+/// Answers the requests from `input`. Returns when [`StateInput::Stop`] arrives, or when the node
+/// has closed its block store or state store.
 pub(crate) fn run(shared: &Arc<Shared>, input: &Receiver<StateInput>, core: &Sender<CoreInput>) {
     let Ok(store) = shared.state_store.with(|store| store.clone()) else { return };
     let mut supply = StateSupply::new(&Caps::new(shared.trust.members(), &shared.trust.genesis().parameters));
@@ -83,7 +84,8 @@ impl CertifiedHeaders for Headers<'_> {
     }
 }
 
-/// Reads the answer to `fetch`, if this replica has it.
+/// Reads the state data that the request `fetch` asks for. Returns `None` if this replica does not
+/// have that data.
 fn read(
     supply: &mut StateSupply,
     shared: &Shared,

@@ -10,7 +10,8 @@ fn proposed(cluster: &Cluster) -> u64 {
     cluster.status(0).proposed.get()
 }
 
-/// Lets time pass until the primary proposes, without delivering messages. Returns that time.
+/// Advances the clock until the primary proposes a batch, and returns how long that took. Delivers
+/// no messages in the meantime.
 fn until_proposal(cluster: &mut Cluster) -> Duration {
     let (before, mut waited) = (proposed(cluster), Duration::ZERO);
     while proposed(cluster) == before {
@@ -25,7 +26,8 @@ fn send(cluster: &mut Cluster, clients: std::ops::Range<u8>, number: u64) {
     clients.for_each(|client| cluster.request(0, transaction(client, number)));
 }
 
-/// A cluster that has executed request 0 of each of [`CLIENTS`] clients.
+/// Builds a cluster with [`CLIENTS`] clients. The cluster has already executed each client's first
+/// request (number 0).
 fn busy_cluster() -> Cluster {
     let mut cluster = Cluster::tuned(members(4), Parameters::default(), Tuning::default());
     cluster.deliver_all();

@@ -5,9 +5,9 @@ use quorate_crypto::sparse::{Terminal, key_hash, leaf_hash};
 use quorate_crypto::{Signer, SparsePath, sha256};
 use quorate_types::{Digest, Number, TransactionResult};
 
-/// A proof that the example transaction expired. `number` is the transaction's number. The block's
-/// time is `valid_until` plus `late_ms`. The state contains only the sender's session, or nothing
-/// if `session` is `None`.
+/// Builds a proof that an example transaction with the given `number` has expired. The proof rests
+/// on a block whose time is `late_ms` after the transaction's `valid_until`. The state after that
+/// block contains only the sender's session, or is empty if `session` is `None`.
 pub(crate) fn expiry(trust: &TrustRoot, number: u64, session: Option<&SessionLeaf>, late_ms: u64) -> Expiry {
     let receipt = receipt_with(trust, TransactionResult::Committed { output: Vec::new() });
     let (number, valid_until) = (Number::new(number), LedgerTime(10_000_000));
@@ -60,8 +60,9 @@ fn c3_a_used_number_proves_no_expiry() {
     assert_eq!(expiry.verify(&trust), Err(ExpiryError::NumberUsed));
 }
 
-/// F5: a block proves expiry only within a limited period after `valid_until`. This test checks
-/// both ends of that period, to the millisecond.
+/// F5: a block can prove that a transaction has expired only if the block's time falls in a limited
+/// period after the transaction's `valid_until`. This test checks both ends of that period, to the
+/// millisecond.
 #[test]
 fn f5_a_block_outside_the_span_proves_no_expiry() {
     let trust = trust();

@@ -1,4 +1,5 @@
-//! Behaviour 12: the primary puts every proposal in the last slot of the window.
+//! Byzantine behaviour 12: the primary proposes every batch for the last slot of the window,
+//! instead of the next free slot.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Message, ReplicaId, Seq};

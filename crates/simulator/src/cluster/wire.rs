@@ -1,5 +1,6 @@
-//! Sends and delivers messages. Each message passes through the sender's adversary (if the sender
-//! is Byzantine), the checkers, the network, and the verification at the receiver.
+//! Sends and delivers messages. If the sender is Byzantine, its [`Adversary`] may first change the
+//! message. The simulator's checkers then inspect the message, the simulated network carries it,
+//! and the receiver verifies it.
 
 use super::{Cluster, InFlight, Network, ScheduledEvent, Sent, StoryEvent};
 use crate::adversary::{Adversary, Key};
@@ -14,8 +15,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 impl Cluster {
-    /// Makes a member Byzantine. `ways` lists its behaviours by number (see [`crate::adversary`]).
-    /// The checkers then tolerate contradictory statements from `member`.
+    /// Makes a member Byzantine. `ways` selects how the member misbehaves: each entry is the number
+    /// of a behaviour in [`crate::adversary`]. The checkers then tolerate contradictory statements
+    /// from `member`.
     pub fn corrupt(&mut self, member: ReplicaId, ways: &[u16]) {
         let seed = self.random.any();
         let key: Key = Box::new(vote_key(member));
@@ -33,7 +35,8 @@ impl Cluster {
         self.nodes[flight.to.index()].incarnation != flight.incarnation
     }
 
-    /// How often each behaviour changed a message, keyed by behaviour number.
+    /// Maps the number of each Byzantine behaviour to how often that behaviour has changed a
+    /// message.
     pub fn lies(&self) -> BTreeMap<u16, u64> {
         let mut all = BTreeMap::new();
         for (way, count) in self.adversaries.values().flat_map(|adversary| &adversary.changes) {
@@ -104,7 +107,8 @@ impl Cluster {
         }
     }
 
-    /// Charges `from` the CPU time for one signature, if `message` carries a statement.
+    /// If `message` carries a signed statement, adds the cost of one signature to the sender's
+    /// simulated CPU time.
     fn sign(&mut self, from: ReplicaId, message: &Message) {
         let Some(costs) = &self.costs else { return };
         if matches!(
@@ -115,9 +119,11 @@ impl Cluster {
         }
     }
 
-    /// Checks that the log holds the records that a message depends on. For a sample of messages,
-    /// also simulates a crash on a copy of the sender's disk and starts a replica from that copy.
-    /// The restarted replica must refuse to sign anything that contradicts the message.
+    /// Checks that the sender would remember `message` after a crash: the records that the message
+    /// depends on must be durable in the sender's log. For a random sample of messages, this
+    /// function also copies the sender's disk, simulates a crash on the copy, and restarts a
+    /// replica from it. The restarted replica must refuse to sign anything that contradicts the
+    /// message.
     fn check_sent(&mut self, from: ReplicaId, message: &Message) {
         let incarnation = self.nodes[from.index()].incarnation;
         self.checkers.remembers((from, incarnation), message);
@@ -181,9 +187,9 @@ impl Cluster {
         }
     }
 
-    /// Stores `in_flight` for a later replay. The message goes to a random position in
-    /// `heard_before`. If an older message was at that position, the network now delivers the older
-    /// message again.
+    /// Simulates a network that delivers old messages a second time. Saves `in_flight` at a random
+    /// position in the list `heard_before`. If this displaces an older message, the network
+    /// delivers the older message again.
     fn replay(&mut self, in_flight: InFlight) {
         const MAX_KEPT: usize = 64;
         let place = self.random.index(MAX_KEPT);
@@ -212,8 +218,9 @@ impl Cluster {
         mix(bytes.len() as u64);
     }
 
-    /// Receives a message. With [`Costs`](crate::Costs), delivery is delayed by the time needed to
-    /// decode and verify it.
+    /// Handles the arrival of a message at its receiver. If the run simulates CPU time (see
+    /// [`Costs`](crate::Costs)), the receiver gets the message only after the time needed to decode
+    /// and verify it.
     pub(super) fn arrive(&mut self, in_flight: InFlight) {
         let Some(costs) = &self.costs else { return self.deliver(&in_flight) };
         let (sent, meter) = (&in_flight.sent, &mut self.meters[in_flight.to.index()]);

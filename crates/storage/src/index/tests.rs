@@ -71,7 +71,9 @@ fn records_go_away_with_their_blocks() {
     assert!(commit(&index, 401, 401).is_empty() && disk.list().unwrap().is_empty());
 }
 
-/// The keys are tightly clustered, so interpolation search guesses the wrong frames.
+/// The index uses interpolation search, which expects evenly distributed keys. This test clusters
+/// the keys tightly, so the search first guesses the wrong part of the file. It must still find
+/// every key.
 #[test]
 fn skewed_keys_are_found() {
     for (fill, at) in [(0, 4), (0, 20), (0x80, 6), (0xFF, 4), (0xFF, 20)] {

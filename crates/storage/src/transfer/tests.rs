@@ -26,7 +26,8 @@ type File = TransferFile<SimulatedDisk>;
 
 const DEPTH: usize = 2;
 
-/// A state in four parts. The values in part 1 depend on the height.
+/// A state for the tests to transfer, split into four parts. The states at two different heights
+/// differ only in the values of part 1.
 struct Source {
     list: StateParts,
     leaves: Vec<PartLeaves>,
@@ -51,8 +52,10 @@ impl Source {
         Self { list: StateParts { header, certificate, parts }, leaves }
     }
 
-    /// Opens the transfer file and switches the transfer to this state. Adds at most `most` slices,
-    /// starting with the last part. Returns the file and the number of added slices.
+    /// Simulates a replica that fetches this state into the transfer file on `disk`. If the file
+    /// was begun for another state, the transfer switches to this one. Fetches the parts in slices,
+    /// starting with the last part, and stops after `most` slices. Returns the file and the number
+    /// of slices added to it.
     fn fetch(&self, disk: &SimulatedDisk, most: usize) -> io::Result<(File, usize)> {
         let (mut file, resumed) = open(disk)?;
         let StateParts { header, parts, .. } = &self.list;
@@ -80,8 +83,8 @@ impl Source {
         Ok((file, most))
     }
 
-    /// Fetches the remaining slices, and checks the leaves and their order. Returns the number of
-    /// added slices.
+    /// Fetches the rest of this state. Then checks that the transfer file holds all keys and values
+    /// of the state, in the right order. Returns how many slices this call fetched.
     fn complete(&self, disk: &SimulatedDisk) -> usize {
         let sorted = |mut leaves: PartLeaves| {
             leaves.sort_by_cached_key(|(key, _)| key_hash(key));

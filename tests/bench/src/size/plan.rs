@@ -6,20 +6,24 @@ use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Check {
-    /// Startup and a membership change are quick. During these steps, each replica reads less than
-    /// 64 MiB or a tenth of the size of its state files, whichever is larger
+    /// Check that startup and a membership change are quick, and that each replica reads little
+    /// from disk during them. The limit is 64 MiB or a tenth of the replica's state files,
+    /// whichever is larger
     Start,
-    /// If ten keys change between checkpoints, a checkpoint writes less than 1 MB on average
+    /// Change ten keys between checkpoints. Check that a checkpoint writes less than 1 MB on
+    /// average
     Checkpoints,
-    /// While a peer is frozen in the middle of fetching the state, the other members' state files
-    /// at most double in size (or grow by 48 MiB, if that is more)
+    /// Freeze a replica while it is fetching the state. Check that the other members' state files
+    /// at most double in size meanwhile (or grow by 48 MiB, if that is more)
     Stall,
-    /// After a client has changed and read every key, a replica's memory is below --cache-mib plus
+    /// Change and read every key. Check that a replica then uses less memory than --cache-mib plus
     /// --floor-mib
     EveryKey,
-    /// A replica with a flipped byte gives no wrong answer, and recovers
+    /// Corrupt random bytes in a replica's files. Check that the replica gives no wrong answer, and
+    /// that it recovers
     Damage,
-    /// A migration that is killed many times ends with the certified state root
+    /// Kill a replica many times while it migrates its state to the new format on disk. Check that
+    /// the final state has the certified state root
     Migration,
 }
 
@@ -28,10 +32,10 @@ pub(crate) struct Plan {
     /// Ledger sizes to measure, in keys. Each size gets its own testnet
     #[arg(long, value_delimiter = ',', default_value = "100000", value_parser = value_parser!(u64).range(1..))]
     pub(super) keys: Vec<u64>,
-    /// Bytes of each value
+    /// The size of each value, in bytes
     #[arg(long, default_value_t = 100, value_parser = value_parser!(u32).range(..=200_000))]
     pub(super) size: u32,
-    /// The replicas' `storage.cache-mib`
+    /// The size of each replica's cache, in MiB (the setting `storage.cache-mib`)
     #[arg(long, default_value_t = 128)]
     pub(super) cache_mib: u32,
     /// Blocks between checkpoints
@@ -44,26 +48,27 @@ pub(crate) struct Plan {
     /// failed, or if a replica's memory reached 1 GB
     #[arg(long)]
     pub(super) check: bool,
-    /// Run only these checks, and skip the two slowest measurements
+    /// Run only these checks. This also skips the two slowest measurements: the replay of all
+    /// blocks by a wiped member, and the listing of all keys
     #[arg(long, value_delimiter = ',', requires = "check")]
     only: Vec<Check>,
-    /// Make the check `start` print its times without comparing them with limits
+    /// In the `start` check, only print the measured times, and do not fail if they are too long
     #[arg(long, requires = "check")]
     pub(super) no_time_limits: bool,
-    /// How long the check `start` waits before it counts the bytes that the replicas have read
+    /// How long the `start` check waits before it counts the bytes that the replicas have read
     #[arg(long, default_value_t = 60, requires = "check")]
     pub(super) settle_seconds: u64,
-    /// How many checkpoints the check `checkpoints` measures
+    /// The number of checkpoints to measure in the `checkpoints` check
     #[arg(long, default_value_t = 100, value_parser = at_least_one, requires = "check")]
     pub(super) checkpoints: usize,
-    /// The minimum time for which the check `stall` freezes the peer. The peer also stays frozen
-    /// until every key has been changed
+    /// In the `stall` check, keep the replica frozen for at least this many seconds. It stays
+    /// frozen longer if the check has not yet changed every key
     #[arg(long, default_value_t = 600, requires = "check")]
     pub(super) stall_seconds: u64,
-    /// How much memory the check `every-key` allows a replica in addition to its cache
+    /// In the `every-key` check, how many MiB of memory a replica may use in addition to its cache
     #[arg(long, default_value_t = 260, requires = "check")]
     pub(super) floor_mib: u32,
-    /// How many times the check `migration` must interrupt a migration with a kill
+    /// How many times the `migration` check must kill a replica in the middle of a migration
     #[arg(long, default_value_t = 100, value_parser = at_least_one, requires = "check")]
     pub(super) kills: usize,
 }

@@ -68,7 +68,7 @@ fn client(line: &str) -> Result<NamedKey, String> {
     let Some((mut fields, at)) = found else {
         return Err(match is_key(&line.trim().trim_matches('"').to_owned()) {
             true => "the name of the client is missing".to_owned(),
-            false => format!("it has no public key: a text that begins with {KEY_BEGINS}"),
+            false => format!("it has no public key (a key begins with {KEY_BEGINS})"),
         });
     };
     let key = public_key_from_text(&fields.remove(at)).map_err(|error| error.to_string())?;
@@ -79,8 +79,8 @@ fn client(line: &str) -> Result<NamedKey, String> {
     Ok(NamedKey { name: name.clone(), key })
 }
 
-/// Checks the name of a new client or operator. Checking here gives a better error: the ledger
-/// would refuse the whole proposal without saying which name is bad.
+/// Checks the name of a new client or operator. The ledger checks names too, but it would refuse
+/// the whole proposed change without saying which name is bad.
 pub(super) fn check_name(name: &str) -> Result<(), String> {
     if name.is_empty() {
         Err("the name is empty".to_owned())

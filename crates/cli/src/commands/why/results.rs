@@ -6,8 +6,8 @@ use crate::commands::quorum::TwoResults;
 use quorate_client::v1;
 use std::collections::BTreeMap;
 
-/// What to do when replicas disagree on the result of a block. Only an operator can find out which
-/// side is right.
+/// What to do when replicas disagree on the result of a block. The replicas with the same result
+/// form a side. Only an operator can find out which side is right.
 const RESULTS_FIX: &str = "compare the versions on all machines (quorate version), and compare the files \
      of one node from each side (quorate verify compare A B). Before the window is full, restart the nodes \
      of the wrong side with the right version. Then send a transaction: once it commits, the disagreement \

@@ -29,7 +29,7 @@ pub(super) struct Side {
     height: Seq,
 }
 
-/// The part of a block that is still on disk.
+/// What a ledger still has of one block: either the whole block, or only its header.
 enum Known {
     /// Only the header, since the block was pruned.
     Header(Header),
@@ -41,7 +41,7 @@ pub(super) enum Comparison {
     /// The ledgers are equal up to the last block that both have. The field is the height of that
     /// block, or zero if neither ledger has a block.
     Equal(Seq),
-    /// The first block that differs.
+    /// The ledgers differ. The field describes the first block in which they do.
     Different(Difference),
     /// The ledgers have no block in common. Each string describes where one ledger begins or ends.
     Disjoint([String; 2]),
@@ -93,10 +93,10 @@ impl Side {
         Some(next)
     }
 
-    /// Finds the first certificate that proves `header`. The certificate is for the same block, or
-    /// for a later block that links back to `header` (M8). `header` must belong to the block that
-    /// `next` returned last. Do not call `next` afterwards: this function consumes further entries,
-    /// so `next` would skip blocks.
+    /// Finds the first certificate that proves `header`. That is either the block's own
+    /// certificate, or the certificate of a later block whose chain of parent hashes leads back to
+    /// `header` (M8). `header` must belong to the block that [`Side::next`] returned last. The
+    /// search reads ahead in the ledger, so do not call `next` afterwards: it would skip blocks.
     fn signed(&mut self, header: &Header, trust: &TrustRoot) -> SignedHeader {
         let hash = header_hash(header);
         // The hash of `header`, followed by the hashes of the later headers that link back to it.
@@ -145,8 +145,8 @@ pub(super) fn compare(mut left: Side, mut right: Side, trust: &TrustRoot) -> Com
     while let (Some(one), Some(other)) = (&a, &b) {
         let height = one.header().height;
         match height.cmp(&other.header().height) {
-            // One side may have pruned more old blocks. Skip the blocks that only the other side
-            // has.
+            // The ledgers may begin at different heights, because one has pruned more blocks.
+            // Advance the ledger that is at the lower height, until the heights match.
             Ordering::Less => a = left.next(),
             Ordering::Greater => b = right.next(),
             Ordering::Equal => {

@@ -26,8 +26,9 @@ fn a_later_transaction_may_not_have_an_earlier_position() {
     assert_eq!(history(vec![one(0, 10, 6, 0), one(5, 15, 5, 0)]).real_time_is_kept(), Ok(()));
     assert_eq!(history(vec![one(0, 10, 5, 0), one(11, 15, 5, 1)]).real_time_is_kept(), Ok(()));
     assert!(history(vec![one(0, 10, 6, 0), one(11, 15, 5, 0)]).real_time_is_kept().is_err());
-    // The third transaction lands in block 7, although block 9 was acknowledged before it was sent.
-    // The check must notice this, even though the most recent acknowledgement was for block 3.
+    // The third transaction is sent after the first was acknowledged in block 9, yet it lands in
+    // block 7. That violates the real-time order. A check that looked only at the latest
+    // acknowledgement (the second transaction, in block 3) would miss the violation.
     let three = vec![one(0, 10, 9, 0), one(1, 20, 3, 0), one(21, 30, 7, 0)];
     assert!(history(three).real_time_is_kept().is_err());
 }
