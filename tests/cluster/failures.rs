@@ -81,7 +81,7 @@ fn seven_members_with_two_killed_commit_and_with_three_do_not() {
     let place = Place::beside_others(20);
     let net = place.testnet(&["-n", "7"]);
     put(&net, 0);
-    // Member 0 is the primary of the first view.
+    // Member 0 is the primary of the first view, so killing it also forces a view change.
     for node in ["0", "4"] {
         net.succeed(&["testnet", "kill", node]);
     }
@@ -144,10 +144,10 @@ fn a_replica_whose_log_does_not_sync_stops_with_74() {
     until("node2 votes again", || net.run(&["-q", "status"]).status.success());
 }
 
-/// Node2 is not the primary, but every quorum needs it because node3 is down. Each sync of node2's
-/// log takes 200 ms. Node2 must sync before it votes, so every write must take at least 200 ms. The
-/// minimum is not 400 ms, because one sync can cover both of node2's votes, the PREPARE and the
-/// COMMIT.
+/// Checks that a backup syncs its log before it votes. The test slows each log sync of node2 to 200
+/// ms. It also kills node3, so that every quorum needs node2. Every write must then take at least
+/// 200 ms. Node2 votes twice per write (PREPARE and COMMIT), but one sync can cover both votes, so
+/// the test cannot demand 400 ms.
 #[test]
 fn commits_wait_for_log_syncs() {
     const SLOW: Duration = Duration::from_millis(200);
@@ -169,8 +169,8 @@ fn commits_wait_for_log_syncs() {
     assert_ne!(net.primary(), 2, "node2 was a backup all along");
 }
 
-/// K4: a bit flips in a value in the memory of node2. A transaction that compares this value then
-/// has a different result on node2 than on the other replicas.
+/// The test corrupts a value in node2's memory, then runs a compare-and-swap on that value. Node2
+/// computes a different result than the other replicas, so it must halt (K4).
 #[test]
 fn a_replica_with_failed_memory_halts_and_recovers() {
     let place = Place::beside_others(59);
@@ -243,8 +243,8 @@ fn a_deleted_data_directory_is_refused() {
     assert!(!net.dir().join("node1/data").exists(), "`node run` must not create a data directory");
 }
 
-/// A replica and `quorate lock` write their stderr to a full disk. Despite the write errors, the
-/// replica and the lock's command must keep running.
+/// Starts a replica and `quorate lock` with stderr redirected to a full disk. Despite the write
+/// errors, the replica must keep running, and `quorate lock` must run the command it was given.
 #[test]
 fn a_replica_and_a_lock_outlive_a_full_disk_of_logs() {
     let place = Place::beside_others(171);
@@ -268,16 +268,16 @@ fn a_replica_and_a_lock_outlive_a_full_disk_of_logs() {
 fn a_second_process_on_one_store_is_refused() {
     let place = Place::beside_others(65);
     let net = place.testnet(&[]);
-    // Use other ports, so that only the lock on the store can keep the second process from
-    // starting.
+    // Give the second process its own ports. It must fail because the store is locked, not because
+    // a port is in use.
     let mut second = net.command(&["-o", "json", "node", "run", "--dir", "node1"]);
     second.env("QUORATE_API__LISTEN", "127.77.65.9:0").env("QUORATE_PEER__LISTEN", "127.77.65.9:0");
     let refused = second.output().unwrap();
     assert_eq!(refused.status.code(), Some(9));
     let error: Value = serde_json::from_slice(&refused.stderr).unwrap();
     assert_eq!(error["code"], "Q0804", "{error}");
-    // Check that the first process still votes. With node2 down, a write can commit only if node1
-    // votes.
+    // Check that the original node1 process still votes. Once node2 is killed, every quorum needs
+    // node1, so a write commits only if node1 votes.
     net.succeed(&["testnet", "kill", "2"]);
     net.succeed(&["--timeout", "60s", "kv", "put", "still", "here"]);
 }

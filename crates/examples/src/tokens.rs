@@ -70,7 +70,8 @@ fn pay(sender: &PublicKey, to: &str, amount: &str, state: &mut Namespace<'_>) ->
     let to = to.ok_or("the receiver is not a public key in hex")?;
     let left = balance(state, sender).checked_sub(amount).ok_or("the balance is too small")?;
     set_balance(state, sender, left);
-    // Read the receiver's balance after the debit, so that paying oneself creates no tokens.
+    // The receiver may be the sender, so read the receiver's balance only after the debit.
+    // Otherwise the credit would overwrite the debit, and create tokens.
     let theirs = balance(state, &to).checked_add(amount).ok_or("the balance would be too large")?;
     set_balance(state, &to, theirs);
     Ok(())

@@ -16,9 +16,9 @@ pub struct TwoResults {
     pub sides: Vec<Vec<ReplicaId>>,
 }
 
-/// Groups the members in `tally` by the result that they attested. Returns the groups only if at
-/// least two of them have `weak` or more members. `weak` is f + 1, so each of these groups has an
-/// honest member.
+/// Groups the members in `tally` by the result that they attested. Returns the groups only if they
+/// prove that honest members disagree. That takes two groups of at least f + 1 members (the
+/// argument `weak`), since a group of that size contains an honest member.
 fn sides(tally: &Tally, weak: usize) -> Option<Vec<Vec<ReplicaId>>> {
     let mut headers = tally.values().map(|(header, _)| header);
     let first = headers.next()?;
@@ -35,23 +35,24 @@ fn sides(tally: &Tally, weak: usize) -> Option<Vec<Vec<ReplicaId>>> {
 }
 
 impl<S: Signer> Replica<S> {
-    /// The lowest uncertified block with conflicting results. Later blocks build on it, so their
-    /// results conflict too. Returns `None` if this replica has halted, because the replica has
-    /// then already reported the cause.
+    /// The lowest uncertified block with conflicting results. Only the lowest matters, because
+    /// later blocks build on it and so inherit the conflict. Returns `None` if this replica has
+    /// halted, because the replica has then already reported the cause.
     pub(crate) fn two_results(&self) -> Option<TwoResults> {
         let seq = self.two_results_at()?;
         let sides = sides(self.attestations.tallies.get(&seq)?, self.quorums().weak())?;
         Some(TwoResults { seq, sides })
     }
 
-    /// The height of the lowest uncertified block with two results.
+    /// The height of the lowest uncertified block for which honest replicas computed different
+    /// results.
     pub(crate) fn two_results_at(&self) -> Option<Seq> {
         let settled = self.attestations.proven().max(self.progress.stable_checkpoint());
         self.attestations.two_results.filter(|seq| *seq > settled && !self.halted)
     }
 
-    /// Compares the ATTESTs for block `seq` when a new one arrives. If they show two results,
-    /// reports the block, but only once.
+    /// Called when an ATTEST for block `seq` arrives. If the block's ATTESTs show that honest
+    /// replicas computed different results, reports this conflict, but only once.
     pub(crate) fn compare_results(&mut self, seq: Seq, out: &mut Outbox) {
         if self.halted
             || seq <= self.attestations.proven()
@@ -67,8 +68,9 @@ impl<S: Signer> Replica<S> {
         out.report(Report::TwoResults(TwoResults { seq, sides }));
     }
 
-    /// Called when a new certificate arrives. If the certificate resolves the reported conflict,
-    /// looks for a later block with conflicting results.
+    /// Called when a new certificate arrives. A replica reports only the lowest block with
+    /// conflicting results. If the certificate has settled that block's result, this function looks
+    /// for the next conflict to report.
     pub(crate) fn compare_later_results(&mut self, out: &mut Outbox) {
         if self.attestations.two_results.is_none() || self.two_results_at().is_some() {
             return;

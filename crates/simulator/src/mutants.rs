@@ -4,8 +4,8 @@
 use quorate_types::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// These mutants violate none of the properties that seeds check. Scenarios and unit tests detect
-/// them.
+/// Random simulator runs cannot detect these mutants, because the mutants violate none of the
+/// properties that such runs check. Scripted scenarios and unit tests detect them instead.
 const LEFT_TO_OTHER_TESTS: [Mutant; 8] = [
     Mutant::NullBatchIsEmptyBatch,
     Mutant::AcceptOtherStatePart,
@@ -28,14 +28,15 @@ pub struct Detection {
     pub mutant: Mutant,
     /// The names of the properties that failed.
     pub properties: BTreeSet<&'static str>,
-    /// The median number of seeds needed to violate a property. The search for a failing seed is
-    /// repeated several times, each time from a different first seed. `None` if most searches did
-    /// not detect the mutant.
+    /// How many seeds had to run until one detected the mutant. This is the median of several
+    /// searches, each of which starts at a different seed. `None` if most searches did not detect
+    /// the mutant.
     pub seeds: Option<u64>,
 }
 
 /// The detections as a short Markdown table, for docs/assurance.md. Mutants that violate the same
-/// properties share a row. The row names the properties by their numbers alone, such as `S9`.
+/// properties share a row. The row gives only the label of each property, such as `S9`, and not its
+/// full name.
 pub fn table(detections: &[Detection]) -> String {
     let mut rows: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for Detection { mutant, properties, seeds } in detections {

@@ -37,7 +37,8 @@ pub struct Report {
     pub events: u64,
     /// How often each rare event in `quorate_types::probes` occurred (feature `probes`).
     pub probes: BTreeMap<&'static str, u64>,
-    /// Hashes of the coarse states of the cluster; see [`Cluster::abstract_state`].
+    /// The distinct states that the cluster went through, each as a hash of a rough summary; see
+    /// [`Cluster::abstract_state`].
     pub states: BTreeSet<u64>,
     /// The virtual time at the end of the run, in microseconds.
     pub virtual_time: u64,
@@ -60,7 +61,8 @@ pub fn run_seed(seed: u64) -> Result<Report, Box<Failure>> {
     run_draw(seed, &Draw::of(seed))
 }
 
-/// Runs the configuration `draw`. `seed` determines everything that is random during the run.
+/// Runs a cluster with the configuration in `draw`. All random choices during the run derive from
+/// `seed`.
 ///
 /// # Errors
 /// Returns the first property that the run violated.
@@ -80,8 +82,8 @@ pub(crate) struct Run<'d> {
     abused: BTreeMap<u16, u64>,
 }
 
-/// The fault phase lasts at least this many steps. After these steps, it ends as soon as the ledger
-/// has [`Draw::blocks`] blocks.
+/// The fault phase ends early once the ledger has the number of blocks given by [`Draw::blocks`],
+/// but not before it has run this many steps.
 const MIN_STEPS: u64 = 75;
 const STEP: Duration = Duration::from_millis(20);
 
@@ -114,8 +116,8 @@ impl<'d> Run<'d> {
         Self { cluster, clients, council, draw, kills, report, abused: BTreeMap::new() }
     }
 
-    /// Runs both phases. There is no second phase if more than `f` members are Byzantine, because
-    /// such a cluster need not make progress.
+    /// Runs the fault phase and then the healing phase, which checks progress. Skips the healing
+    /// phase if more than `f` members are Byzantine, because such a cluster need not make progress.
     pub(crate) fn all(&mut self, watch: Watcher<'_>) -> Result<Report, Box<Failure>> {
         self.prepare();
         self.safety(watch)?;
@@ -219,9 +221,9 @@ impl<'d> Run<'d> {
         }
     }
 
-    /// Sometimes lets members that are in an earlier epoch catch up. They fetch their missing
-    /// handovers from one random member, as real nodes do over the client API. A handover proves
-    /// who the members of an epoch are.
+    /// Sometimes lets members that are in an earlier epoch catch up. They learn the members of the
+    /// later epochs by fetching the handovers from one random member, as real nodes do over the
+    /// client API.
     fn follow(&mut self) {
         if !self.draw.has_epochs() || !self.cluster.random.permille(20) {
             return;
@@ -333,7 +335,7 @@ impl<'d> Run<'d> {
         }
     }
 
-    /// Sometimes makes wall clocks jump, syncs fail or disks fill up.
+    /// Sometimes injects a jump of the wall clock, a failure to sync, or a full disk.
     fn inject_machine_faults(&mut self, members: &[ReplicaId]) {
         let random = &mut self.cluster.random;
         let victim = members[random.index(members.len())];
@@ -355,8 +357,9 @@ impl<'d> Run<'d> {
         }
     }
 
-    /// Applies the hardware faults. A member's disks are damaged only while it is down. The first
-    /// [`DiskFault::Old`] fault takes a backup, and each later one restores that backup.
+    /// Injects the hardware faults that were drawn for this run. Crashes a member before damaging
+    /// its disks. [`DiskFault::Old`] rolls the disks back to an old copy: its first occurrence only
+    /// makes the copy, and each later occurrence restores it.
     fn damage_hardware(&mut self) {
         for (member, fault) in &self.draw.faulty_hardware {
             let due = self.cluster.random.permille(10);
@@ -393,10 +396,10 @@ impl<'d> Run<'d> {
         self.hardware_fault(member) == Some(HardwareFault::Memory)
     }
 
-    /// Checks that no member with faulty memory contradicts a statement in its log (K4). ATTESTs
-    /// are exempt, because logs do not keep them. If a power cut erases a block, the member
-    /// executes the block again. The member has forgotten its first ATTEST, so it may attest a
-    /// different result.
+    /// Checks that no member with faulty memory contradicts a statement in its log (K4). The check
+    /// allows two conflicting ATTESTs, because a member does not log its ATTESTs. If a power cut
+    /// erases a block, the member executes the block again, and its faulty memory may produce a
+    /// different result. The member cannot know that it has already attested another one.
     fn contradiction(&self) -> Option<Violation> {
         let mut offenders = self.cluster.checkers.against_log().into_iter();
         let offender = offenders.find(|offender| self.has_faulty_memory(*offender))?;
@@ -448,7 +451,8 @@ impl<'d> Run<'d> {
     }
 
     /// The healing phase: faults stop, except that Byzantine members keep lying and some members
-    /// stay down. Every waiting transaction must get its outcome within V6's time limit.
+    /// stay down. Every waiting transaction must get its outcome within the time limit that follows
+    /// from the view timeouts (V6).
     fn liveness(&mut self, watch: Watcher<'_>) -> Result<(), Box<Failure>> {
         self.cluster.network = Network::Automatic(LinkFaults {
             no_new_views_of: self.draw.no_new_views_of.iter().copied().collect(),
@@ -508,7 +512,7 @@ impl<'d> Run<'d> {
             .map_err(|violation| self.failure(violation))
     }
 
-    /// Property L4: a membership change takes effect without client traffic.
+    /// Checks that a membership change takes effect even if no client sends transactions (L4).
     fn changes_take_effect(&mut self, watch: Watcher<'_>, slowest_clock: u64) -> Result<(), Box<Failure>> {
         let quorums = self.cluster.members().quorums();
         let bound = progress::bound_of_changes(quorums, &self.draw.parameters, slowest_clock)
@@ -525,10 +529,10 @@ impl<'d> Run<'d> {
         Err(self.failure(progress::kept_waiting(bound, &self.positions())))
     }
 
-    /// Clause V13: every eligible replica eventually votes. A view change can bring one replica
-    /// back and leave another behind. So the time limit applies to each replica separately, from
-    /// the moment it stops voting. A second limit is `ROUNDS` times as long. Before it passes,
-    /// there must be a moment at which all replicas are voting.
+    /// Checks that every honest, running member eventually votes again (V13). A view change that
+    /// lets one member vote again can leave another behind, so there are two time limits. Each
+    /// member must resume voting within `bound` after it stopped. And within `ROUNDS * bound`,
+    /// there must be a moment at which all of them are voting.
     fn all_vote(&mut self, watch: Watcher<'_>, slowest_clock: u64) -> Result<(), Box<Failure>> {
         let bound = progress::bound_of_votes(&self.draw.parameters, slowest_clock);
         const ROUNDS: u128 = 4;

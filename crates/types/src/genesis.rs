@@ -28,7 +28,7 @@ pub struct Genesis {
     pub app: String,
     /// How many members may be Byzantine.
     pub faults: u16,
-    /// Whether `faults` may be 0 (Q6).
+    /// Whether `faults` may be 0, which means that the ledger tolerates no Byzantine member (Q6).
     pub allow_crash_only: bool,
     /// The parameters on which all replicas must agree.
     pub parameters: Parameters,
@@ -73,11 +73,11 @@ pub struct NamedKey {
 /// Which clients may send transactions, and which may read the ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RegistryMode {
-    /// Only registered clients may send; all clients may read.
+    /// Only registered clients may send transactions. Anyone may read the ledger.
     Closed,
-    /// All clients may send and read (for development).
+    /// Anyone may send transactions and read the ledger. This mode is meant for development.
     Open,
-    /// Only registered clients may send and read.
+    /// Only registered clients may send transactions or read the ledger.
     Private,
 }
 
@@ -132,23 +132,24 @@ pub struct Parameters {
     pub window: u64,
     /// How many uncommitted proposals a primary may have at the same time (N1).
     pub depth: u64,
-    /// The first view timeout. Later ones can be longer (V6).
+    /// How long members initially wait for the primary before they start a view change. This
+    /// timeout can grow up to `view_timeout_max_ms` (V6).
     pub view_timeout_ms: u64,
     /// The longest view timeout (V6).
     pub view_timeout_max_ms: u64,
     /// How far a batch's timestamp may be ahead of a backup's clock (N2).
     pub max_clock_skew_ms: u64,
-    /// The interval between empty batches. Ledger time advances only with blocks. So an idle
-    /// primary proposes empty batches when the state needs time to pass, for example to let a key
-    /// expire (K6).
+    /// The interval at which an idle primary proposes empty batches (K6). It proposes them only
+    /// while something is waiting for more blocks. For example, a key cannot expire without new
+    /// blocks, because only blocks advance ledger time.
     pub tick_ms: u64,
     /// How far a transaction's `valid_until` may be ahead of the block time (C1).
     pub max_validity_ms: u64,
     /// How long the state keeps an idle session (C1). Must be at least
     /// `2 * max_validity_ms + tick_ms`.
     pub evict_after_ms: u64,
-    /// How many transaction numbers a session's window spans. The window starts at the lowest
-    /// unused number (C1).
+    /// Limits how far out of order a session's transactions may execute. A session accepts this
+    /// many consecutive transaction numbers, starting at its lowest unused number (C1).
     pub session_window: u32,
     /// How many sessions one client may have at the same time (C1). Newer versions of the rules
     /// allow more: see [`crate::rules::RuleSet::extra_sessions`].
@@ -179,7 +180,8 @@ impl Default for Parameters {
 /// Why a genesis is invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GenesisError {
-    /// There are too few members to tolerate `faults` faults, or more than the member limit.
+    /// The number of members is above the limit, or too small to tolerate the number of Byzantine
+    /// members that [`Genesis::faults`] specifies.
     Quorum(QuorumError),
     /// `faults` is 0, but `allow_crash_only` is not set (Q6).
     CrashOnlyNotAllowed {
@@ -220,8 +222,9 @@ impl std::fmt::Display for GenesisError {
 
 impl std::error::Error for GenesisError {}
 
-/// Checks the name of a new ledger or a new member. Unlike this function, [`Genesis::check`] allows
-/// control characters, because existing ledgers may have them in their names.
+/// Checks the name of a new ledger or a new member. A new name must not contain control characters.
+/// Existing ledgers may already have names with such characters, so [`Genesis::check`] still
+/// accepts them.
 ///
 /// # Errors
 /// If `name` is empty, is too long, or contains control characters.
@@ -243,19 +246,20 @@ fn check_length(name: &str) -> Result<(), GenesisError> {
 }
 
 impl Parameters {
-    /// The maximum number of headers that a proof may use to link a block to a later block's
-    /// certificate (M8).
+    /// The maximum length of a proof's header chain (M8). If a block has no certificate of its own,
+    /// its proof contains the chain of headers from that block to a later, certified block.
     pub fn most_links(&self) -> u64 {
         u64::from(limits::LINK_WINDOWS) * self.window
     }
 
-    /// Returns whether the state at `time` is sure to show if a transaction was executed (C3, F5).
-    /// `valid_until` is the transaction's deadline. The state shows an execution only until the
-    /// ledger drops the transaction's session.
+    /// The ledger records each executed transaction in the sender's session, and loses that record
+    /// when it drops the idle session. Returns whether the record of a transaction, if it was
+    /// executed, is certain to still exist at `time` (C3, F5). `valid_until` is the transaction's
+    /// deadline.
     ///
-    /// The earliest possible execution is at `valid_until − max_validity_ms`. The ledger then keeps
-    /// the session for at least `evict_after_ms`. So the result is `true` if `time` is before the
-    /// end of that period.
+    /// The transaction cannot execute before `valid_until − max_validity_ms`. After the execution,
+    /// the ledger keeps the session for at least `evict_after_ms`. So the record is safe as long as
+    /// `time < valid_until − max_validity_ms + evict_after_ms`.
     pub fn remembers(&self, valid_until: LedgerTime, time: LedgerTime) -> bool {
         let forgotten =
             valid_until.0.saturating_sub(self.max_validity_ms).saturating_add(self.evict_after_ms);
@@ -266,14 +270,16 @@ impl Parameters {
     /// `valid_until`, and B executed at ledger time `used_at`. Returns whether B's execution proves
     /// that A has not executed and never will (C3).
     ///
-    /// A number can be used twice if the ledger drops the idle session between the two uses. So the
-    /// proof needs two conditions. If A ran first, the session must have lasted until B ran. And
-    /// after B ran, the session must last until A expires.
+    /// A session executes each number only once. But when the ledger drops an idle session, it
+    /// forgets the used numbers, and A and B could then both execute. So this function checks two
+    /// conditions. First, the ledger would still have remembered A at `used_at`, so A did not
+    /// execute before B. Second, the ledger remembers B until A expires, so A cannot execute after
+    /// B.
     pub fn excludes(&self, valid_until: LedgerTime, used_at: LedgerTime) -> bool {
         self.remembers(valid_until, used_at) && valid_until < used_at.plus_millis(self.evict_after_ms)
     }
 
-    /// The first view timeout.
+    /// The initial value of the view timeout.
     pub fn view_timeout(&self) -> Duration {
         Duration::from_millis(self.view_timeout_ms)
     }
@@ -283,7 +289,7 @@ impl Parameters {
         Duration::from_millis(self.view_timeout_max_ms)
     }
 
-    /// The first and the longest view timeout.
+    /// The initial and the maximum value of the view timeout.
     pub fn view_timeouts(&self) -> ViewTimeouts {
         ViewTimeouts { first_ms: self.view_timeout_ms, longest_ms: self.view_timeout_max_ms }
     }
@@ -490,7 +496,8 @@ impl Genesis {
     /// The members of epoch 0.
     ///
     /// # Errors
-    /// If the members are too few to tolerate `self.faults` faults, or exceed the member limit.
+    /// If the number of members is above the limit, or too small to tolerate `self.faults`
+    /// Byzantine members.
     pub fn members_of_epoch_0(&self, ledger: LedgerId) -> Result<Members, QuorumError> {
         let members = self
             .members

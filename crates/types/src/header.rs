@@ -17,7 +17,8 @@ pub struct Header {
     pub ledger: LedgerId,
     /// The epoch whose members ordered the block.
     pub epoch: Epoch,
-    /// The block's slot; block 0 is the genesis.
+    /// The block's position in the chain, which equals the sequence number of its slot. Block 0 is
+    /// the genesis.
     pub height: Seq,
     /// The hash of the previous header; zero for block 0.
     pub parent: Digest,
@@ -26,9 +27,11 @@ pub struct Header {
     pub time: LedgerTime,
     /// The digest of the block's batch.
     pub batch_digest: Digest,
-    /// The Merkle root over `id ‖ signature` of each transaction (RFC 6962).
+    /// The root of a Merkle tree (RFC 6962) with one leaf per transaction. A leaf is the
+    /// transaction's id followed by its signature.
     pub transactions_root: Digest,
-    /// The Merkle root over the result leaves (RFC 6962).
+    /// The root of a Merkle tree (RFC 6962) with one leaf per transaction. A leaf is the
+    /// transaction's id followed by its result.
     pub results_root: Digest,
     /// The root of the state *after* the block.
     pub state_root: Digest,
@@ -82,8 +85,8 @@ impl Header {
 /// The reasons why the ledger needs further blocks even if no client sends a transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct PendingWork {
-    /// The earliest ledger time at which the state needs another block, for example to let a key
-    /// expire (K6).
+    /// The ledger time of the next scheduled change to the state, such as the expiry of a key. The
+    /// change takes effect only in a block, so the ledger must then produce one (K6).
     pub obligation: Option<LedgerTime>,
     /// The height at which the current epoch ends. `None` until a membership change determines that
     /// height (G1).
@@ -109,7 +112,7 @@ pub struct BlockCertificate {
     pub height: Seq,
     /// The hash of the block's header.
     pub header: Digest,
-    /// The statement that all signers signed.
+    /// Whether the signers signed ATTESTs or CHECKPOINTs.
     pub kind: CertificateKind,
     /// The signatures, sorted by signer.
     pub signatures: Vec<(ReplicaId, Signature)>,

@@ -1,4 +1,5 @@
-//! Behaviour 47: a client submits hundreds of valid transactions and never reads the answers.
+//! Byzantine behaviour 47: a client submits hundreds of valid transactions and never reads the
+//! answers.
 
 use crate::client::Place;
 use crate::http2;

@@ -1,6 +1,6 @@
 //! A QUIC client that authenticates with a member's transport key. It opens a connection as an
-//! honest member would, and can then send arbitrary bytes. Having a separate client keeps attack
-//! code out of the released node.
+//! honest member would, and can then send arbitrary bytes. The client is separate from the node's
+//! own network code, so that the released node contains no attack code.
 
 use crate::error::ByzError;
 use quinn::{Connection, Endpoint, RecvStream, SendStream, TransportConfig, VarInt};
@@ -96,7 +96,8 @@ fn client(transport: &Ed25519Signer) -> Result<quinn::ClientConfig, ByzError> {
     Ok(client)
 }
 
-/// The first bytes of a connection (docs/formats.md).
+/// Builds the *preface*: the greeting that each peer sends first on a new connection
+/// (docs/formats.md).
 fn preface(trust: &TrustRoot, name: &str) -> Vec<u8> {
     let body = Writer::tagged("quorate/preface/v1")
         .u32(limits::PEER_FORMAT)
@@ -135,7 +136,7 @@ impl Dialler {
         self.addresses.iter().map(|(peer, _)| *peer).collect()
     }
 
-    /// The preface of an honest member.
+    /// A valid preface: the greeting that an honest member sends first on a new connection.
     pub(crate) fn preface(&self) -> &[u8] {
         &self.preface
     }
@@ -147,8 +148,8 @@ impl Dialler {
         tokio::time::timeout(HANDSHAKE_TIMEOUT, connecting).await.ok()?.ok()
     }
 
-    /// Opens a connection and exchanges prefaces. Returns the connection and the send and receive
-    /// streams that carried the prefaces.
+    /// Opens a connection, sends the greeting (the preface), and waits for the start of the peer's
+    /// greeting. Returns the connection and both halves of the stream that carries the greetings.
     pub(crate) async fn exchange_prefaces(
         &self,
         peer: ReplicaId,

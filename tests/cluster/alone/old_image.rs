@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Stdio;
 
-/// The recordings of `member`, one for each time it was started.
+/// The files in which `member` recorded its inputs. Each start of the member creates one file.
 fn starts(net: &Net<'_>, member: usize) -> Vec<PathBuf> {
     let of_member = format!("-{member}.recording");
     let is_its = |path: &PathBuf| path.to_string_lossy().ends_with(&of_member);
@@ -35,13 +35,14 @@ fn arrivals_from(received: &Value, signer: usize) -> Vec<u64> {
     inputs.iter().filter(by_signer).map(|input| input["at_ms"].as_u64().unwrap()).collect()
 }
 
-/// Three of four replicas run: the primary, a slow replica, and the replica that the test will
-/// restore.
+/// Checks that a replica signs nothing after an old disk image has erased one of its votes. Three
+/// of four replicas run: the primary, a slow replica, and the replica that the test will restore.
+/// The test has these steps:
 /// - The replica to be restored leaves the view. Only the slow replica receives its VIEW-CHANGE.
 /// - The test restores that replica from an older disk image, so it forgets the VIEW-CHANGE.
 /// - The primary, still in the old view, sends a proposal to the restored replica. The restored
-///   replica must sign nothing yet, because it still waits for the slow replica to answer its
-///   HELLO.
+///   replica must sign nothing yet, because the slow replica has not yet answered its HELLO, the
+///   message with which a restarted replica asks its peers what it has signed before.
 /// - The slow replica's answer arrives late and contains the forgotten VIEW-CHANGE. The restored
 ///   replica now knows that it has lost votes, so it must still sign nothing.
 #[test]
@@ -85,8 +86,8 @@ fn d6_a_replica_with_an_old_disk_image_signs_nothing() {
 
     net.succeed(&["testnet", "kill", &one]);
     copy(&image, &data);
-    // The slow replica stays cut off from the primary, so that the primary does not learn that the
-    // view is over.
+    // The slow replica stays cut off from the primary, so that the primary does not learn of the
+    // view change.
     net.succeed(&["testnet", "partition", &format!("{knows}>{one}")]);
     net.succeed(&["testnet", "net", &primary.to_string(), "--to", &one]);
     net.succeed(&["testnet", "net", &one, "--to", &primary.to_string()]);

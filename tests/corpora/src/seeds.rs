@@ -16,7 +16,7 @@ use quorate_types::{
 };
 use std::collections::BTreeMap;
 
-/// The target, the file name and the content of a seed.
+/// An initial input for the fuzzer: the name of the fuzz target, a file name, and the input bytes.
 pub type Seed = (&'static str, String, Vec<u8>);
 
 /// All seeds.
@@ -73,7 +73,7 @@ fn messages_and_records(seeds: &mut Vec<Seed>) {
     }
 }
 
-/// One change of each kind.
+/// One example of each kind of `AccessChange`.
 fn changes() -> Vec<AccessChange> {
     let named = |id: u8| NamedKey { name: format!("{id}"), key: PublicKey([id; 32]) };
     vec![
@@ -182,8 +182,9 @@ fn network_inputs(seeds: &mut Vec<Seed>) {
     seeds.push(("config", "environment".to_owned(), environment.into_bytes()));
 }
 
-/// Adds the seeds for targets that read their input as a list of steps. A step edits a file, edits
-/// a receipt, or gives a member an input. Also adds seeds that leave the files unedited.
+/// Adds seed inputs for the fuzz targets that interpret their input as a list of steps. In the
+/// targets `log`, `store` and `receipt`, a step edits a valid file or receipt. In `core`, a step
+/// feeds an event to a member. The `intact-*` inputs have no steps, so they test unedited files.
 fn sequences(seeds: &mut Vec<Seed>) {
     let mut random = Random::new(1);
     let mut some = |first: u8, count: usize| -> Vec<u8> {
@@ -207,8 +208,8 @@ fn sequences(seeds: &mut Vec<Seed>) {
     }
 }
 
-/// An input sequence for the `core` target. It commits, attests and checkpoints slots, changes the
-/// view, and restarts the member. Then it repeats those steps.
+/// Builds an input for the fuzz target `core`. The input takes the member `me` twice through these
+/// steps: committing and attesting several slots, a checkpoint, a view change and a restart.
 fn ordered(me: u8) -> Vec<u8> {
     const SLOT: [u8; 3] = [1, 0, 9];
     const ATTEST: [u8; 4] = [5, 1, 0, 1];

@@ -16,7 +16,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/corpus")
 }
 
-/// The files of a target's corpus, by name.
+/// Returns the path and content of each file in a fuzz target's corpus, sorted by path.
 fn corpus(target: &str) -> Vec<(String, Vec<u8>)> {
     let directory = root().join(target);
     let entries =
@@ -46,7 +46,8 @@ fn run(name: &str, of: &str, bytes: &[u8]) {
     target(input.2);
 }
 
-/// Replays the corpus `name`, then runs about `total` mutations, divided evenly among its files.
+/// Runs the fuzz target `name` on each file of its corpus, and then on mutated copies of the files.
+/// `total` is the approximate number of copies, divided evenly among the files.
 fn replay(name: &str, total: usize) {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let files = corpus(name);
@@ -106,7 +107,8 @@ fn every_corpus_has_a_target() {
     assert_eq!(kept, TARGETS.iter().map(|(name, _)| (*name).to_owned()).collect());
 }
 
-/// Runs freshly generated seed inputs, because the committed ones may use an older encoding.
+/// Generates the fuzzer's seed inputs afresh, and runs the fuzz targets on them. Replaying the
+/// corpus files in the repository is not enough, because they may use an older encoding.
 #[test]
 fn the_seeds_hold() {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,5 +1,6 @@
-//! Explores the small rows exhaustively. The tests also check the exact number of states, to detect
-//! changes in the core's behaviour.
+//! Runs the model checker exhaustively on its small configurations, which the code calls *rows*.
+//! Each test also checks the exact number of reachable states, to detect changes in the core's
+//! behaviour.
 
 use quorate_model::{check, row};
 use std::time::Duration;

@@ -14,9 +14,10 @@ import grpc
 from .errors import ClientError, InputError
 from .textfile import text_from
 
-# This limit must fit the largest answer: a block with the outputs of its transactions.
+# This limit must be large enough for the largest answer, which is a block with the outputs of its
+# transactions.
 _MAX_MESSAGE_BYTES = 32 << 20
-# The port if an address names none.
+# The port to use if an address has no port.
 _DEFAULT_PORT = 7238
 _OPTIONS = [
     ("grpc.max_receive_message_length", _MAX_MESSAGE_BYTES),
@@ -49,7 +50,7 @@ class Tls:
 
 
 def _trusted(path: str | Path) -> bytes:
-    """Reads certificates: PEM, or a single one in DER."""
+    """Reads a file that holds either PEM certificates or one DER certificate. Returns PEM."""
     try:
         data = Path(path).read_bytes()
         text = ssl.DER_cert_to_PEM_cert(data) if data[:2] in (b"\x30\x81", b"\x30\x82") else text_from(data)
@@ -72,7 +73,7 @@ def _identity(path: str | Path) -> bytes:
 
 def _has_good_port(host: str) -> bool:
     """Whether the address's port is valid. An address without a port also passes. Without this
-    check, gRPC would silently treat port 99999 as 34463.
+    check, gRPC would silently truncate a port to 16 bits, and treat 99999 as 34463.
     """
     after = host.rpartition("]")[2]
     port = after.partition(":")[2]
@@ -91,10 +92,10 @@ def _with_port(host: str) -> str:
 
 
 def connect(address: str, tls: Tls) -> tuple[str, Callable[[], grpc.aio.Channel]]:
-    """Parses `address`. Returns its short form, and a function that opens a connection.
+    """Returns `address` in normalized form, and a function that creates a gRPC channel to it.
 
     The address is HOST:PORT, http://HOST:PORT or https://HOST:PORT. An address without a scheme may
-    also omit the port. A connection opens with its first request.
+    also omit the port. A channel does not connect until its first request.
     """
     if not isinstance(address, str):
         raise InputError(f"an endpoint must be str, not {type(address).__name__}")
@@ -112,9 +113,9 @@ def connect(address: str, tls: Tls) -> tuple[str, Callable[[], grpc.aio.Channel]
         )
 
     def secure() -> grpc.aio.Channel:
-        # Create the credentials here, so that they are freed with the connection. Leftover
-        # credentials would keep gRPC running, and gRPC would then not work in a forked child: see
-        # forks.py.
+        # Create the credentials for each connection, so that they are freed with it. gRPC stays
+        # initialized as long as any credentials exist. If the process forks while gRPC is
+        # initialized, gRPC does not work in the child: see forks.py.
         credentials = grpc.ssl_channel_credentials(tls.trusted, tls.identity, tls.identity)
         return grpc.aio.secure_channel(host, credentials, options=_OPTIONS)
 

@@ -64,7 +64,10 @@ class GenesisError(QuorateError, ValueError):
 
 @dataclass(frozen=True)
 class Member:
-    """A member of the ledger, with its keys. Addresses are hints, and no signature covers them."""
+    """A member of the ledger, with its keys and addresses.
+
+    No signature covers the addresses, so they are only hints about where to find the member.
+    """
 
     name: str
     vote: bytes
@@ -81,7 +84,7 @@ def strong_quorum(members: int, faults: int) -> int:
 
 @dataclass(frozen=True)
 class Genesis:
-    """A checked genesis: what the members agreed on before block 1."""
+    """A validated genesis file: the initial members and the parameters of a ledger."""
 
     name: str
     ledger: bytes
@@ -99,7 +102,7 @@ class Genesis:
     app: str = "kv"
 
     def remembers(self, valid_until_ms: int, time_ms: int) -> bool:
-        """Whether the ledger must still have its record of an executed transaction at `time_ms`.
+        """Whether the ledger is certain to still remember at `time_ms` that a transaction executed.
 
         `valid_until_ms` is the transaction's expiry time. The ledger records each execution in the
         sender's session. When the ledger removes an idle session, it forgets those executions.
@@ -107,10 +110,10 @@ class Genesis:
         return time_ms < max(valid_until_ms - self.max_validity_ms, 0) + self.evict_after_ms
 
     def excludes(self, valid_until_ms: int, used_at_ms: int) -> bool:
-        """Whether the execution of transaction B proves that transaction A never executes.
+        """Whether a transaction is certain never to execute, because another one took its number.
 
-        The two transactions have the same session and number. A expires at `valid_until_ms`, and B
-        executed at the ledger time `used_at_ms`.
+        The first transaction expires at `valid_until_ms`. The other one has the same session and
+        number, and executed at the ledger time `used_at_ms`.
         """
         return self.remembers(valid_until_ms, used_at_ms) and valid_until_ms < used_at_ms + self.evict_after_ms
 
@@ -139,9 +142,9 @@ def _tables(text: str) -> dict[str, Any]:
     clients = [] if '"""' in text or "'''" in text else _CLIENT.findall(text)
     if clients:
         tables = tomllib.loads(_CLIENT.sub("", text))
-        # `tables` holds any clients that `_CLIENT` missed. Merging those with `clients` could
-        # change the order of the clients. So if `tables` has any, let `tomllib` parse the whole
-        # file.
+        # If the regular expression missed a client, that client is now in `tables`. Merging it into
+        # `clients` could change the order of the clients, so in that case fall through and let
+        # `tomllib` parse the whole file.
         if "client" not in tables:
             return tables | {"client": [{"name": name, "key": key} for name, key in clients]}
     return tomllib.loads(text)
@@ -247,8 +250,9 @@ def _named_keys(sections: list[Mapping[str, Any]], what: str) -> list[tuple[byte
         raise GenesisError(f"more than {_MAX_KEYS[what]} {what}s")
     for one in sections:
         _only(one, ("name", "key"), what)
-    # Do not check for weak keys here. Members already refuse a genesis that has one, no proof
-    # depends on these keys, and checking thousands of them would take seconds.
+    # Do not check the keys of clients and operators for weakness, which would take seconds for
+    # thousands of keys. Skipping the check is safe: no proof depends on these keys, and the members
+    # refuse a genesis that has a weak key anyway.
     keys = public_keys_from_texts([one["key"] for one in sections])
     found = [(one.get("name", "").encode(), key) for one, key in zip(sections, keys, strict=True)]
     if any(len(name) > _MAX_NAME_BYTES for name, _ in found):

@@ -1,4 +1,4 @@
-"""Gateways that lie. The client must refuse their answers, and get the right ones from others."""
+"""Tests that the client rejects the answers of lying gateways, and asks honest ones instead."""
 
 from __future__ import annotations
 
@@ -46,7 +46,8 @@ def gateways(net: Net) -> list[str]:
 class Liar:
     """A gateway that forwards requests to an honest one, and changes the answers of one method.
 
-    If `change` clears a message of a stream, the liar leaves this message out.
+    The callback `change` edits each answer in place. In a streamed response, `change` can drop a
+    message by clearing all its fields.
     """
 
     def __init__(self, honest: str, method: str, change: Change) -> None:
@@ -256,7 +257,8 @@ def test_lies_about_how_far_a_member_has_executed(net: Net, replayed: bool) -> N
         alone = connect(net, endpoints=[liar.address for liar in liars], timeout=1.5)
         with alone as client, pytest.raises(ClientError, match="fewer than 3 members"):
             client.get_current("now")
-        # The honest gateways answer late, so the liar's answer comes before there is a quorum.
+        # Delay the honest gateways, so that the client receives the lie before it has a quorum of
+        # honest answers.
         slow = [pose(address, lambda mark: time.sleep(0.5)).address for address in honest[1:]]
         with connect(net, endpoints=[liars[0].address, *slow]) as client:
             assert client.get_current("now").value == b"2"
@@ -266,8 +268,8 @@ def test_lies_about_how_far_a_member_has_executed(net: Net, replayed: bool) -> N
 
 @pytest.mark.parametrize("order", list(permutations(range(3))))
 def test_a_liar_cannot_hide_that_no_block_is_new_enough(net: Net, order: tuple[int, ...]) -> None:
-    """Callers handle `TooOldError` specially. The client must therefore raise that error, in
-    whatever order the gateways answer.
+    """Three gateways fail in different ways, one of them with `TooOldError`. Callers handle that
+    error specially, so the client must raise it regardless of the order of the gateways.
     """
     says = [TooOldError("older"), ProofError("forged"), NoAnswer("silent")]
 

@@ -19,13 +19,14 @@ pub struct VerifiedBlock {
     pub hash: Digest,
     /// The transactions in their order, with their results.
     pub transactions: Vec<(TransactionId, SignedTransaction, TransactionResult)>,
-    /// The certificate, and the members that signed it. `None` if the certificate does not exist
-    /// yet, or if [`crate::Blocks`] used a later block's certificate to verify this block.
+    /// This block's certificate, and the members that signed it. `None` if the certificate does not
+    /// exist yet. Also `None` if the block came from a [`crate::Blocks`] stream that verified it
+    /// through the certificate of a later block.
     pub certificate: Option<(BlockCertificate, Vec<ReplicaId>)>,
 }
 
-/// A change to a key. Either a committed transaction set or deleted the key, or the key expired
-/// ([`Change::is_expiry`]).
+/// A change to a key. The key was either written or deleted by a committed transaction, or it
+/// expired ([`Change::is_expiry`]).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     /// The key.
@@ -35,8 +36,9 @@ pub struct Change {
     /// The id of the transaction that made the change. All zeros for an expiry, which involves no
     /// transaction.
     pub id: TransactionId,
-    /// The zero-based position of the transaction in its block. The block's height and this
-    /// position together are the key's revision. For an expiry, `index` is [`u32::MAX`].
+    /// The zero-based position of the transaction in its block. The pair of the block's height and
+    /// this position is the key's *revision*, which identifies this version of the key. For an
+    /// expiry, `index` is [`u32::MAX`].
     pub index: u32,
 }
 
@@ -54,7 +56,8 @@ pub struct Appended {
 }
 
 impl VerifiedBlock {
-    /// Checks a block from a gateway. If `height` is 0, the block may have any height.
+    /// Decodes and checks a block that a gateway sent. `height` is the height that the client asked
+    /// for. A `height` of 0 asks for the newest block, so any height is then accepted.
     pub(super) fn from_wire(pool: &Pool, wire: v1::Block, height: u64) -> Result<Self, String> {
         let header = header_from(&wire.header.ok_or("no header")?).map_err(|error| error.to_string())?;
         if header.ledger != pool.root().ledger() || (height != 0 && header.height.get() != height) {
@@ -103,10 +106,10 @@ impl VerifiedBlock {
         })
     }
 
-    /// The keys that this block's transactions set or deleted, in order. If a transaction changes a
-    /// key several times, only the last change counts. The result omits keys that expired in this
-    /// block, because their expiry times were set in earlier blocks. Use [`crate::Kv::watch`] to
-    /// see expiries too.
+    /// Lists the writes and deletions of keys by this block's transactions, in order. If a
+    /// transaction changes a key several times, only the last change is listed. Expiries are not
+    /// listed: a key's expiry time was set in an earlier block, so this block alone does not show
+    /// which keys expired. Use [`crate::Kv::watch`] to see expiries too.
     pub fn changes(&self) -> Vec<Change> {
         let mut changes: Vec<Change> = Vec::new();
         for (index, id, operations) in self.committed() {

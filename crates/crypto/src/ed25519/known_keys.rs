@@ -1,8 +1,9 @@
 //! A faster verifier for keys that sign again and again: those of members, and of recent clients.
 //!
 //! A signature (R, s) by the key A is valid if `[s]B = R + [k]A`, where B is the base point and k
-//! is the hash of R, A and the message. The shortcuts in this file only accept signatures. The
-//! libraries judge every signature that no shortcut accepts.
+//! is the hash of R, A and the message. The fast checks in this file can accept a signature, but
+//! never reject one. If they do not accept it, `ed25519-zebra` or `ed25519-dalek` makes the final
+//! decision.
 
 use super::{accepted_in_batch, coefficients, verify_singly};
 use crate::claim::{Claim, Verifier};
@@ -20,16 +21,16 @@ use std::sync::{Mutex, PoisonError};
 const MAX_CLIENT_KEYS: usize = 4_096;
 
 /// Gives the same verdicts as [`Ed25519Verifier`](super::Ed25519Verifier), but faster. It keeps the
-/// members' vote keys and the keys of recent clients in decoded form. In a batch, decoding a key
-/// takes about half as long as verifying a signature.
+/// members' vote keys and the keys of recent clients in decoded form. This saves time because
+/// decoding a key costs about half as much as verifying one signature in a batch.
 #[derive(Debug)]
 pub struct MemberVerifier {
-    /// Omits keys that are malformed or of small order.
+    /// The members' decoded vote keys, except for keys that are malformed or of small order.
     members: BTreeMap<PublicKey, EdwardsPoint>,
     clients: Mutex<BTreeMap<PublicKey, EdwardsPoint>>,
 }
 
-/// The values of a signature's equation, apart from the key.
+/// The values R, s and k in the verification equation `[s]B = R + [k]A`.
 struct Terms {
     r: CompressedEdwardsY,
     s: Scalar,
@@ -37,7 +38,8 @@ struct Terms {
 }
 
 impl Terms {
-    /// `None` if s is not below the order of the group. Both rules refuse such a signature.
+    /// Returns `None` if the signature's scalar s is at least the order of the group. Both ZIP-215
+    /// and strict RFC 8032 reject such a signature.
     fn of(claim: &Claim) -> Option<Self> {
         let (r, s) = (*claim.signature.0.first_chunk()?, *claim.signature.0.last_chunk()?);
         let s = Scalar::from_canonical_bytes(s).into_option()?;
@@ -61,9 +63,10 @@ impl MemberVerifier {
         Self { members, clients: Mutex::default() }
     }
 
-    /// The indices of the `claims` that name a member's key and pass the strict rule. Such claims
-    /// pass ZIP-215 too. Computes R from the equation and compares the encodings, so R need not be
-    /// decoded. Encoding all points together takes only one inversion.
+    /// Returns the indices of the `claims` that a member signed and that are valid under strict RFC
+    /// 8032, and therefore under ZIP-215 too. To avoid decoding each signature's R, this function
+    /// computes `[s]B - [k]A`, encodes the result, and compares those bytes with R. It encodes all
+    /// results together, which takes only one field inversion.
     fn accepted_of_members<'a>(&self, claims: impl Iterator<Item = (usize, &'a Claim)>) -> Vec<usize> {
         let solve = |(at, claim): (usize, &Claim)| {
             let (key, Terms { r, s, k }) = (self.members.get(&claim.key)?, Terms::of(claim)?);
@@ -82,8 +85,9 @@ impl MemberVerifier {
             .collect()
     }
 
-    /// Whether all `claims` are valid under ZIP-215. Multiplies each equation by a random number,
-    /// and checks the sum. `None` if a key or a signature is malformed.
+    /// Whether all `claims` are valid under ZIP-215. This is batch verification: it multiplies each
+    /// signature's verification equation by a random number, and checks the sum of the equations.
+    /// `None` if a key or a signature is malformed.
     fn sum_holds(&self, claims: &[&Claim]) -> Option<bool> {
         let mut random = coefficients();
         let (mut of_base, mut of_keys) = (Scalar::ZERO, BTreeMap::<PublicKey, Scalar>::new());

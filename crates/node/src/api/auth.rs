@@ -17,9 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Routes that need no access token, since they reveal nothing of the ledger's content. The list
-/// includes the routes that submit transactions. They are safe too: an unregistered sender learns
-/// only that it is not registered.
+/// Routes that need no access token, since they reveal nothing of the ledger's content. Even the
+/// routes that submit transactions reveal nothing: they tell an unregistered sender only that it is
+/// not registered.
 const PUBLIC_ROUTES: [&str; 12] = [
     "/livez",
     "/readyz",
@@ -37,7 +37,7 @@ const PUBLIC_ROUTES: [&str; 12] = [
 /// Routes that stream new blocks for as long as the client listens. The node ends such a stream
 /// when the access token of the request expires. The client then asks again with a new token.
 const ENDLESS_ROUTES: [&str; 2] = ["/v1/events", "/quorate.v1.Ledger/Subscribe"];
-/// How often a node checks whether the reader of an endless stream is still registered.
+/// How often a node checks that a client which is streaming blocks may still read the ledger.
 const REGISTRY_CHECK: Duration = Duration::from_millis(500);
 /// Path prefixes of further routes that need no access token: the gRPC services for health and
 /// reflection, and the explanations of error codes.
@@ -53,8 +53,9 @@ pub(crate) async fn check(State(shared): State<Arc<Shared>>, request: Request, n
     let (is_endless, is_grpc) = (ENDLESS_ROUTES.contains(&path), is_grpc(request.headers()));
     if !is_private(&shared) {
         let response = next.run(request).await;
-        // The ledger may become private later, and an endless stream must then end. So make a
-        // successful response watch for that change. An error response is short and ends by itself.
+        // Anyone may read now, but the ledger may become private while a client is still streaming
+        // blocks. So wrap the stream's body to end it at that moment. An error response needs no
+        // wrapper, because it ends by itself.
         return match is_endless && response.status().is_success() {
             true => response.map(|body| end_after(body, became_private(shared), is_grpc)),
             false => response,
@@ -91,8 +92,8 @@ fn is_private(shared: &Shared) -> bool {
     shared.state.read().registry_mode() == RegistryMode::Private
 }
 
-/// Completes shortly after the ledger becomes private. A stream that began without an access token
-/// must then end. Returns the error message for the stream's client.
+/// Polls until the ledger becomes private. The caller then ends a stream that began without an
+/// access token. Returns the error message for that stream's client.
 async fn became_private(shared: Arc<Shared>) -> &'static str {
     while !is_private(&shared) {
         tokio::time::sleep(REGISTRY_CHECK).await;
@@ -114,8 +115,8 @@ async fn lost_right(shared: Arc<Shared>, key: PublicKey, left: Duration) -> &'st
     }
 }
 
-/// Wraps `body` so that the stream ends when the future `end` completes. A gRPC client finds the
-/// reason in the trailers.
+/// Wraps `body` so that the stream ends when the future `end` completes. The future's output says
+/// why the stream ended. For a gRPC client, this text is sent in the response's trailers.
 fn end_after(body: Body, end: impl Future<Output = &'static str> + Send + 'static, is_grpc: bool) -> Body {
     let (ended, mut why) = oneshot::channel();
     // Ignore a failed `send`, which only means that the client has disconnected.

@@ -1,7 +1,7 @@
 //! Performs the actions of the engine: sends messages, and gives work to the other threads.
 //!
-//! The log thread performs the actions that had to wait for the log. The core thread performs all
-//! others.
+//! Some actions must wait until the log is synced, and the log thread performs them after the sync.
+//! The core thread performs all other actions.
 
 use crate::diagnostics::fatal::disk_failed;
 use crate::pipeline::channel::{Sender, lock, post};
@@ -43,9 +43,9 @@ impl PeerLinks {
         }
     }
 
-    /// C5: slows down a peer that sent a malformed message or an invalid signature. For a while
-    /// after an invalid signature, the peer is *on probation*. During that time, it is also slowed
-    /// down whenever it overflows its verification queue.
+    /// Briefly stops reading from `peer` (C5). The node calls this when the peer sends a malformed
+    /// message or an invalid signature. The node also calls it when a peer that recently sent an
+    /// invalid signature overflows its queue of messages awaiting verification.
     pub(crate) fn pause_reading(&self, peer: ReplicaId) {
         self.network.pause_reading(peer, INVALID_MESSAGE_PAUSE);
     }
@@ -69,8 +69,9 @@ fn stream_of(message: &Message) -> Stream {
     }
 }
 
-/// Shortens the retry delay of a `NotReady` refusal during the first second after `started`. A
-/// replica that has just begun an epoch is usually ready within milliseconds.
+/// If `answer` is a `NotReady` refusal and the replica began its epoch (at `started`) less than a
+/// second ago, tells the client to retry sooner. Such a replica is usually ready within
+/// milliseconds.
 fn with_short_retry(mut answer: Answer, started: Instant) -> Answer {
     const SHORT_RETRY_MS: u32 = 20;
     if let Answer::Refused(Refusal { code: ErrorCode::NotReady, retry_after_ms }) = &mut answer
@@ -86,8 +87,8 @@ impl Dispatcher {
         match action {
             Action::Core(effect) => self.apply(effect),
             Action::KeepTransfer(record) => {
-                // The core thread blocks on this write, so the replica cannot fetch the state
-                // faster than the disk can store it.
+                // This write blocks the core thread, which provides backpressure: the replica
+                // cannot fetch a state from its peers faster than the disk can store it.
                 if let Err(error) = steps::keep_transfer(&mut lock(&self.shared.transfer), &record) {
                     disk_failed("transfer", &error);
                 }
@@ -99,7 +100,7 @@ impl Dispatcher {
         }
     }
 
-    /// Performs an effect of the protocol.
+    /// Performs an action that the protocol's core has requested.
     pub(crate) fn apply(&self, effect: Effect) {
         match effect {
             Effect::Send { to, message } => self.links.send(to, &message),
@@ -136,8 +137,9 @@ impl Dispatcher {
                 // the peer's next STATUS arrives.
                 let _ = self.state_server.try_send(StateInput::ReadHandover { to, epoch });
             }
-            // Effects are performed in order, so all earlier slots have already been sent to the
-            // execution thread. The core can therefore safely install the fetched state.
+            // The fetched state must reach the execution thread after all earlier slots. Effects
+            // are performed in order, so those slots have been sent by now. Tell the core thread
+            // that it can pass the state on for installation.
             Effect::InstallState { seq } => post(&self.core, CoreInput::Event(Event::InstallState { seq })),
             Effect::SupplyBlocks { to, from } => {
                 post(&self.execution, ExecutionInput::ReadBlocks { to, from });

@@ -6,8 +6,8 @@ use quorate_types::TransactionResult;
 
 const KEY: PublicKey = PublicKey([9; 32]);
 
-/// Builds a proof of the rights of [`KEY`]. The state has a single leaf, which maps `key` to
-/// `value`.
+/// Builds a proof of what the public key [`KEY`] may do. The proof is for a state with a single
+/// entry, given by the arguments `key` and `value`.
 fn proof(trust: &TrustRoot, key: &StateKey<'_>, value: &[u8]) -> KeyProof {
     let key = key.to_bytes();
     let (key_hash, value_hash) = (key_hash(&key), sha256(value));

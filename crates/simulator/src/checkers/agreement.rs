@@ -45,9 +45,10 @@ impl Agreement {
         }
     }
 
-    /// Checks an installed state (T3). The state must be the result of a block that some correct
-    /// member has executed. This rule does not apply if more than `f` members are Byzantine,
-    /// because they may get a false state certified.
+    /// Checks a state that `member` fetched from its peers and installed (T3). The state must be
+    /// the result of a block that some correct member has executed. If more than `f` members are
+    /// Byzantine, they may get a false state certified. The check then also accepts a state at a
+    /// height that no correct member has executed.
     pub(crate) fn installed(
         &mut self,
         member: ReplicaId,

@@ -44,7 +44,8 @@ impl Cluster {
         SignedTransaction { transaction, signature }
     }
 
-    /// Signs a transaction that carries an access request.
+    /// Builds a transaction that asks the ledger to change its clients, operators or settings, and
+    /// signs it with `key`. `place` is the transaction's session and number.
     pub fn access_call(
         &self,
         key: &TestSigner,

@@ -1,5 +1,6 @@
-//! Creates the governance transactions, keys and stores for membership changes. A new member
-//! inherits the replica ID of the member that it replaces.
+//! Simulates membership changes: creates the keys and stores of new members, and the *governance
+//! calls*, which are the transactions that request a change. A new member inherits the replica ID
+//! of the member that it replaces.
 
 use super::{Cluster, EPOCH_MS, setup};
 use crate::cluster::DiskFault;
@@ -27,9 +28,9 @@ impl Cluster {
         self.nodes[member.index()].process.as_ref().map(|process| process.members.epoch())
     }
 
-    /// Copies the handovers of later epochs from `other` to `member`, then restarts `member`. A
-    /// real node fetches handovers over the client API. A handover proves who the members of an
-    /// epoch are.
+    /// Tells `member` about the epochs that it has missed: copies their handovers from the member
+    /// `other`, then restarts `member`. The copying stands in for the client API, over which a real
+    /// node would fetch the handovers.
     ///
     /// # Panics
     /// If the simulated disk fails, which it does only when a fault is injected.
@@ -77,8 +78,8 @@ impl Cluster {
         self.replacement(member, &vote, &transport, own)
     }
 
-    /// Builds the governance call that replaces `member`. The new member uses `store` and the keys
-    /// `vote` and `transport`.
+    /// Builds a proposal to replace `member` with a new member. The arguments `vote`, `transport`
+    /// and `store` are the new member's two keys and the id of its store.
     fn replacement(
         &self,
         member: ReplicaId,
@@ -108,16 +109,16 @@ impl Cluster {
         Governance::Propose { change, ready: Some(ready) }
     }
 
-    /// Behaviour 36: proposes a member with an illegal vote key. The key is one of these: another
-    /// member's key, the operator's key, or the new member's own transport key (G5).
+    /// Byzantine behaviour 36: proposes a member with an illegal vote key. The key is one of these:
+    /// another member's key, the operator's key, or the new member's own transport key (G5).
     ///
     /// # Panics
     /// If `member` is not running.
     pub fn bad_replacement(&mut self, member: ReplicaId) -> Governance {
         let other = ReplicaId::new((member.get() + 1) % self.members.count());
-        // Use the other member's genesis key, because the ledger is sure to know that key. The
-        // member's newer keys may come from key changes that the ledger refused. Such a key is
-        // unknown to the ledger, so proposing it would be legal.
+        // The proposal is illegal only if the ledger already knows the key. So take the first key
+        // of `other`, which is in the genesis. A later key might come from a key rotation that the
+        // ledger refused, and would then be unknown to the ledger.
         let theirs = self.nodes[other.index()].keys[0].clone();
         let fresh = TestSigner::named(&format!("mallory {}", self.now));
         let vote = match self.random.below(3) {
@@ -128,7 +129,7 @@ impl Cluster {
         self.replacement(member, &vote, &fresh, StoreId([0xAA; 16]))
     }
 
-    /// Behaviour 35: a member that has lost no data asks to vote with a new store (L2).
+    /// Byzantine behaviour 35: a member that has lost no data asks to vote with a new store (L2).
     ///
     /// # Panics
     /// If `member` is not running.
@@ -152,8 +153,8 @@ impl Cluster {
         self.nodes[member.index()].stores_before += 1;
     }
 
-    /// The governance call that lets `member` vote with its new store. A member makes the call once
-    /// it has caught up (L2).
+    /// Builds the request to admit the new store of `member`, so that the member may vote again. A
+    /// member that has lost its disk sends this request once it has caught up (L2).
     ///
     /// # Panics
     /// If `member` is not running.

@@ -1,9 +1,10 @@
-//! Assigns a number to every Twins scenario for a given cluster size. Scenarios that differ only by
-//! swapping the two copies of a member count as one.
+//! Assigns a number to every Twins scenario for a given cluster size. In such a scenario, some
+//! members are *twinned*: each of them runs as two copies that share one key. Scenarios that differ
+//! only by swapping the two copies of a member count as one.
 //!
-//! A script is a sequence of partitions. A swap exchanges the two copies of a member in all
-//! partitions of a script. The copies are identical, so the swapped script describes the same
-//! scenario. The following rules give each scenario exactly one number:
+//! A *script* is the sequence of network partitions in a scenario. A *swap* exchanges the two
+//! copies of a member in all partitions of a script. The copies are identical, so the swapped
+//! script describes the same scenario. The following rules give each scenario exactly one number:
 //! - Two partitions are equivalent if a swap turns one into the other. Only one representative of
 //!   each equivalence class may begin a script.
 //! - The second partition of a script is chosen in the same way, but with fewer swaps: only those
@@ -16,33 +17,33 @@ use quorate_types::{Quorums, ReplicaId};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The number of scripted views. With more views, the number of seven-member scenarios would
-/// overflow 128 bits.
+/// The number of views for which a scenario prescribes network partitions. With more views, a
+/// cluster of seven members would have too many scenarios to number with a `u128`.
 pub(crate) const VIEWS: usize = 3;
 const LENGTH: usize = VIEWS * PHASES;
 /// The maximum number of parts in a partition.
 const MAX_PARTS: u8 = 3;
 
 /// A set of swaps. Each swap is a bit mask: if bit `i` is set, the swap exchanges the two copies of
-/// the `i`-th twinned member. Combining two swaps of the set gives a swap that is also in the set.
+/// the `i`-th twinned member. The set is closed under composition (XOR of the masks).
 type Swaps = BTreeSet<u8>;
 
-/// One representative partition per equivalence class. Each representative is stored under the set
-/// of swaps that leave it unchanged.
+/// Network partitions that remain distinct even if the two copies of a twinned member are swapped.
+/// They are grouped by the set of swaps that leave them unchanged.
 type Distinct = BTreeMap<Swaps, Vec<Partition>>;
 
-/// All scenarios for one cluster size, with `f` members twinned.
+/// All Twins scenarios for one cluster size. In each scenario, `f` members run as two copies.
 #[derive(Debug)]
 pub struct Space {
     members: u16,
     /// The partitions that can come next in a script. The key is the set of swaps that leave all
     /// earlier partitions unchanged.
     distinct: BTreeMap<Swaps, Distinct>,
-    /// The number of distinct scripts. The key is the script length, and the set of swaps under
-    /// which two scripts count as the same.
+    /// Maps `(length, swaps)` to the number of distinct scripts of that length. Two scripts count
+    /// as one if a swap from the set turns one into the other.
     counts: BTreeMap<(usize, Swaps), u128>,
-    /// Every combination of twinned members and variant. Each entry also lists the swaps that do
-    /// not change the scenario.
+    /// Every way to choose the twinned members and an additional fault ([`Variant`]). Each entry
+    /// also lists the swaps that do not change the scenario.
     settings: Vec<(Twinned, Variant, Swaps)>,
 }
 
@@ -117,7 +118,7 @@ impl Space {
     }
 }
 
-/// The swaps that leave the copies of the first twinned member in place.
+/// Returns `swaps` without the swaps that exchange the two copies of the first twinned member.
 fn unswapped_first(swaps: &Swaps) -> Swaps {
     swaps.iter().copied().filter(|swap| swap & 1 == 0).collect()
 }
@@ -150,8 +151,8 @@ fn distinct_under(swaps: &Swaps, partitions: &[Partition], members: usize, twins
     distinct
 }
 
-/// Counts the scripts for each length and set of swaps. For each possible first partition, adds the
-/// number of ways to continue the script.
+/// Computes [`Space::counts`], from short scripts to long ones. A script is a first partition
+/// followed by a shorter script, so each count is a sum of counts for the next shorter length.
 fn count(distinct: &BTreeMap<Swaps, Distinct>) -> BTreeMap<(usize, Swaps), u128> {
     let mut counts: BTreeMap<(usize, Swaps), u128> =
         distinct.keys().map(|swaps| ((0, swaps.clone()), 1)).collect();
@@ -169,8 +170,9 @@ fn count(distinct: &BTreeMap<Swaps, Distinct>) -> BTreeMap<(usize, Swaps), u128>
     counts
 }
 
-/// Every combination of twinned members and variant. Some variants affect the second copy of the
-/// first twinned member. In those variants, that member's two copies are not interchangeable.
+/// Lists every way to choose the twinned members and an additional fault. `TwinRestarts` and
+/// `TwinForgets` hit only one copy of the first twinned member. Swapping that member's copies would
+/// then change the scenario, so these entries leave out such swaps.
 fn settings(members: u16, twins: usize, all: &Swaps) -> Vec<(Twinned, Variant, Swaps)> {
     let mut settings = Vec::new();
     for twinned in choices(members, twins) {
@@ -185,7 +187,7 @@ fn settings(members: u16, twins: usize, all: &Swaps) -> Vec<(Twinned, Variant, S
     settings
 }
 
-/// Every choice of `count` members.
+/// Lists every subset of the members that has `count` elements.
 fn choices(members: u16, count: usize) -> Vec<Twinned> {
     let mut found: Vec<Twinned> = vec![Vec::new()];
     for _ in 0..count {

@@ -16,10 +16,10 @@ use std::path::Path;
 
 /// Copies a backup into a new data directory. Returns the height of the last copied block.
 ///
-/// At startup, the new node re-executes the blocks above the last checkpoint. This function copies
-/// at most `window` blocks above that checkpoint. The limit is needed because a node never executes
-/// more than `window` blocks above the checkpoint in its log. If the new node found more blocks, it
-/// would conclude that the end of its log was lost, and would refuse to start.
+/// The restored node re-executes the blocks above the last checkpoint when it starts. This function
+/// copies at most `window` such blocks, because a running node never gets further ahead of the
+/// checkpoint in its log. If the restored node found more blocks, it would conclude that its log
+/// had lost a newer checkpoint, and would refuse to start.
 ///
 /// # Errors
 /// If the backup has no state with a proof, another process is writing to the backup, or the disk
@@ -48,8 +48,9 @@ pub fn restore(backup: &Path, data: &Path, (ledger, window): (LedgerId, u64)) ->
     let newest = newest.map_or(Seq::ZERO, |newest| newest.height);
     let upto = newest.min(proof.height().plus(window)).max(proof.height());
     copy_blocks_upto(&blocks, &data.join("blocks"), ledger, upto)?;
-    // The new log has only the checkpoint, and none of the member's earlier votes. So the member
-    // may not vote until the ledger's members have admitted this data directory (L2).
+    // The new log has only the checkpoint, and none of the member's earlier votes. The member could
+    // contradict those votes, so it may not vote until the ledger's members have admitted this data
+    // directory (L2).
     if proof != CheckpointProof::Genesis {
         let (view, active) = (View::ZERO, true);
         let anchor =
@@ -62,8 +63,9 @@ pub fn restore(backup: &Path, data: &Path, (ledger, window): (LedgerId, u64)) ->
 }
 
 /// Returns the initial epoch and checkpoint for a restored node's log. Normally the log begins at
-/// the checkpoint of the stored state. If the newest block belongs to a later epoch, the log begins
-/// in that epoch. The log's checkpoint is then the last block of the preceding epoch.
+/// the checkpoint of the stored state. But the backup's newest block may belong to a later epoch
+/// than that state. The log then begins in the newest block's epoch, and uses the last block before
+/// that epoch as its checkpoint.
 fn log_begin(
     checkpoint: Option<BlockCertificate>,
     newest: Option<&BlockCertificate>,
@@ -80,7 +82,7 @@ fn log_begin(
     Ok((of_state, checkpoint.map_or(CheckpointProof::Genesis, CheckpointProof::Checkpoint)))
 }
 
-/// Copies the blocks up to `upto`, with their certificates.
+/// Copies all blocks whose height is at most `upto`, with their certificates.
 fn copy_blocks_upto(from: &Path, to: &Path, ledger: LedgerId, upto: Seq) -> Result<(), BackupError> {
     let source = at(from, RealDisk::open(from))?;
     let mut blocks = at(to, RealDisk::open(to).and_then(|disk| BlockStore::open(disk, ledger)))?;

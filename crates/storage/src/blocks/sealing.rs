@@ -1,5 +1,6 @@
-//! Seals old block files. Sealing moves the locations of a file's blocks from memory into a
-//! `*.places` file. The store does not scan sealed files at startup.
+//! Seals old block files. The store keeps the location of each block in memory. To *seal* a block
+//! file, the store writes the locations of that file's blocks to an index file (`*.places`), and
+//! drops them from memory. The store does not scan sealed files at startup.
 
 use super::BlockStore;
 use super::location::BlockLocation;
@@ -9,12 +10,14 @@ use quorate_types::Seq;
 use std::io;
 
 impl<D: Disk> BlockStore<D> {
-    /// Seals block files that the store no longer appends to, oldest first. Stops at the first file
-    /// that fails one of three conditions. First, all blocks in the file are below the height
-    /// `below`. Second, the file and the stored certificates of its blocks are synced. Third, the
-    /// store wrote those certificates before it wrote block `below`. Sealed blocks count as
-    /// certified, and the store ignores further certificates for them. The store does not touch the
-    /// disk if there is nothing to seal.
+    /// Seals block files that the store no longer appends to, oldest first, and stops at the first
+    /// file that cannot be sealed yet. A file can be sealed if all of the following hold:
+    /// - The height of each block in the file is less than `below`.
+    /// - The file and the stored certificates of its blocks are synced.
+    /// - The store wrote those certificates before it wrote the block at height `below`.
+    ///
+    /// The store treats sealed blocks as certified, and ignores further certificates for them. It
+    /// does not touch the disk if there is nothing to seal.
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).

@@ -8,18 +8,19 @@ use quorate_crypto::header_hash;
 use quorate_ledger::Machine;
 use quorate_types::Record;
 
-/// Returns whether the next epoch can reuse `blocks`, `store` and `machine` from the epoch that has
-/// ended. If so, all three match what [`open_blocks`](super::open_blocks) and
-/// [`replay`](super::replay) would load from disk. If not, the caller must drop them and recover
-/// from disk. `records` is the content of the log on disk.
+/// Returns whether the replica can keep using its open `blocks`, `store` and `machine` in the next
+/// epoch. This reuse is called a *takeover*. If the result is `true`, all three match what
+/// [`open_blocks`](super::open_blocks) and [`replay`](super::replay) would load from disk.
+/// Otherwise the caller must drop them and recover from disk. `records` is the content of the log
+/// on disk.
 ///
 /// The caller must have made all blocks durable, and must not call this function after a disk has
 /// failed in this process (D3).
 ///
-/// This function checks that the machine is at the last block of its epoch, and that the
-/// certificate in the log names the header of that block. [`open_epoch`](super::open_epoch)
-/// verifies that a quorum has signed this certificate. A recovery from disk makes two more checks,
-/// which a takeover does not need:
+/// This function checks that `machine` has executed up to the last block of its epoch. It also
+/// checks that the log's local checkpoint has a certificate for that block's header.
+/// [`open_epoch`](super::open_epoch) verifies that a quorum has signed this certificate. A recovery
+/// from disk makes two more checks, which a takeover does not need:
 ///
 /// - Recovery re-executes blocks to find wrong headers (K4). In a takeover, the certificate proves
 ///   the last header, and thereby all earlier ones.

@@ -14,7 +14,7 @@ pub struct StateDraft {
     write: WriteTransaction,
     /// The key-value pairs that have not been written yet.
     pending: Vec<(Vec<u8>, Vec<u8>)>,
-    /// The size of `pending`.
+    /// The total size of the keys and values in `pending`.
     bytes: usize,
 }
 

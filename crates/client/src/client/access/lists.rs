@@ -1,8 +1,8 @@
 //! The lists of clients, operators and proposals, as gateways report them.
 //!
 //! The client reads each list page by page from a single gateway. Nothing proves that the list is
-//! complete. A wrong list does no harm, because the ledger checks every proposed change against its
-//! own state.
+//! complete. But a wrong list cannot lead to an invalid change of clients or operators, because the
+//! ledger checks every proposed change against its own state.
 
 use super::Access;
 use crate::error::ClientError;
@@ -59,8 +59,8 @@ pub struct OperatorKey {
     pub key: PublicKey,
     /// The operator's name.
     pub name: String,
-    /// The operator's first key, which identifies the person who owns `key`. If a person approves
-    /// with several keys, only one approval counts.
+    /// Identifies the person who owns `key`, by the first key that this person had as an operator.
+    /// If one person approves a proposal with several keys, the ledger counts only one approval.
     pub person: PublicKey,
 }
 
@@ -68,7 +68,7 @@ pub struct OperatorKey {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AccessProposal {
-    /// The id with which operators approve the proposal.
+    /// The proposal's id. An operator names this id to approve the proposal.
     pub id: TransactionId,
     /// The changes, and who has approved them.
     pub pending: PendingAccess,
@@ -83,7 +83,8 @@ impl Access<'_> {
         read_settings(&self.whole(|_| None).await?)
     }
 
-    /// Returns all current client keys, including frozen ones, sorted by key.
+    /// Returns all current client keys, sorted by key. The list includes the keys of frozen
+    /// clients, whom an operator has barred from sending transactions.
     ///
     /// The list includes every change that was acknowledged before this call, on two conditions: a
     /// quorum of members answers within 2 seconds, and the gateway that sends the list is honest.
@@ -138,8 +139,8 @@ impl Access<'_> {
         found.proposals.into_iter().map(proposal).collect()
     }
 
-    /// Reads all pages of a list. `list` builds the request for one page. Its argument is the key
-    /// after which the page starts.
+    /// Reads all pages of a list. The closure `list` builds the request for one page, given the
+    /// last key of the previous page.
     async fn whole(&self, list: impl Fn(Vec<u8>) -> Option<List>) -> Result<v1::Access, ClientError> {
         let client = self.client;
         // Ask for the settings first. The answer shows whether the client may read, and whether the
@@ -235,8 +236,9 @@ async fn pages(
     }
 }
 
-/// Builds `list` from the genesis. This is the fallback for gateways that support only versions 1
-/// and 2 of the rules. Under those rules, clients and operators never change.
+/// Builds the requested list from the genesis, for gateways that are too old to serve lists. Such
+/// gateways know only versions 1 and 2 of the ledger's rules. Under those versions, clients and
+/// operators never change, so the genesis is still up to date.
 fn of_genesis(genesis: &Genesis, list: Option<List>) -> v1::Access {
     let timeouts = genesis.parameters.view_timeouts();
     let answer = v1::Access {

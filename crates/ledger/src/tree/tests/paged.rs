@@ -1,4 +1,4 @@
-//! Trees that keep their pages in a log.
+//! Tests of state trees that are stored as pages in an append-only page log.
 
 use super::*;
 use crate::Assembly;
@@ -8,13 +8,14 @@ type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
 const TINY: TreeSizes = TreeSizes::TINY;
 
-/// The first byte cycles through three values, so that `StateKey::is_own` holds for every third
-/// key.
+/// Builds a test key. Its first byte is `number % 3`, so every third key falls into the ledger's
+/// internal namespace (see `StateKey::is_own`).
 fn key(number: u16) -> Vec<u8> {
     [&[u8::try_from(number % 3).unwrap()][..], &number.to_be_bytes()].concat()
 }
 
-/// Sets the keys to values of `length` bytes, or removes them.
+/// Builds changes that give `key(n)` a value of `length` bytes, for each `n` in `numbers`. If
+/// `length` is `None`, the changes remove these keys instead.
 fn set(numbers: impl IntoIterator<Item = u16>, length: Option<usize>) -> Changes {
     let value = |number: u16| length.map(|length| vec![number.to_le_bytes()[0]; length].into());
     numbers.into_iter().map(|number| (key(number), value(number))).collect()
@@ -30,7 +31,8 @@ fn apply(tree: &mut Tree, model: &mut Model, changes: Changes) {
     }
 }
 
-/// A saved tree with `keys` values of `length` bytes.
+/// Builds and saves a tree. `keys` is the number of entries, and `length` is the size of each value
+/// in bytes.
 fn filled(keys: u16, length: usize) -> (MemoryLog, Tree, Model) {
     let log = MemoryLog::default();
     let (mut tree, mut model) = (log.tree(TINY), Model::new());
@@ -55,7 +57,7 @@ fn fetched(tree: &Tree, depth: usize) -> Vec<Leaf> {
     all
 }
 
-/// Compares each kind of read with the model.
+/// Reads `tree` in every supported way, and checks that the results match the plain map `model`.
 fn check(tree: &Tree, model: &Model) {
     let (root, leaves) = (naive_root_of(model), Vec::from_iter(model.clone()));
     let bytes: usize = model.iter().map(|(key, value)| key.len() + value.len()).sum();
@@ -136,7 +138,7 @@ fn opening_reads_no_page() {
     assert_eq!(log.disk().reads, 0);
 }
 
-/// The length of the part of the log that the store must keep.
+/// How many bytes of the page log must be kept for `tree`.
 fn log_length(tree: &Tree) -> u64 {
     tree.addresses().end.saturating_sub(tree.addresses().start)
 }
@@ -152,8 +154,9 @@ fn the_log_stays_within_a_multiple_of_the_live_data() {
             tree = tree.saved().unwrap();
             longest = longest.max(log_length(&tree));
         }
-        // If only a few keys change, most old rows stay live, and compaction must move them all.
-        // The log keeps growing meanwhile, so allow a longer log.
+        // If only a few keys change, most of the old data stays in use. Compaction must copy all
+        // that data before it can free the start of the log, and the log keeps growing meanwhile.
+        // So allow a longer log in this case.
         let factor = if hot_keys <= 4 { 6 } else { 4 };
         assert!(longest < factor * fresh, "{hot_keys} hot keys: {longest} bytes for {fresh} live bytes");
         assert!(tree.addresses().end > 10 * fresh, "the test writes too little");

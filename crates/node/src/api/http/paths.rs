@@ -10,7 +10,7 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use std::borrow::Cow;
 
-/// In a path that begins with one of these prefixes, a key or the name of a topic comes next.
+/// The path prefixes that must be followed by a key or a topic name.
 const BEFORE_NAMES: [&str; 3] = ["/v1/kv/", "/v1/proof/", "/v1/topics/"];
 
 /// Wraps `router` so that each request path is first rewritten to the form that the routes expect.

@@ -34,8 +34,8 @@ fn a_source_that_floods_gets_no_more_than_its_share() {
 #[test]
 fn sources_share_signatures_and_not_items() {
     let queue = FairQueue::new();
-    // Each item of the first source has `8 * QUANTUM` signatures. Each item of the second source
-    // has one.
+    // An item from `PEER` costs `8 * QUANTUM` signature checks, and an item from `OTHER` costs one.
+    // To give both the same number of checks, the queue must serve far more items from `OTHER`.
     for number in 0..10 {
         queue.push(PEER, weight(8 * QUANTUM), number).unwrap();
     }

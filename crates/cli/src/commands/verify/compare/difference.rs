@@ -22,19 +22,19 @@ pub(super) enum Cause {
     /// The headers differ: the replicas executed different batches, or got different results.
     Headers([SignedHeader; 2]),
     /// The headers are equal, but the transactions or results differ. Equal headers imply equal
-    /// contents, so a file must have been damaged or changed. Each element says how one ledger's
-    /// block contradicts the header, or is `None` if the block is intact.
+    /// contents, so a file must have been damaged or changed. For each of the two ledgers, the
+    /// array says how its block contradicts the header. `None` means that its block is intact.
     Contents([Option<Fault>; 2]),
 }
 
-/// The header of the block in one of the two ledgers.
+/// One ledger's header for the first block in which the two ledgers differ.
 pub(super) struct SignedHeader {
     pub(super) hash: Digest,
     /// The certificate that proves the header; `None` if the block files contain none.
     pub(super) certified: Option<Certified>,
 }
 
-/// What the report shows about a valid certificate.
+/// The details of a valid certificate that the error message shows.
 pub(super) struct Certified {
     /// The height of the certified block.
     pub(super) height: Seq,
@@ -135,7 +135,7 @@ pub(super) fn first_difference(a: &StoredBlock, b: &StoredBlock) -> String {
         return format!("the first difference is the result of transaction {place}{}", name(place));
     }
     if a.block.batch != b.block.batch {
-        return "the transactions and results are equal, but not the times of the batches".to_owned();
+        return "the transactions and results are equal, but the batch timestamps differ".to_owned();
     }
     "the headers differ, but not the transactions and results".to_owned()
 }
