@@ -1,6 +1,6 @@
 //! Sets `QUORATE_COMMIT`, which `quorate version` prints. The value is the current git commit in
 //! release builds and "unknown" in other builds. The script also warns if `RUSTFLAGS` omits the
-//! flag that speeds up signature verification.
+//! compiler flag that speeds up signature verification.
 
 use std::path::Path;
 use std::process::Command;
@@ -23,7 +23,8 @@ fn main() {
     let commit = if is_release { head() } else { None };
     println!("cargo:rustc-env=QUORATE_COMMIT={}", commit.as_deref().unwrap_or("unknown"));
     println!("cargo:rerun-if-env-changed=RUSTFLAGS");
-    // Cargo sets this variable to the flags in `RUSTFLAGS`, or else to those in .cargo/config.toml.
+    // This variable holds the compiler flags in effect. Cargo takes them from `RUSTFLAGS` if that
+    // is set, and from .cargo/config.toml otherwise.
     let flags = std::env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
     let is_x86_64 = std::env::var("CARGO_CFG_TARGET_ARCH").is_ok_and(|arch| arch == "x86_64");
     if is_x86_64 && !flags.is_empty() && !flags.contains(CURVE_BACKEND) {
@@ -36,8 +37,9 @@ fn main() {
 
 /// Returns the current git commit, and tells Cargo to rerun this script when the commit changes.
 fn head() -> Option<String> {
-    // Every commit and checkout changes `logs/HEAD`. Watch only files that exist: if a watched file
-    // is missing, Cargo runs this script again on every build.
+    // Watching `logs/HEAD` detects a new commit, because git updates that file on every commit and
+    // checkout. Watch only files that exist: if a watched file is missing, Cargo runs this script
+    // again on every build.
     for file in ["HEAD", "logs/HEAD"] {
         if let Some(path) = git(&["rev-parse", "--git-path", file]).filter(|path| Path::new(path).exists()) {
             println!("cargo:rerun-if-changed={path}");

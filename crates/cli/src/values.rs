@@ -13,8 +13,8 @@ use std::path::Path;
 /// The path that stands for standard input.
 const STDIN: &str = "-";
 
-/// Returns the bytes of `argument`, or else the content of `file`. The argument parser requires one
-/// of the two.
+/// Returns the value that the user gave, either on the command line (`argument`) or in a file. The
+/// command-line parser has already checked that one of the two is present.
 pub(crate) fn given(argument: Option<OsString>, file: Option<&Path>) -> Result<Vec<u8>> {
     match (argument, file) {
         (Some(value), _) if is_stray_option(&value, std::env::args_os()) => {
@@ -111,7 +111,8 @@ mod tests {
         assert_eq!(read_at_most(&path, 258).expect("it just fits"), bytes);
         let refused = read_at_most(&path, 257).expect_err("one byte too many");
         assert_eq!(refused.code, ErrorCode::TooLarge);
-        // `read` must fail without loading the whole file, because 1 TB does not fit into memory.
+        // The test uses a sparse file of 1 TB, which does not fit into memory. So it passes only if
+        // `read` rejects the file without loading all of it.
         std::fs::File::create(&path).and_then(|file| file.set_len(1 << 40)).expect("a sparse file");
         assert_eq!(read(&path).expect_err("too large").code, ErrorCode::TooLarge);
         assert_eq!(read(dir.path()).expect_err("a directory").code, ErrorCode::Io);

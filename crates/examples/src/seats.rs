@@ -6,8 +6,9 @@ use quorate::{Application, Execution, Namespace, TransactionContext};
 /// How long a reservation lasts, in milliseconds of ledger time.
 const RESERVED_MS: u64 = 10 * 60_000;
 
-/// Payloads are text: `reserve SEAT` or `buy SEAT`. A seat's state entry begins with the customer's
-/// key in hex. The rest is either `sold` or the reservation's end time.
+/// Payloads are text: `reserve SEAT` or `buy SEAT`. For each seat, the application stores the
+/// customer's key in hex, followed by either the word `sold` or the time at which the reservation
+/// ends.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Seats;
 
@@ -23,7 +24,7 @@ impl Application for Seats {
         };
         let customer = hex::encode(context.sender.0);
         let entry = state.get(seat.as_bytes()).map(|entry| String::from_utf8_lossy(&entry).into_owned());
-        // A seat whose reservation has ended is free.
+        // Once its reservation has expired, a seat counts as available again.
         let taken = entry
             .as_deref()
             .and_then(|entry| entry.split_once(' '))

@@ -19,16 +19,18 @@ use quorate_types::{
 };
 use std::sync::Arc;
 
-/// The transaction results and state changes that executing a block produces.
+/// The effects of executing a block: the result of each transaction, and the changes to the state.
 #[derive(Debug)]
 pub(crate) struct BlockEffects {
     /// The result of each transaction, in order.
     pub(crate) results: Vec<TransactionResult>,
-    /// The nonces that transactions of this block have used up, in order.
+    /// The nonces (sender, session and number) that this block's transactions have used up, in
+    /// order.
     pub(crate) consumed: Vec<TransactionNonce>,
     pub(crate) changes: Changes,
-    /// The puts that did not read the old value (see `kv/blind_puts.rs`). For now, their outputs in
-    /// `results` say that the key did not exist. The machine corrects these outputs later.
+    /// The puts that did not read the old value (see `kv/blind_puts.rs`). A put's output says
+    /// whether its key existed, but these puts do not know that yet. Their outputs in `results`
+    /// provisionally say that it did not. `Machine` corrects the outputs when it applies the block.
     pub(crate) blind_puts: BlindPuts,
     pub(crate) panics: Vec<ApplicationPanic>,
 }
@@ -46,7 +48,7 @@ pub(crate) struct BlockExecution<'a> {
     sessions: Sessions,
     results: Vec<TransactionResult>,
     consumed: Vec<TransactionNonce>,
-    /// How many bytes remain of the block's output budget.
+    /// How many more bytes of output the transactions of this block may produce.
     output_left: usize,
     allows_blind_puts: bool,
     blind_puts: BlindPuts,
@@ -54,7 +56,8 @@ pub(crate) struct BlockExecution<'a> {
 }
 
 impl<'a> BlockExecution<'a> {
-    /// Begins a block by evicting the sessions that have been idle for too long as of `time`.
+    /// Begins to execute a block. First removes the client sessions that have been idle for too
+    /// long, measured at `time`, the block's time.
     pub(crate) fn new(
         (config, active): (&'a LedgerConfig, ActiveRules),
         program: &'a Chosen,
@@ -79,9 +82,10 @@ impl<'a> BlockExecution<'a> {
             results: Vec::new(),
             consumed: Vec::new(),
             output_left: active.ledger.max_block_output_bytes,
-            // A blind put (see `kv/blind_puts.rs`) reads the key's pages only when the tree applies
-            // the block. All readers of the state are locked out at that point, and a disk read
-            // would keep them waiting. So allow blind puts only if the pages are probably cached.
+            // A blind put is a put that skips reading the old value (see `kv/blind_puts.rs`). The
+            // pages that hold its key are then first read when the block's changes are applied to
+            // the state tree. That step locks out all readers of the state, and a disk read would
+            // keep them waiting. So allow blind puts only if the pages are probably cached.
             allows_blind_puts: Arc::ptr_eq(&program.application, &kv::BUILT_IN)
                 && before.tree.is_probably_cached(),
             blind_puts: BlindPuts::default(),
@@ -89,7 +93,8 @@ impl<'a> BlockExecution<'a> {
         }
     }
 
-    /// Executes the next transaction. Every payload has a result, even a malformed one.
+    /// Executes the next transaction. Always records a result, even if the transaction's payload is
+    /// malformed.
     pub(crate) fn transaction(&mut self, id: TransactionId, signed: &SignedTransaction) {
         let result = match self.consume(signed) {
             Err(reason) => {
@@ -103,7 +108,8 @@ impl<'a> BlockExecution<'a> {
         self.results.push(result);
     }
 
-    /// C1: uses up the transaction's number.
+    /// C1: marks the transaction's number as used in its session, so that no other transaction with
+    /// this number can be executed.
     ///
     /// # Errors
     /// If the transaction is void in this block. A void transaction stays in the block, but is not
@@ -166,7 +172,8 @@ impl<'a> BlockExecution<'a> {
         }
     }
 
-    /// Executes a governance transaction, such as a membership change or a rules upgrade (G).
+    /// Executes a governance transaction, such as a membership change or a rules upgrade (section G
+    /// of `docs/protocol.md`).
     fn governance_call(&mut self, id: TransactionId, transaction: &Transaction) -> TransactionResult {
         let call = GovernanceCall {
             config: self.config,

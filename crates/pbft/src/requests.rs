@@ -25,10 +25,11 @@ impl<S: Signer> Replica<S> {
     }
 
     /// C2: adds `requests` to the pool, and forwards the new ones to the primary at once. If this
-    /// replica suspects the primary or is changing views, it broadcasts them instead.
+    /// replica suspects the primary or is changing views, it sends them to all members instead.
     ///
-    /// `from` is the peer that forwarded the requests, if any. This replica does not pass them on
-    /// if that peer is the primary, or during a view change.
+    /// `from` is the peer that forwarded the requests, or `None` if they came from clients.
+    /// Requests from a peer are not forwarded again in two cases: that peer is the primary, or a
+    /// view change is in progress.
     fn admit(
         &mut self,
         now: Now,
@@ -84,7 +85,8 @@ impl<S: Signer> Replica<S> {
         self.admit(now, Some(from), transactions, out)
     }
 
-    /// C2: periodically forwards unproposed requests to all members, at a bounded rate.
+    /// C2: runs periodically, and forwards to all members the requests that the primary has not
+    /// proposed yet. Each run forwards only a limited amount.
     pub(crate) fn on_forward_timer(&mut self, now: Now, out: &mut Outbox) {
         let delay = u64::try_from(self.config.tuning.forward.as_micros()).unwrap_or(u64::MAX);
         self.forward_older(Monotonic(now.monotonic.0.saturating_sub(delay)), now, out);
@@ -97,7 +99,8 @@ impl<S: Signer> Replica<S> {
         self.forward_older(Monotonic(now.monotonic.0.saturating_sub(delay)), now, out);
     }
 
-    /// Broadcasts the unproposed requests that have not been forwarded since `until`.
+    /// Forwards overdue requests to all members. A request is overdue if the primary has not
+    /// proposed it, and this replica last forwarded it at or before the time `until`.
     pub(crate) fn forward_older(&mut self, until: Monotonic, now: Now, out: &mut Outbox) {
         const MAX_FORWARDED: usize = 256;
         // Resend at most one batch's worth of bytes. Under overload, sending more would delay the
@@ -109,8 +112,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// C2: removes the requests of the executed block `seq` from the pool. Also removes any other
-    /// request whose nonce is in `consumed`.
+    /// C2: removes the requests of the executed block `seq` from the pool. `consumed` lists the
+    /// nonces (sender, session and number) that the block has used up. Other requests with these
+    /// nonces can never be executed, so they are removed too.
     pub(crate) fn release_requests(
         &mut self,
         now: Now,
@@ -129,10 +133,11 @@ impl<S: Signer> Replica<S> {
         self.drop_expired(now);
     }
 
-    /// F15: removes expired requests. A request counts as expired if it has expired by ledger time.
-    /// It also counts as expired if, by the local clock, it expired more than twice the allowed
-    /// clock skew ago. An expired request can never be executed. If it stayed in the pool, the
-    /// request timer would expire and this replica would suspect a correct primary.
+    /// F15: removes expired requests from the pool. A request is expired once ledger time has
+    /// passed its `valid_until`. It also counts as expired once the local clock is past
+    /// `valid_until` by more than twice the allowed clock skew. An expired request can never be
+    /// executed. If it stayed in the pool, the request timer would expire and this replica would
+    /// suspect a correct primary.
     pub(crate) fn drop_expired(&mut self, now: Now) {
         let by_clock = LedgerTime(now.wall.0).minus_millis(2 * self.config.parameters.max_clock_skew_ms);
         self.pool.remove_expired(self.progress.ledger_time().max(by_clock));

@@ -18,7 +18,8 @@ use std::sync::{Arc, OnceLock};
 /// Every receipt, certificate and proof is verified against a trust root.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrustRoot {
-    /// Shared between clones, because a genesis that lists many clients is large.
+    /// The genesis can be large if it lists many clients, so clones of the trust root share one
+    /// copy.
     genesis: Arc<Named>,
     ledger: LedgerId,
     /// The members of each known epoch, indexed by epoch number.
@@ -218,8 +219,9 @@ impl TrustRoot {
         &self.sets.last().expect("the members of the genesis must be known").members
     }
 
-    /// The members of the last known epoch, with the addresses that the genesis or the handover
-    /// lists for them. No signature covers the addresses, so treat them only as hints.
+    /// The members of the last known epoch, with their network addresses. The addresses come from
+    /// the genesis, or from the handover that began the epoch. No signature covers the addresses,
+    /// so treat them only as hints.
     pub fn seats(&self) -> &MemberSet {
         &self.sets.last().expect("the members of the genesis must be known").seats
     }
@@ -249,17 +251,18 @@ impl TrustRoot {
         self.sets.get(usize::try_from(epoch.get()).ok()?)
     }
 
-    /// Whether a block at `height` can belong to `epoch`, as far as the known handovers show.
+    /// Whether `height` lies within `epoch`. An epoch counts as open-ended until the handover that
+    /// ends it is known.
     fn belongs(&self, height: Seq, epoch: Epoch) -> bool {
         let begun = |members: &Members| height > members.after() || epoch == Epoch::ZERO;
         let ended = self.members_of(epoch.next()).is_some_and(|next| height > next.after());
         self.members_of(epoch).is_some_and(begun) && !ended
     }
 
-    /// Whether `header` names the members that decide the next block, as M7 requires. An epoch's
-    /// final header names the members of the next epoch, and an epoch can end at any checkpoint. So
-    /// until the next epoch's members are known, this method accepts any members in the header of a
-    /// checkpoint.
+    /// Whether `header` contains the hash of the right member set: the one that decides the next
+    /// block (M7). In an epoch's final header, that is the next epoch's member set. While the next
+    /// epoch is unknown, any checkpoint could be the final block, so this method accepts any member
+    /// hash in a checkpoint's header.
     pub fn names_members(&self, header: &Header) -> bool {
         let Some(own) = self.known(header.epoch).filter(|_| self.belongs(header.height, header.epoch)) else {
             return false;
@@ -275,7 +278,7 @@ impl TrustRoot {
     }
 
     /// Checks that a quorum of distinct members signed the header hash in `certificate`, and
-    /// returns the signers (M8). An invalid signature counts as absent.
+    /// returns the signers (M8). Invalid signatures are ignored.
     ///
     /// # Errors
     /// If fewer members than a quorum have signed, or the members of the certificate's epoch are
@@ -328,7 +331,7 @@ impl TrustRoot {
     ) -> Result<(Vec<ReplicaId>, usize), CertificateError> {
         let epoch = certificate.epoch;
         let members = self.members_of(epoch).ok_or(CertificateError::Epoch(epoch.get()))?;
-        // G4: members cannot certify blocks outside their epoch.
+        // G4: the members of an epoch may certify only the blocks of that epoch.
         if !self.belongs(certificate.height, epoch) {
             return Err(CertificateError::OutsideEpoch(epoch.get()));
         }

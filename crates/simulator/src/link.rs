@@ -14,9 +14,10 @@ pub struct LinkFaults {
     pub loss: u64,
     /// The share of messages that are delivered twice.
     pub duplicates: u64,
-    /// The share of messages that take up to 2 seconds longer.
+    /// The share of messages that get an extra delay of up to 2 seconds.
     pub stragglers: u64,
-    /// The probability that sending a message makes the network redeliver an older one.
+    /// Each time a message is sent, the network also delivers an older message again with this
+    /// probability.
     pub replays: u64,
     /// The number of messages that can be in flight on one directed link. Further messages are
     /// lost.
@@ -36,7 +37,8 @@ impl LinkFaults {
         Self { min_delay: delay / 2, jitter: delay, ..Self::default() }
     }
 
-    /// The delay of each copy of a message; empty if the message is lost.
+    /// Decides how often a message is delivered, and when. Returns one delay per delivery: none if
+    /// the message is lost, and two if it is duplicated.
     pub(crate) fn deliveries(
         &self,
         (from, to): (ReplicaId, ReplicaId),
@@ -56,7 +58,8 @@ impl LinkFaults {
             .collect()
     }
 
-    /// Cuts every link between a member of `one` and a member of `other`.
+    /// Partitions the network: cuts all links between the two given groups of replicas, in both
+    /// directions.
     pub fn split(&mut self, one: &[ReplicaId], other: &[ReplicaId]) {
         for a in one {
             for b in other {

@@ -7,11 +7,13 @@ use quorate_client::{Client, Outcome};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// An upper bound on the duration of the load. The benchmark stops the load after the last kill.
+/// How long the load generator is told to run. The value only needs to be long enough: the
+/// benchmark stops the generator after it has killed the primary for the last time.
 const LOAD_DURATION: &str = "24h";
 const RESTART_TIME_LIMIT: Duration = Duration::from_secs(60);
 
-/// Kills the primary `kills` times, while `clients` clients send transactions.
+/// Kills the primary repeatedly under load, and returns a table of the resulting pauses. `kills` is
+/// the number of rounds, and `clients` is the number of clients that send transactions meanwhile.
 ///
 /// # Errors
 /// If a command fails, a killed member does not vote again in time, or two ledgers differ at the

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
-/// The number of connections that are kept open before all are dropped together.
+/// The client leaves some connections open. When this many are open, it closes them all at once.
 const KEPT: usize = 64;
 /// The pause between two connections. Without a pause, the client would run out of ports.
 const PAUSE: Duration = Duration::from_millis(2);
@@ -31,7 +31,8 @@ pub(crate) async fn storm(endpoint: String, mut random: Random, report: Arc<Repo
             if random.permille(300) {
                 kept.push(stream);
             } else {
-                // Reset the connection, so that its port is free at once.
+                // Close with a TCP reset, so that the local port skips TIME_WAIT and is free at
+                // once.
                 let _ = stream.set_zero_linger();
             }
         }

@@ -42,7 +42,7 @@ enum Command {
         /// Directory of the member, as for `quorate node run`
         #[arg(long, default_value = ".")]
         dir: PathBuf,
-        /// Configuration file, if not in the directory
+        /// Configuration file, if it is not in the member's directory
         #[arg(long)]
         config: Option<PathBuf>,
         #[command(flatten)]
@@ -66,7 +66,7 @@ enum Command {
 
 #[derive(Args)]
 struct Ways {
-    /// Behaviours, as numbered in docs/assurance.md
+    /// Byzantine behaviours to run, by their numbers in docs/assurance.md
     #[arg(long, required = true, value_delimiter = ',')]
     behaviour: Vec<u16>,
     /// Seed of all random choices
@@ -75,7 +75,7 @@ struct Ways {
     /// Write to this file how often each behaviour occurred
     #[arg(long)]
     report: Option<PathBuf>,
-    /// End when this parent process ends
+    /// Process id of the parent; this program exits when the parent does
     #[arg(long)]
     with_parent: Option<u32>,
 }
@@ -109,7 +109,7 @@ fn run(command: Command) -> Result<(), ByzError> {
             }
         }
     });
-    // Do not wait for the attack tasks, which are still using their sockets.
+    // Shut down without waiting for the attack tasks, which may still be busy with their sockets.
     runtime.shutdown_background();
     done?;
     report.write()?;

@@ -76,7 +76,8 @@ impl Envelopes {
     }
 }
 
-/// The statements of a message. A NEW-VIEW also contains a PRE-PREPARE for each slot.
+/// Lists the statements in `message`. For a NEW-VIEW, the list includes the PRE-PREPARE of each
+/// slot that it proposes.
 fn statements(message: &Message) -> Vec<Statement> {
     match message {
         Message::Vote(signed) => vec![signed.statement.clone()],

@@ -1,22 +1,23 @@
-//! Interns the states of individual replicas, and finds the moves from one state to the next.
+//! Explores the states that a single replica can reach, and gives each distinct state an id.
 //!
 //! A stimulus is an event at one replica, such as the delivery of a message. The core is
 //! deterministic, so the explorer runs it only once per pair of replica state and stimulus. A
 //! cluster state consists of four state ids, one per replica.
 //!
 //! A stimulus is silent if it changes nothing that other replicas can notice. Otherwise it is
-//! visible. A sent message stays deliverable forever. So a replica can defer its silent stimuli
-//! until just before its next visible stimulus, and the search still misses no behaviour. The
-//! explorer therefore does not interleave silent stimuli with the steps of other replicas. Instead,
-//! it explores *moves*: a move is a sequence of silent stimuli followed by one visible stimulus.
+//! visible. In the model, a sent message stays deliverable forever, so no delivery is lost by
+//! waiting. The search therefore misses no behaviour if each replica defers its silent stimuli
+//! until just before its next visible stimulus. So the explorer does not interleave silent stimuli
+//! with the steps of other replicas. Instead, it explores *moves*: a move is a sequence of silent
+//! stimuli followed by one visible stimulus.
 //!
-//! If several moves lead to the same state, the explorer needs only the short ones. To test a move,
-//! the explorer builds two variants for each silent stimulus. One variant omits the stimulus, and
-//! the other postpones it until after the visible stimulus. If any variant reaches the same state
-//! as the move, the move is redundant. The explorer does not assume that stimuli commute: it runs
-//! each variant on the core. The explorer drops redundant moves, and still reaches every state that
-//! follows a visible stimulus. The proof is by induction on the length of a move: shorter moves can
-//! replace each dropped move.
+//! If several moves lead to the same state, the explorer needs only the short ones. To find out
+//! whether a move is needed, the explorer builds two variants of the move for each of its silent
+//! stimuli. One variant omits the stimulus, and the other postpones it until after the visible
+//! stimulus. If any variant reaches the same state as the move, the move is redundant. The explorer
+//! does not assume that stimuli commute: it runs each variant on the core. The explorer drops
+//! redundant moves. It still reaches every state that follows a visible stimulus, because shorter
+//! moves can replace each dropped move (by induction on the length of a move).
 
 use crate::envelopes::EnvelopeId;
 use crate::fixtures::N;
@@ -37,7 +38,8 @@ pub(crate) const NO_REPLICA: NodeId = NodeId::MAX;
 /// A state of the cluster: the state of each replica.
 pub(crate) type Cluster = [NodeId; N as usize];
 
-/// Some silent stimuli, then a visible stimulus, and the state that they lead to.
+/// A sequence of stimuli (events) at one replica, and the state that results. Only the last
+/// stimulus has an effect that other replicas can notice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Move {
     pub(crate) stimuli: Arc<[Stimulus]>,
@@ -51,8 +53,9 @@ struct Step {
     records: u8,
 }
 
-/// What the property checks need to know about one replica. A summary also covers the states that
-/// the replica can reach through silent stimuli.
+/// The facts about one replica that the explorer needs in order to check the protocol's properties.
+/// The facts come from the replica's current state, and from every state that it can reach through
+/// silent stimuli (events that other replicas cannot notice).
 #[derive(Clone, Default)]
 pub(crate) struct Summary {
     pub(crate) executed: BTreeSet<(Seq, Digest)>,
@@ -72,7 +75,8 @@ pub(crate) struct Expansion {
 struct NodeEntry {
     node: Arc<Node>,
     steps: HashMap<Stimulus, Option<Step>>,
-    /// Envelopes that affect the replica only after it has handled some silent stimuli.
+    /// Messages that the replica ignores in this state, but reacts to after some silent stimuli
+    /// (events that other replicas cannot notice).
     late: BTreeSet<EnvelopeId>,
 }
 
@@ -82,7 +86,8 @@ struct Explored {
     moves: Arc<[Move]>,
     summary: Arc<Summary>,
     silent: Vec<NodeId>,
-    /// Envelopes that the explorer has already tried and that gave no new moves.
+    /// Messages that the explorer need not deliver in this state again: it has tried them, and they
+    /// led to no new move.
     checked: HashSet<EnvelopeId>,
 }
 
@@ -91,12 +96,13 @@ struct Explored {
 pub struct Figures {
     /// How many distinct per-replica states were found.
     pub local_states: usize,
-    /// The maximum number of messages that the liar could send in one state of the cluster.
+    /// The largest number of messages that the Byzantine member could choose from in any one state
+    /// of the cluster.
     pub envelopes: usize,
-    /// The largest number of silent stimuli in a move.
+    /// The largest number of silent stimuli (events that other replicas cannot notice) in one move.
     pub longest_silent_prefix: usize,
-    /// Whether the explorer skipped moves because they had more silent stimuli than the row's
-    /// `max_silent_stimuli`.
+    /// Whether the explorer skipped any move for being too long. The limit is `max_silent_stimuli`
+    /// in the model's configuration (`Row`).
     pub capped: bool,
 }
 
@@ -162,8 +168,9 @@ impl Explorer {
         id
     }
 
-    /// The effect of `stimulus` on a replica in state `at`, or `None` if the result lies outside
-    /// the row's bounds. Results are memoised, so the core runs only once per state and stimulus.
+    /// Applies `stimulus` to a replica whose state id is `at`. Returns `None` if the resulting
+    /// state exceeds the limits that the model's configuration (`Row`) sets for the search. Results
+    /// are memoised, so the core runs only once per state and stimulus.
     fn step(&mut self, at: NodeId, stimulus: Stimulus) -> Option<Step> {
         if let Some(step) = self.nodes[at as usize].steps.get(&stimulus) {
             return *step;
@@ -189,7 +196,8 @@ impl Explorer {
         self.step(at, Stimulus::Deliver(envelope)).is_some_and(|step| step.to != at)
     }
 
-    /// All envelopes that correct replicas have sent, and all that the liar can send.
+    /// The messages that can be delivered: all that correct replicas have sent, and all that the
+    /// Byzantine member could send.
     fn pool(&mut self, cluster: &Cluster) -> Vec<EnvelopeId> {
         let correct = cluster.iter().filter(|id| **id != NO_REPLICA);
         let mut pool: Vec<EnvelopeId> =
@@ -214,7 +222,8 @@ impl Explorer {
         pool
     }
 
-    /// Computes the moves possible in `cluster`, and the facts needed to check the properties.
+    /// For each correct replica in the state `cluster`, computes its possible next moves and its
+    /// [`Summary`], which the property checks use.
     pub(crate) fn expand(&mut self, cluster: &Cluster) -> Expansion {
         let pool = self.pool(cluster);
         let mut expansion = Expansion { moves: Vec::new(), summaries: Vec::new() };
@@ -313,9 +322,10 @@ impl Explorer {
         stimuli
     }
 
-    /// Whether a shorter move leads to the same state. The move consists of the silent stimuli in
-    /// `word`, followed by the visible stimulus `last`. Tries two variants for each silent
-    /// stimulus: omitting it, and moving it after `last`.
+    /// Whether the explorer can drop a move because shorter moves reach the same state, `to`. The
+    /// move under test consists of the silent stimuli in `word`, followed by the visible stimulus
+    /// `last`. This function tries two variants for each silent stimulus: one omits it, and the
+    /// other postpones it until after `last`.
     fn is_redundant(&mut self, from: NodeId, word: &[Stimulus], last: Stimulus, to: NodeId) -> bool {
         (0..word.len()).any(|place| {
             let others = word.iter().enumerate().filter(|(other, _)| *other != place);

@@ -1,5 +1,6 @@
-//! Commands talk to the supervisor of a testnet over a socket in the testnet's directory. Each
-//! request and each answer is one line of JSON.
+//! The protocol between CLI commands and a testnet's supervisor, the process that runs the
+//! replicas. They talk over a socket in the testnet's directory. Each request and each answer is
+//! one line of JSON.
 
 use crate::failure::{Failure, Result};
 use crate::testnet::links::{LinkState, Rule};
@@ -31,12 +32,13 @@ pub(crate) enum Request {
     Restart {
         node: usize,
     },
-    /// Applies `rule` to each (sender, receiver) pair in `directions`.
+    /// Injects the network fault `rule` into links between replicas. `directions` lists the links
+    /// as (sender, receiver) pairs.
     Link {
         directions: Vec<(usize, usize)>,
         rule: Rule,
     },
-    /// Removes the rules of all links.
+    /// Removes all injected faults from the links between the replicas.
     Heal,
     Down,
 }
@@ -49,7 +51,8 @@ pub(crate) struct Reply {
     #[serde(default)]
     pub(crate) not_started: bool,
     pub(crate) nodes: Vec<NodeState>,
-    /// Empty unless the testnet was started with `--links`.
+    /// The state of the links between the replicas. Empty unless the testnet was started with
+    /// `--links`.
     #[serde(default)]
     pub(crate) links: Vec<LinkState>,
 }

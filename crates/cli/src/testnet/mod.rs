@@ -1,4 +1,5 @@
-//! Networks of replica processes on this machine: their files, their supervisor and their links.
+//! Testnets. A testnet is a network of replica processes on this machine. This module manages its
+//! files, the supervisor process that runs the replicas, and the network links between them.
 
 pub(crate) mod control;
 pub(crate) mod layout;

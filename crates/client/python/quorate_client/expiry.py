@@ -1,4 +1,7 @@
-"""Proofs that a transaction can never be executed: it has expired, and its number is unused."""
+"""Proofs of expiry, which show that a transaction was not executed and never will be.
+
+Such a proof shows that the transaction has expired while its number in the session is still unused.
+"""
 
 from __future__ import annotations
 

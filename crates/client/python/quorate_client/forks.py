@@ -1,10 +1,11 @@
-"""Lets a program fork after it has created clients. gunicorn and multiprocessing fork in this way.
+"""Lets a program fork after it has created clients, as gunicorn and multiprocessing do.
 
-gRPC does not work in a child that was forked while gRPC was running: calls would wait for ever. So
-before a fork, each `Client` without a running call closes its connections. Parent and child each
-reconnect on their next call. This module cannot stop gRPC if an `AsyncClient` is open or a call is
-in progress. In that case, every client in the child raises an exception immediately instead of
-hanging.
+If a process forks while gRPC is running, gRPC calls in the child hang for ever. So this module
+stops gRPC before each fork: every idle `Client` closes its connections. Parent and child each
+reconnect on their next call.
+
+gRPC cannot be stopped while an `AsyncClient` is open or a call is in progress. If the process forks
+then, every client in the child raises an exception immediately instead of hanging.
 """
 
 from __future__ import annotations

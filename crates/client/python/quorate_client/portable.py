@@ -75,7 +75,7 @@ def handover_to_file(handover: Handover) -> dict[str, Any]:
 
 
 def canonical(file: Mapping[str, Any]) -> str:
-    """The canonical text of a file."""
+    """Formats the fields of a proof file as JSON text, in the layout that `to_json` returns."""
     return json.dumps(file, indent=2, ensure_ascii=False) + "\n"
 
 
@@ -88,7 +88,7 @@ def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 
 def read_portable(text: str | bytes, what: str, parse: Callable[[Any], P]) -> P:
-    """Reads the text of a proof file.
+    """Parses the text of a proof file.
 
     White space and the order of fields may differ from what `to_json` writes, since editors and
     JSON tools change them. Any other difference is an error.
@@ -117,7 +117,10 @@ def read_proof_file(path: str | Path) -> str:
 def chain_to_file(
     header: Header, links: Sequence[Header], certificate: Certificate, handovers: Sequence[Handover]
 ) -> dict[str, Any]:
-    """The last fields of each proof file: a header and its proof. Empty lists are left out."""
+    """Builds the JSON fields that end every proof file: a block header and its proof.
+
+    The fields `links` and `handovers` are left out if they are empty.
+    """
     file: dict[str, Any] = {"header": header_to_file(header)}
     if links:
         file["links"] = [header_to_file(link) for link in links]

@@ -1,4 +1,7 @@
-"""Files whose encoding or layout an editor, shell or mail program has changed. These tests need no ledger."""
+"""Tests how the client reads files after their text encoding or layout has changed.
+
+Editors, shells and mail programs make such changes. These tests need no ledger.
+"""
 
 from __future__ import annotations
 

@@ -9,7 +9,8 @@ use quorate_crypto::Signer;
 use quorate_types::{KeyRecord, OperatorRecord, PublicKey, StateKey};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many state leaves may hold a key's name. See [`leaves_of`].
+/// The number of state leaves that the client reads to find the name of one key's owner.
+/// [`leaves_of`] lists them.
 const LEAVES: usize = 4;
 
 impl Client {
@@ -21,8 +22,9 @@ impl Client {
     /// Looks up the name of the client, operator or member that owns each of `keys`. The result
     /// includes replaced and removed keys, but not keys that never had a name.
     ///
-    /// The client looks in the genesis first, which needs no request. The client reads the other
-    /// names from a certified state, 16 keys per request.
+    /// This method first looks for each key in the genesis, which needs no network request. For the
+    /// keys that it does not find there, it reads the names from a certified state, 16 keys per
+    /// request.
     ///
     /// # Errors
     /// If no gateway returns a valid state proof.
@@ -50,13 +52,14 @@ impl Client {
     }
 }
 
-/// The leaves of the state that may hold the name of `key`. `KeyRecord` and `OperatorRecord` keep
-/// the name after the key was replaced or removed.
+/// The leaves of the state tree in which the name of `key`'s owner may be stored. If the key has
+/// been replaced or removed, the name is still in the `KeyRecord` or `OperatorRecord` leaf.
 fn leaves_of(key: PublicKey) -> [StateKey<'static>; LEAVES] {
     [StateKey::Client(key), StateKey::Operator(key), StateKey::KeyRecord(key), StateKey::OperatorRecord(key)]
 }
 
-/// Finds a key's name in `leaves`, which must be in the order of `leaves_of`.
+/// Extracts the name of a key's owner. `leaves` must hold the values of the four state leaves that
+/// [`leaves_of`] lists for the key, in the same order.
 fn name_in(leaves: &[Option<Vec<u8>>]) -> Option<String> {
     let [client, operator, record, operator_record] = leaves else { return None };
     let current = client.as_ref().or(operator.as_ref());

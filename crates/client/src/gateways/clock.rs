@@ -8,7 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// The largest clock offset that the client ignores. The offset is the difference between the local
 /// clock and the median of the gateways' clocks. The client corrects for larger offsets.
 pub(crate) const CLOCK_TOLERANCE_MS: u64 = 60_000;
-/// The client refuses to connect if the clock offset exceeds this limit.
+/// The client refuses to connect if its clock differs from the gateways' clocks by more than this.
 const CLOCK_LIMIT_MS: u64 = 600_000;
 
 /// The local Unix time in milliseconds.
@@ -20,8 +20,8 @@ pub(crate) fn wall_ms() -> u64 {
 /// How this machine's clock compares with the gateways' clocks.
 #[derive(Debug, Default)]
 pub(crate) struct Clock {
-    /// The median of the gateways' clocks minus the local clock, or 0 if the offset is within
-    /// `CLOCK_TOLERANCE_MS`.
+    /// How far the median of the gateways' clocks is ahead of the local clock; negative if it is
+    /// behind. A difference of up to `CLOCK_TOLERANCE_MS` is stored as 0.
     pub(crate) ahead_ms: i64,
     /// Whether at least a quorum of gateways reported their clocks. With fewer reports, lying
     /// gateways could control the median.
@@ -51,13 +51,13 @@ impl Clock {
         Ok(Self { ahead_ms, from_quorum, ledger_ms: AtomicU64::default() })
     }
 
-    /// Records the ledger time that gateways report, but only if `time` is ahead of the local
-    /// clock. The ledger can be ahead if, for example, the members' clocks were set back.
+    /// Records `time`, the ledger time that the gateways report, but only if it is ahead of the
+    /// local clock. The ledger can be ahead if, for example, the members' clocks were set back.
     ///
-    /// Ignoring an earlier `time` has one drawback. If the gateways' clocks are slow, the client
-    /// follows them and starts each validity period too early. An ignored `time` cannot correct
-    /// that start, so a new transaction may already be expired. The client recovers, because the
-    /// proof of expiry shows the ledger's time.
+    /// Ignoring an earlier `time` has one drawback. Suppose that the gateways' clocks are behind
+    /// the ledger's time. The client corrects its clock to match theirs, and so may sign a
+    /// transaction that has already expired. Recording `time` would have prevented this. The client
+    /// still recovers: it learns the ledger's time from the proof that the transaction has expired.
     pub(crate) fn observe_reported(&self, time: LedgerTime) {
         if time.0 > wall_ms() {
             self.observe_ledger(time);
@@ -69,9 +69,9 @@ impl Clock {
         self.ledger_ms.fetch_max(time.0, Ordering::Relaxed);
     }
 
-    /// Returns the start of a new transaction's validity period. The period starts at the corrected
-    /// local time or at the ledger's time, whichever is later. The ledger's time is later if the
-    /// clocks of the members were set back.
+    /// Returns the start of a new transaction's validity period. This is the later of two times:
+    /// the local time, corrected to match the gateways' clocks, and the ledger's time. The ledger's
+    /// time is later if the clocks of the members were set back.
     ///
     /// This method corrects the local time even if fewer than a quorum of gateways reported their
     /// clocks. That is safe, because a wrong correction affects only the validity period.
@@ -80,17 +80,18 @@ impl Clock {
         wall_ms().saturating_add_signed(self.ahead_ms).max(ledger_ms)
     }
 
-    /// Returns the current time, for decisions that lying gateways must not influence (N11, X2).
-    /// This machine's clock is corrected only if at least a quorum of gateways reported their
-    /// clocks.
+    /// Returns the current time in a way that lying gateways cannot influence (N11, X2). If at
+    /// least a quorum of gateways reported their clocks, the result is this machine's time,
+    /// corrected by the measured offset. Otherwise it is this machine's time, uncorrected.
     pub(crate) fn trusted_ms(&self) -> u64 {
         wall_ms().saturating_add_signed(if self.from_quorum { self.ahead_ms } else { 0 })
     }
 }
 
-/// Estimates the ledger's time from the times that gateways report. Returns the highest time that
-/// at least f + 1 gateways have reached. At least one of those gateways is honest, so liars cannot
-/// inflate the result. If at most f gateways answered, returns the lowest reported time.
+/// Estimates the ledger's time from the times that gateways report. Returns the (f + 1)-th highest
+/// report, where f is `faults`. At least one of the f + 1 highest reports is honest, so lying
+/// gateways cannot inflate the result. If at most f gateways answered, returns the lowest reported
+/// time.
 pub(crate) fn ledger_time(reported: impl Iterator<Item = u64>, faults: usize) -> LedgerTime {
     let mut times: Vec<u64> = reported.collect();
     times.sort_unstable_by(|a, b| b.cmp(a));

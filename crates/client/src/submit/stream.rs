@@ -18,7 +18,7 @@ pub(crate) enum StreamEvent {
     Closed(String),
 }
 
-/// The stream of one gateway, and the channel for its events.
+/// Sends transactions to one gateway over a stream, and reports on a channel what happens to them.
 pub(crate) struct SubmitStream {
     pub(crate) gateway: Gateway,
     /// The gateway's index. Each event comes with this index, since the streams of all gateways
@@ -29,9 +29,9 @@ pub(crate) struct SubmitStream {
 }
 
 impl SubmitStream {
-    /// Sends transactions and reports outcomes until the other end of `transactions` is dropped.
-    /// The stream opens with the first transaction. If the stream closes, the next transaction
-    /// reopens it.
+    /// Sends each transaction from the channel `transactions` to the gateway, and reports the
+    /// outcomes. Runs until the channel's sender is dropped. The stream is opened when the first
+    /// transaction arrives. If the stream closes, it is reopened for the next transaction.
     pub(crate) async fn run(self, mut transactions: mpsc::Receiver<v1::Transaction>) {
         while let Some(first) = transactions.recv().await {
             let why = match self.open(first, &mut transactions).await {
@@ -47,8 +47,9 @@ impl SubmitStream {
         }
     }
 
-    /// Opens a stream and serves it until it closes. Returns `Ok` if the client was dropped, and an
-    /// error if the stream ends for any other reason.
+    /// Opens a stream to the gateway, then sends transactions and receives their outcomes until the
+    /// stream ends. Returns `Ok` if it ends because the `Client` value was dropped, and an error
+    /// otherwise.
     async fn open(
         &self,
         first: v1::Transaction,
@@ -56,7 +57,7 @@ impl SubmitStream {
     ) -> Result<(), tonic::Status> {
         let (sender, receiver) = mpsc::channel(STREAM_QUEUE);
         let request = |tx| v1::SubmitRequest { tx: Some(tx) };
-        // The channel is empty, so it has room for the first transaction.
+        // This send cannot fail, because the channel is new and empty.
         let _ = sender.try_send(request(first));
         let mut api = self.gateway.api();
         let mut outcomes = api.submit_stream(ReceiverStream::new(receiver)).await?.into_inner();

@@ -9,8 +9,8 @@ use quorate_crypto::sha256;
 use quorate_crypto::sparse::Terminal;
 use std::collections::BTreeMap;
 
-/// The root as `docs/formats.md` defines it, computed from the sorted pairs of key hash and value
-/// hash.
+/// Computes the tree's root hash directly from its definition in `docs/formats.md`. `leaves` holds
+/// the pairs (key hash, value hash), sorted.
 fn naive_root(depth: usize, leaves: &[(Digest, Digest)]) -> Digest {
     match leaves {
         [] => Digest([0; 32]),
@@ -55,7 +55,8 @@ pub(crate) fn all_leaves(tree: &Tree) -> Vec<Leaf> {
     tree.leaves(&[], &[]).map(Result::unwrap).collect()
 }
 
-/// Generates one of a few short keys, so that several blocks often change the same key.
+/// Generates a short key. There are only a few possible keys, so that different blocks often change
+/// the same one.
 fn any_key() -> impl Strategy<Value = Vec<u8>> {
     prop::collection::vec(0u8..3, 0..4)
 }
@@ -82,7 +83,8 @@ proptest! {
             let held: BTreeMap<_, _> = all_leaves(&tree).into_iter().collect();
             prop_assert_eq!(&held, &model);
             prop_assert_eq!(tree.root(), naive_root_of(&model));
-            // The tree does not keep nodes that were replaced or removed.
+            // Check that replaced and removed nodes are freed: the tree must use as much memory as
+            // a new tree with the same contents.
             prop_assert_eq!(tree.key_count(), model.len() as u64);
             prop_assert_eq!(tree.merkle.link.memory(), tree_of(&changes_to(&model)).merkle.link.memory());
         }
@@ -174,8 +176,8 @@ fn hashes_that_differ_only_in_the_last_bit_are_at_depth_256() {
     let (low, mut high) = (Digest([0; 32]), Digest([0; 32]));
     high.0[31] = 1;
     let expected = naive_root(0, &[(low, sha256(&[0])), (high, sha256(&[1]))]);
-    // Nobody can find keys that hash to `low` and `high`, so the test builds the subtree directly
-    // from the hashes.
+    // It is infeasible to find keys with the hashes `low` and `high`. So the test does not insert
+    // keys, but builds the subtree directly from the two hashes.
     for row_leaves in [1, 2] {
         let sizes = TreeSizes { row_leaves, ..TreeSizes::TINY };
         let subtree = Subtree::built(&sizes, 0, &[(low, (b"low", &[0])), (high, (b"high", &[1]))]);

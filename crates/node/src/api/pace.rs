@@ -1,25 +1,28 @@
-//! Slows down a client's stream after the node has refused some of its transactions (C5). The node
-//! stops reading the stream for a while. Flow control then slows down this client and no other.
+//! Slows down a client whose transactions the node has refused (C5). The node stops reading the
+//! client's stream of transactions for a while. HTTP/2 flow control then makes this client wait,
+//! without affecting other clients.
 
 use quorate_engine::Answer;
 use quorate_types::{ErrorCode, limits};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long the node stops reading after a refusal. The pause follows three kinds of refusal:
-/// `Busy`, `BadSignature`, and any refusal that comes before the signature check. Of these, only
-/// the pauses for `BadSignature` add up.
+/// How long the node stops reading after a refusal. The node pauses after three kinds of refusal:
+/// `Busy`, `BadSignature`, and any refusal that comes before the signature check. Each
+/// `BadSignature` adds this time to the current pause. For the other two kinds, the pauses overlap
+/// instead of adding up.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(50);
 /// How long the node stops reading for each useless transaction. A transaction is useless if it is
-/// validly signed but refused for a reason that its sender could have foreseen. The pause is about
-/// a hundred times as long as the signature check that the transaction wasted.
+/// validly signed but refused for a reason that its sender could have foreseen. The node has then
+/// checked the signature in vain. The pause is about a hundred times as long as that check.
 const USELESS_PAUSE: Duration = Duration::from_millis(5);
 /// How many transactions a new stream may have in flight. Each executed transaction raises the
 /// limit by one, and each invalid signature halves it.
 const INITIAL_IN_FLIGHT: usize = 64;
 /// How many bytes a new stream may have in flight. Each executed transaction raises the limit by
-/// its size. Each `Busy` from the core halves the limit, down to this value. So the node verifies
-/// few large transactions for which the pool has no room.
+/// the transaction's size. Each `Busy` answer from the core halves the limit, but never below this
+/// value. The limit keeps the node from verifying many large transactions that a full request pool
+/// would then refuse.
 const INITIAL_IN_FLIGHT_BYTES: usize = 128 << 10;
 /// The stream ends after this many invalid signatures.
 const MAX_INVALID: u32 = 64;
@@ -47,14 +50,15 @@ impl Pace {
         }
     }
 
-    /// Whether the next transaction may be read while `in_flight` others wait for their outcome.
+    /// Whether the node may read the next transaction from the stream. `in_flight` is the number of
+    /// earlier transactions that still wait for their outcome.
     pub(crate) fn allows(&self, in_flight: usize) -> bool {
         self.paused_until.is_none()
             && in_flight < self.max_in_flight
             && self.bytes_in_flight < self.max_bytes_in_flight
     }
 
-    /// Records that a transaction of `bytes` waits for its outcome.
+    /// Counts a submitted transaction as in flight. `bytes` is its size.
     pub(crate) fn submitted(&mut self, bytes: usize) {
         self.bytes_in_flight += bytes;
     }
@@ -72,7 +76,8 @@ impl Pace {
         self.pause(REFUSAL_PAUSE);
     }
 
-    /// Adjusts the pace according to the core's `answer` to a transaction of `bytes`.
+    /// Adjusts the stream's limits and pause after the core has answered a transaction. `bytes` is
+    /// the transaction's size.
     pub(crate) fn answered(&mut self, answer: &Answer, bytes: usize) {
         self.bytes_in_flight = self.bytes_in_flight.saturating_sub(bytes);
         match answer {
@@ -98,20 +103,21 @@ impl Pace {
         }
     }
 
-    /// Returns the count of invalid signatures if it has reached `MAX_INVALID`. The stream must
-    /// then end.
+    /// Returns how many invalid signatures the client has sent, once that number has reached
+    /// `MAX_INVALID`. The caller must then close the stream.
     pub(crate) fn too_many_invalid(&self) -> Option<u32> {
         (self.invalid >= MAX_INVALID).then_some(self.invalid)
     }
 
-    /// Pauses the stream for `pause`, starting now. The pauses for simultaneous refusals overlap
-    /// instead of adding up.
+    /// Pauses the stream for at least the given duration from now. If the stream is paused already,
+    /// the two pauses overlap instead of adding up.
     fn pause(&mut self, pause: Duration) {
         let until = Instant::now() + pause;
         self.paused_until = self.paused_until.max(Some(until));
     }
 
-    /// Extends the pause, so that the pauses for invalid and useless transactions add up.
+    /// Adds `longer` to the current pause, or starts a pause of that length. Repeated calls add up,
+    /// unlike calls to [`Self::pause`].
     fn extend_pause(&mut self, longer: Duration) {
         let now = Instant::now();
         self.paused_until = Some(self.paused_until.unwrap_or(now).max(now) + longer);

@@ -1,5 +1,5 @@
-//! Reports the status of this node to `quorate status` and `quorate why`. Also tells `quorate why`
-//! what the node waits for.
+//! Answers the API calls behind the commands `quorate status` and `quorate why`. The answers give
+//! this node's status, and say what the node is waiting for.
 
 use crate::api::access::spare_operator_keys;
 use crate::api::health::why_not_ready;
@@ -14,7 +14,8 @@ use std::time::{Duration, Instant};
 use tonic::Status;
 
 impl Service {
-    /// The replica's progress, its links, and the limits of the ledger.
+    /// Builds the status report: the replica's progress, its connections to peers, and the ledger's
+    /// limits.
     #[expect(deprecated, reason = "older clients read the old fields")]
     pub(crate) fn status(&self, published: &Published) -> v1::Status {
         let shared = &self.shared;
@@ -94,7 +95,7 @@ impl Service {
         }
     }
 
-    /// The answer to `GetWaits`.
+    /// Answers the API call `GetWaits`, which asks what this replica is waiting for.
     pub(crate) async fn waits(&self) -> Result<v1::Waits, Status> {
         let explanation = self.explanation().await?;
         Ok(waits_to(self.status(&self.shared.published()), explanation))
@@ -210,17 +211,18 @@ fn timer_name(timer: WaitTimer) -> &'static str {
     }
 }
 
-/// K4: the error message with which a replica refuses reads after its ledger has contradicted a
-/// certificate.
+/// K4: a replica refuses reads once its own copy of the ledger differs from what a quorum
+/// certified. This is the error message for those reads.
 pub(crate) const QUARANTINED: &str =
     "its ledger contradicts a certificate, so it answers no reads: see its log";
 
-/// This text appears in a learner's status once the next member set admits the learner's data
-/// directory. The text is followed by the height at which the learner starts to vote.
+/// Part of the status of a learner that will vote in the next epoch, because the members have
+/// admitted its data directory. In the status, this text is followed by the height at which the
+/// learner starts to vote.
 pub const VOTES_FROM: &str = "votes with this store from block";
 
-/// Returns a one-word name for the node's state and, if the node is not voting, what it is waiting
-/// for.
+/// Returns two texts. The first names the node's state in one word. If the node is not voting, the
+/// second says what it is waiting for.
 fn describe(published: &Published, may_vote: bool) -> (&'static str, String) {
     let status = &published.status;
     match status.phase {

@@ -94,7 +94,7 @@ pub struct Metrics {
     storage_bytes: Family<KindLabel, Gauge>,
     storage_free: Gauge,
     storage_alarm: Gauge,
-    /// Whether the last syncs of the log were slow.
+    /// Tracks the most recent syncs of the log, to detect a slow disk.
     last_syncs: LastSyncs,
     peer_connected: Family<PeerLabel, Gauge>,
     peer_rtt: Family<PeerLabel, Seconds>,
@@ -250,7 +250,7 @@ impl Metrics {
             log_flush_records: histogram(
                 r,
                 "storage_flush_turns",
-                "number of core thread inputs covered by one sync of the log",
+                "how many inputs of the core share one sync of the log",
                 exponential(1.0, 2.0, 10),
             ),
             storage_bytes: family!(r, "storage_bytes", "size of the data directory, by kind of file"),
@@ -266,7 +266,7 @@ impl Metrics {
             peer_rivals: family!(
                 r,
                 "peer_rivals",
-                "number of nodes that compete for the keys of this peer; 0 if there is no conflict"
+                "number of rival nodes that connect with the keys of this peer; 0 if no conflict"
             ),
             peer_messages: family!(r, "peer_messages", "messages to and from the peer"),
             peer_bytes: family!(r, "peer_bytes", "bytes of messages to and from the peer"),
@@ -350,8 +350,8 @@ impl Metrics {
         self.sync_seconds.get_or_create(&FileLabel { file }).observe(took.as_secs_f64());
     }
 
-    /// Records that one sync of the log covered `turns` turns of the core thread. A turn consists
-    /// of the records and effects that the core produces for one input.
+    /// Records how many inputs of the core shared one sync of the log. `turns` is that number: the
+    /// core takes one turn per input.
     pub fn flushed(&self, turns: usize) {
         self.log_flush_records.observe(number(turns));
     }
@@ -387,14 +387,14 @@ impl Metrics {
         self.streams.dec();
     }
 
-    /// Sets the remaining lifetime of the client API's certificate. `expires_ms` and `now_ms` are
-    /// in milliseconds since 1970.
+    /// Sets the gauge that shows how long the TLS certificate of the client API remains valid.
+    /// `expires_ms` and `now_ms` are in milliseconds since 1970.
     pub(crate) fn certificate_expires(&self, expires_ms: Option<u64>, now_ms: u64) {
         let left = |expires_ms: u64| Duration::from_millis(expires_ms.saturating_sub(now_ms)).as_secs_f64();
         self.certificate_left.set(expires_ms.map_or(f64::INFINITY, left));
     }
 
-    /// Sets the gauges of the replica.
+    /// Sets the gauges that describe the replica's progress in consensus and its member set.
     pub fn replica(&self, status: &ReplicaStatus, connected: usize, quorum: usize, members: u16) {
         let set = |gauge: &Gauge, value: u64| {
             gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
@@ -422,12 +422,13 @@ impl Metrics {
     }
 }
 
-/// Raises `counter` to `counted`, a running total that is kept elsewhere in the program.
+/// Copies a running total, `counted`, into `counter`. A Prometheus counter can only be increased,
+/// so this function adds the difference.
 fn raise(counter: &Counter, counted: u64) {
     counter.inc_by(counted.saturating_sub(counter.get()));
 }
 
-/// Converts a count for a histogram. Counts above `u32::MAX` become `f64::MAX`.
+/// Converts a count to the `f64` that a histogram takes. Counts above `u32::MAX` become `f64::MAX`.
 fn number(count: usize) -> f64 {
     u32::try_from(count).map_or(f64::MAX, f64::from)
 }
@@ -436,8 +437,9 @@ fn number(count: usize) -> f64 {
 /// /proc.
 pub fn process_usage() -> (f64, i64) {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // The name of the program is in parentheses and can contain spaces. So the fields are counted
-    // after the last ')': the 12th is utime, and the 13th stime.
+    // Spaces separate the fields of /proc/self/stat, but the program's name, which is in
+    // parentheses, can contain spaces too. So count the fields from the last ')'. The 12th is then
+    // the user CPU time (utime), and the 13th is the system CPU time (stime).
     let fields: Vec<u64> = stat
         .rsplit(')')
         .next()
@@ -446,15 +448,16 @@ pub fn process_usage() -> (f64, i64) {
         .map(|field| field.parse().unwrap_or(0))
         .collect();
     let field = |at: usize| fields.get(at).copied().unwrap_or(0);
-    // USER_HZ is 100 on all supported Linux systems.
+    // The kernel reports CPU time in ticks. A tick is 10 ms, because USER_HZ is 100 on all
+    // supported Linux systems.
     let ticks = Duration::from_millis((field(11) + field(12)) * 10);
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     (ticks.as_secs_f64(), resident_bytes(&status))
 }
 
-/// Parses the resident memory from `status`, the text of /proc/self/status. That file gives the
-/// size in KiB. The alternative, /proc/self/stat, gives it in pages, whose size varies between
-/// systems.
+/// Returns the process's resident memory in bytes. `status` is the text of /proc/self/status, which
+/// gives the amount in KiB. /proc/self/stat is not used, because it counts pages, and the page size
+/// varies between systems.
 fn resident_bytes(status: &str) -> i64 {
     let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
     resident.and_then(|kib| kib.trim().parse::<i64>().ok()).map_or(0, |kib| kib.saturating_mul(1_024))

@@ -1,8 +1,8 @@
 //! Records every input of the protocol core, and replays a recording.
 //!
 //! For each input, the file also has the signatures that the replica made, and a digest of the
-//! effects. The file includes the replica's initial state, too. So [`replay`] needs neither the
-//! data directory nor the private key.
+//! effects. The file includes the replica's initial state, too. With the signatures and this state
+//! in the file, [`replay`] needs neither the private key nor the data directory.
 //!
 //! A file is a sequence of frames. Each frame consists of a length (4 bytes, big-endian) and a
 //! value that `quorate_codec` encodes. The first two frames describe the replica's initial state
@@ -48,8 +48,8 @@ type StartFrame = (
 );
 /// One recorded input: the clock readings, the kind of input, and its payload.
 type InputFrame = ((u64, u64), u8, Vec<u8>);
-/// The signatures that the replica made for an input, and the digest of the resulting verdict,
-/// records and effects.
+/// What the replica did with one input: the signatures that it made, and a digest of its output.
+/// The digest covers the result of `Replica::handle`, the log records and the effects.
 type OutcomeFrame = (Vec<Signature>, Digest);
 
 const REQUESTS: u8 = 0;
@@ -65,7 +65,8 @@ const INSTALLED: u8 = 9;
 const SENDERS_REMOVED: u8 = 10;
 const VIEW_TIMEOUTS: u8 = 11;
 
-/// Wraps a signer. While the node is recording, the wrapper also saves each signature in `made`.
+/// Wraps a signer. While the node is recording the core's inputs for a later replay, the wrapper
+/// also saves a copy of each signature in the field `made`.
 #[derive(Clone, Debug)]
 pub(crate) struct RecordingSigner<S> {
     pub(crate) signer: S,
@@ -106,7 +107,7 @@ fn digest_of(verdict: Option<&Verdict>, outbox: &Outbox) -> Digest {
     sha256(&hasher.0)
 }
 
-/// The content of the first frame of a recording.
+/// The data with which the replica started. A recording stores this data before the first input.
 pub(crate) struct Beginning<'b> {
     pub(crate) genesis_text: &'b str,
     pub(crate) config: &'b Config,
@@ -246,8 +247,9 @@ pub struct Replayed {
     pub cut_bytes: usize,
 }
 
-/// A signer that returns the recorded signatures in order instead of signing. Each signature must
-/// be valid for the bytes that the replica asks to sign.
+/// The signer for a replay. It has no private key: whenever the replica asks for a signature, it
+/// returns the next recorded one. That signature must be valid for the bytes that the replica wants
+/// signed.
 #[derive(Clone, Debug)]
 struct ReplaySigner {
     key: PublicKey,
@@ -262,8 +264,8 @@ impl Signer for ReplaySigner {
     fn sign(&self, bytes: &[u8]) -> Signature {
         let next = self.recorded.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
         let claim = |signature| Claim::new(self.key, bytes.to_vec(), signature, Rule::Zip215);
-        // If the recorded signature is missing or invalid, return zeros instead. The zeros change
-        // the digest of the effects, so the replay fails.
+        // If the recorded signature is missing or invalid, return zeros instead. The replica's
+        // output then differs from the recorded output, so the replay fails, as it should.
         next.filter(|signature| Ed25519Verifier.verify(&[claim(*signature)]) == [true])
             .unwrap_or(Signature([0; 64]))
     }
@@ -332,7 +334,7 @@ struct Replayer {
     replica: Replica<ReplaySigner>,
 }
 
-/// Checks the version of a recording, and builds the trust root from `genesis_text`.
+/// Checks the format version of a recording, and builds the trust root from `genesis_text`.
 fn trusted(version: u32, genesis_text: &str) -> Result<TrustRoot, ReplayError> {
     let malformed = |why: String| ReplayError::Malformed(0, why);
     if version != VERSION {

@@ -1,5 +1,6 @@
-//! Behaviour 2: the primary sends a PREPARE for each of its proposals. Half of the members also
-//! receive a PREPARE for another digest.
+//! Behaviour 2: a Byzantine primary sends a PREPARE for each of its own proposals, although only
+//! backups may send PREPAREs. To half of the members, it also sends a PREPARE for a different
+//! digest.
 
 use super::{Behaviour, Held, Liar, at_once, flipped};
 use quorate_types::{Message, ReplicaId, Statement};

@@ -11,8 +11,8 @@ pub(crate) struct WrongBlocks {
     last: Option<Arc<CertifiedBlock>>,
 }
 
-/// Replaces the batch in `lie`, and updates the header and certificate to match. Only the
-/// signatures in the certificate are then wrong.
+/// Forges a block: replaces its batch, and updates the hashes in its header and certificate to
+/// match. A receiver can then detect the forgery only by verifying the certificate's signatures.
 fn forged(mut lie: CertifiedBlock) -> CertifiedBlock {
     let Some(batch) = &lie.block.batch else { return lie };
     let other = Arc::new(Batch { time: batch.time, transactions: Vec::new() });

@@ -1,20 +1,22 @@
 //! Property S16: a replica stops signing once it learns that its log has lost votes (D6).
 //!
-//! Peers answer a replica's HELLO with statements that the replica signed earlier. If such a
-//! statement has a higher view than anything in the replica's log, the log has lost votes. S16 has
-//! a second rule: after each start, a replica must not sign until q − 1 peers have answered its
-//! HELLO.
+//! A replica sends HELLO to its peers when it starts. They answer with statements that the replica
+//! signed earlier. If such a statement has a higher view than anything in the replica's log, the
+//! log has lost votes. S16 has a second rule: after each start, a replica must not sign until q − 1
+//! peers have answered its HELLO.
 
 use super::{Violation, own_statement};
 use quorate_pbft::{Phase, ReplicaStatus};
 use quorate_types::{Epoch, HelloReply, Message, ReplicaId, SignedStatement, Statement, View};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What members have learned from the answers to their HELLOs.
+/// Checks property S16: a replica that has lost votes must stop signing. After each start, a
+/// replica sends HELLO to ask its peers for its own earlier votes. This checker tracks the answers.
 #[derive(Debug, Default)]
 pub(crate) struct Amnesia {
-    /// The members that have learned of lost votes. Each entry holds the member's start count when
-    /// it learned of the loss, and the epoch and view of its highest lost vote.
+    /// The members that have learned from their peers that their log has lost votes. Each entry
+    /// holds how many times the member had started by then, and the epoch and view of its highest
+    /// lost vote.
     shown: BTreeMap<ReplicaId, (u64, (Epoch, View))>,
     /// For each member: how many times it has started, and the members that have answered its HELLO
     /// since the latest start.
@@ -22,8 +24,8 @@ pub(crate) struct Amnesia {
 }
 
 impl Amnesia {
-    /// Records that member `from` answered the HELLO of member `at` with `reply`. `start` is how
-    /// many times `at` has started.
+    /// Records an answer to a HELLO. `from` is the member that answered, and `at` is the member
+    /// that sent the HELLO. `start` counts how many times the HELLO's sender has started.
     pub(crate) fn hello_answered(
         &mut self,
         from: ReplicaId,
@@ -45,8 +47,9 @@ impl Amnesia {
         }
     }
 
-    /// Checks that `from` was allowed to sign `message`. At least q − 1 peers must have answered
-    /// the HELLO of `from`. Fewer answers might not reveal lost votes.
+    /// Checks that member `from` was allowed to sign `message`. After a start, a member must wait
+    /// until at least q − 1 peers have answered its HELLO. With fewer answers, it might not learn
+    /// that its log has lost votes.
     pub(crate) fn sent(
         &self,
         (from, start): (ReplicaId, u64),

@@ -4,7 +4,8 @@ use super::Violation;
 use quorate_codec::encode_message;
 use quorate_types::{Message, ReplicaId};
 
-/// Checks that re-encoding `message` reproduces `bytes`, the encoding that a faulty sender used.
+/// Checks that a faulty sender has not found a second valid encoding of a message. The sender sent
+/// `bytes`, which decoded to `message`. Encoding `message` again must give the same bytes.
 pub(crate) fn canonical(from: ReplicaId, bytes: &[u8], message: &Message) -> Result<(), Violation> {
     if encode_message(message) == bytes {
         return Ok(());

@@ -1,6 +1,6 @@
-//! Property S15: while a holder may still rely on a lease, the ledger grants that lease to no other
-//! client (N11). The property holds only while no clock is off by more than half of
-//! `max_clock_skew`.
+//! Property S15: the ledger never grants a lease to a second client while the first may still rely
+//! on it (N11). The property assumes that every clock is within half of `max_clock_skew` of the
+//! true time.
 
 use super::Violation;
 use crate::replica::EPOCH_MS;
@@ -16,21 +16,22 @@ fn wall_clock(id: &TransactionId, asked: Duration, max_clock_skew: Duration) -> 
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let skew = millis(max_clock_skew);
     let drawn = id.0.iter().fold(0, |drawn: u64, byte| drawn.wrapping_mul(31).wrapping_add(u64::from(*byte)));
-    // The clock differs from virtual time by at most half of `skew`, in either direction.
     LedgerTime((EPOCH_MS + millis(asked) + 1 + drawn % skew.max(1)).saturating_sub(skew / 2))
 }
 
-/// The earliest virtual time at which the ledger can grant the lease to another client. Correct
-/// replicas accept a block time that is up to `max_clock_skew` ahead of their own clocks (N2).
-/// Those clocks may themselves be ahead by half of `max_clock_skew`.
+/// The earliest virtual time at which the ledger can grant a lease to another client, if the lease
+/// ends at ledger time `expires`. Ledger time can run ahead of virtual time for two reasons.
+/// Correct replicas accept a block time that is up to `max_clock_skew` ahead of their own clocks
+/// (N2). Those clocks may themselves be ahead by half of `max_clock_skew`.
 fn free_from(expires: LedgerTime, max_clock_skew: Duration) -> Duration {
     Duration::from_millis(expires.0.saturating_sub(EPOCH_MS)).saturating_sub(max_clock_skew * 3 / 2)
 }
 
-/// The leases that clients rely on, in virtual time.
+/// Tracks which leases clients rely on, and until when. Times are on the simulator's virtual clock.
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
-    /// The fencing token of each lease, and the time until which its holder relies on it.
+    /// For each lease name: the fencing token, and the time until which the holder relies on the
+    /// lease.
     held: BTreeMap<Vec<u8>, (u64, Duration)>,
     /// Whether some clock was off by more than half of `max_clock_skew`. The ledger then gives no
     /// guarantee for leases.
@@ -48,7 +49,8 @@ impl Leases {
         self.held.remove(name);
     }
 
-    /// Checks an agreed block when the first replica executes it.
+    /// Checks the leases that a block grants. Called once per block, when the first replica
+    /// executes it.
     pub(crate) fn block(
         &mut self,
         block: &ExecutedBlock,
@@ -84,8 +86,8 @@ impl Leases {
         Ok(())
     }
 
-    /// Checks that a holder does not rely on a lease for longer than the ledger guarantees. Relying
-    /// on it for longer is a violation even if no other client asks for the lease.
+    /// Checks that a holder does not rely on a lease for longer than the ledger guarantees. The
+    /// check fails even if no second client actually takes the lease during the excess time.
     fn counted_on(
         &self,
         name: &[u8],

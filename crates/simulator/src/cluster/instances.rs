@@ -17,7 +17,8 @@ impl Cluster {
             u16::try_from(self.nodes.len()).expect("there must be fewer than 65,536 processes"),
         );
         let mut node = Node::new(member);
-        // Offset the twin's start counter, so that the two processes use different HELLO nonces.
+        // A process derives its HELLO nonce from `incarnation`, its count of starts. Give the twin
+        // a much higher count than the original process, so that their nonces differ.
         node.incarnation = u64::from(twin.get()) << 32;
         self.nodes.push(node);
         self.twins.push(member);
@@ -25,13 +26,14 @@ impl Cluster {
         twin
     }
 
-    /// All processes: the members, then the twins.
+    /// The IDs of all processes. The members' original processes come first, and the twins follow.
+    /// A twin is a second process with a member's key.
     pub fn instances(&self) -> impl Iterator<Item = ReplicaId> + use<> {
         let twins = u16::try_from(self.twins.len()).unwrap_or(u16::MAX);
         ReplicaId::all(self.members.count().saturating_add(twins))
     }
 
-    /// The member that the process `instance` runs as.
+    /// Returns the member whose key the process `instance` uses.
     pub fn member_of(&self, instance: ReplicaId) -> ReplicaId {
         let twin = instance.index().checked_sub(usize::from(self.members.count()));
         twin.map_or(instance, |twin| self.twins[twin])
@@ -42,8 +44,8 @@ impl Cluster {
         self.instances().filter(|instance| self.member_of(*instance) == member).collect()
     }
 
-    /// All processes except `instance` and its twin. Two processes with the same key never connect
-    /// to each other.
+    /// The peers of the process `instance`: all processes that run as a different member. Its twin,
+    /// which has the same member key, is not a peer, because twins never connect to each other.
     pub(super) fn others(&self, instance: ReplicaId) -> Vec<ReplicaId> {
         let member = self.member_of(instance);
         self.instances().filter(|other| self.member_of(*other) != member).collect()

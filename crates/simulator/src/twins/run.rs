@@ -1,5 +1,6 @@
-//! Runs one Twins scenario: all processes start, the script partitions them, the network heals, and
-//! the checkers look for violations.
+//! Runs one Twins scenario, a test in which some members run as two processes with the same key.
+//! First all processes start. Then the network is partitioned, view by view, as the scenario's
+//! script prescribes. Finally the partitions end. The checkers look for violated properties.
 
 use super::requests::{CLIENTS, Requests};
 use super::{Scenario, Script, Variant};
@@ -14,25 +15,28 @@ use std::time::Duration;
 const STEP: Duration = Duration::from_millis(10);
 /// The initial view timeout.
 const TIMEOUT_MS: u64 = 200;
-/// How long a scripted view may last, in microseconds. After this time, VIEW-CHANGEs and messages
-/// without a view cross the partition, so that the view can end.
+/// A scenario sets a network partition for each view. This is how long the partition blocks all
+/// messages, in microseconds. After this time, the partition lets through VIEW-CHANGEs and messages
+/// that belong to no view, so that the view can end.
 const VIEW_LIMIT_MICROS: u64 = 2 * TIMEOUT_MS * 1_000;
-/// The maximum duration of the script. Then the network heals.
+/// The maximum duration of a scenario's sequence of network partitions. After this time, the run
+/// moves on even if the sequence is unfinished.
 const SCRIPT_MICROS: u64 = 8_000_000;
-/// How long clients keep sending new requests after the network heals.
+/// How long clients keep sending new requests after the last network partition has ended.
 const HEALED_MICROS: u64 = 500_000;
-/// The approximate message delay after healing, in microseconds.
+/// The approximate message delay after the network partitions have ended, in microseconds.
 const HEALED_DELAY_MICROS: u64 = 1_000;
 
-/// The report of a scenario.
+/// Statistics from one run of a scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// How often correct members received conflicting votes from a twinned member for the same view
-    /// and slot. The two votes may have reached different members.
+    /// How often a twinned member (one that runs as two processes with the same key) cast two
+    /// conflicting votes for the same view and slot. A pair counts if each vote reached a correct
+    /// member, not necessarily the same member.
     pub conflicts: usize,
-    /// How often a view became active at a replica.
+    /// How many times a replica began to work in a view, summed over the replicas.
     pub view_changes: usize,
-    /// Whether all scripted views ended within the time limit.
+    /// Whether every view in the scenario's script ended before the run's time limit.
     pub script_ended: bool,
     /// The number of agreed blocks.
     pub height: u64,
@@ -51,7 +55,7 @@ pub struct Report {
     pub trace: u64,
 }
 
-/// The property that a run violated, and the run's report up to the violation.
+/// The result of a failed run: the violated property, and the statistics collected until then.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     pub report: Report,
@@ -63,9 +67,10 @@ type Watcher<'w> = &'w mut dyn FnMut(&mut Cluster);
 
 /// Runs a scenario. The seed determines everything that is random during the run.
 ///
-/// With more than `f` twinned members, the ledger may fork. After a fork, the run checks that
-/// signed statements prove more than `f` members faulty. The network never heals in a run with more
-/// than `f` twinned members.
+/// A twinned member runs as two processes with the same key, and counts as faulty. If more than `f`
+/// members are twinned, the ledger may fork. After a fork, the run checks that more than `f`
+/// members can be proven faulty from their own signed statements. With that many twinned members,
+/// the run also skips its final phase, in which the network partitions end.
 ///
 /// # Errors
 /// Returns the first property that the run violated.
@@ -92,8 +97,8 @@ struct Run<'s> {
     scenario: &'s Scenario,
     cluster: Cluster,
     requests: Requests,
-    /// The process that the scenario's `Variant` takes down, with its stop time and its start time.
-    /// Both times are in virtual microseconds.
+    /// Set if the scenario stops a process for a while (see `Variant`). Holds the process, the time
+    /// when it stops, and the time when it starts again. Both times are in virtual microseconds.
     victim: Option<(ReplicaId, u64, u64)>,
     script_ended: bool,
 }
@@ -135,8 +140,9 @@ impl<'s> Run<'s> {
         Ok(self.report())
     }
 
-    /// Starts all processes and completes their HELLOs before the first request, so that the script
-    /// begins with the first proposal.
+    /// Starts the processes, and waits until each has finished its start-up HELLO exchange.
+    /// Requests and network partitions come only afterwards, so the partitions take effect from the
+    /// first proposal on and do not disturb the start-up.
     fn start(&mut self, watch: Watcher<'_>) -> Result<(), Box<Failure>> {
         let late = matches!(self.scenario.variant, Variant::TwinForgets).then_some(self.first_twin());
         for instance in self.cluster.instances() {
@@ -167,7 +173,7 @@ impl<'s> Run<'s> {
         ReplicaId::new(self.scenario.members)
     }
 
-    /// Whether a process still waits for answers to its HELLO.
+    /// Whether the process is still starting: it waits for its peers to answer its HELLO message.
     fn is_starting(&self, instance: ReplicaId) -> bool {
         self.cluster.status(instance).is_some_and(|status| status.phase == Phase::Starting)
     }
@@ -180,7 +186,8 @@ impl<'s> Run<'s> {
             self.stop_or_start();
             self.step(watch, true)?;
             self.script_ended = self.cluster.script.as_ref().is_none_or(Script::is_over);
-            // After a fork there is nothing more to check.
+            // With more than f faulty members, a fork of the ledger is not a violation. Once the
+            // ledger has forked, the scenario has nothing more to check.
             if self.too_many_twins() && self.disagreements() > 0 {
                 break;
             }
@@ -188,7 +195,8 @@ impl<'s> Run<'s> {
         Ok(())
     }
 
-    /// Stops or starts the process that the scenario's `Variant` affects.
+    /// If the scenario schedules a crash of one process, crashes or restarts that process when the
+    /// time has come.
     fn stop_or_start(&mut self) {
         let Some((victim, down, up)) = self.victim else { return };
         let now = self.cluster.now();
@@ -215,8 +223,8 @@ impl<'s> Run<'s> {
         }
     }
 
-    /// Heals the network and starts all processes, including twins. All waiting requests must be
-    /// answered within V6's time limit.
+    /// Ends all network partitions and starts all processes, including twins. Then checks that all
+    /// waiting requests are answered within the time limit of clause V6.
     fn heal(&mut self, watch: Watcher<'_>) -> Result<(), Box<Failure>> {
         self.cluster.network = Network::Automatic(LinkFaults::healthy(HEALED_DELAY_MICROS));
         if let Some(script) = &mut self.cluster.script {

@@ -2,7 +2,8 @@
 
 /// Calls `run` for each case, and returns the results in the order of `cases`.
 pub(crate) fn map<C: Sync, R: Send>(cases: &[C], run: impl Fn(&C) -> R + Sync) -> Vec<R> {
-    // Use more threads than cores to balance the load, because some cases take longer than others.
+    // Some cases take longer than others. With more threads than cores, a core still has work when
+    // one thread finishes early.
     let threads = 2 * std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         let shares = cases.chunks(cases.len().div_ceil(threads).max(1));

@@ -19,7 +19,7 @@ fn m6_signed_bytes_round_trip_and_have_the_stated_length() {
     assert_eq!(Transaction::from_signed_bytes(&bytes), Ok(example()));
 }
 
-/// M4: trailing bytes and missing bytes are errors.
+/// M4: decoding a transaction must fail if the input is truncated or has extra bytes at the end.
 #[test]
 fn m4_trailing_and_missing_bytes_are_refused() {
     let mut bytes = example().signed_bytes();

@@ -1,4 +1,5 @@
-//! Runs honest clients at honest gateways, and keeps all their receipts.
+//! Background load for the attack tests: honest clients send transactions through honest gateways,
+//! and keep every receipt.
 
 use crate::harness::TIME_LIMIT;
 use quorate_client::{Client, Ed25519Signer, Outcome, Receipt, Session};
@@ -9,9 +10,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// The longest permitted gap between two commits. V6 allows a gap of n − q + 2 view timeouts, each
-/// of at most 8 s. With n = 7 and q = 5, that comes to 32 s. The remaining 8 s allow for round
-/// trips.
+/// The longest permitted gap between two commits. Protocol clause V6 allows a gap of n − q + 2 view
+/// timeouts, each of at most 8 s. With n = 7 members and a quorum of q = 5, that comes to 32 s. The
+/// limit adds 8 s for network round trips.
 const NEXT_COMMIT: Duration = Duration::from_secs(40);
 
 /// The state that clients share with the test.
@@ -32,15 +33,16 @@ impl Shared {
     }
 }
 
-/// Running clients. Each sends one transaction after the other until it is stopped.
+/// A group of clients that run in the background. Each client sends one transaction after another
+/// until the test stops it.
 pub(crate) struct Load {
     shared: Arc<Shared>,
     clients: JoinHandle<Vec<Receipt>>,
 }
 
 impl Load {
-    /// Starts `count` clients with new keys. Behaviour 16 censors clients whose key begins with a
-    /// byte below 128, so half of the clients get a key in that range.
+    /// Starts `count` clients with new keys. Half of the keys begin with a byte below 128, because
+    /// the censorship attack (behaviour 16) targets only clients with such keys.
     pub(crate) fn start(net: &Path, endpoints: Vec<String>, count: usize) -> Self {
         let acknowledged = (0..count).map(|_| AtomicU64::default()).collect();
         let shared = Arc::new(Shared { stopped: AtomicBool::default(), acknowledged });
@@ -65,8 +67,8 @@ impl Load {
         Self { shared, clients }
     }
 
-    /// Waits until `more` further transactions are acknowledged. Fails if none is acknowledged
-    /// within [`NEXT_COMMIT`].
+    /// Waits until the total number of acknowledged transactions has risen by `more`. Fails the
+    /// test if the time limit [`NEXT_COMMIT`] passes without any new acknowledgement.
     pub(crate) fn progress(&self, more: u64) {
         self.until_risen(more, || self.shared.sum());
     }
@@ -104,13 +106,15 @@ impl Load {
     }
 }
 
-/// Generates a key whose first byte is below 128 if `lower` is true, and at least 128 otherwise.
+/// Generates a key pair. The first byte of the public key is below 128 if `lower` is true, and at
+/// least 128 otherwise. A Byzantine member that censors clients picks its victims by this byte.
 fn key_in_half(lower: bool) -> Ed25519Signer {
     let mut keys = std::iter::repeat_with(Ed25519Signer::generate);
     keys.find(|key| (key.public_key().0[0] < 128) == lower).unwrap()
 }
 
-/// Runs one client until the load is stopped. All its writes must commit.
+/// Sends one write after another through `client` until the test stops the load. Panics if a write
+/// does not commit.
 async fn one(client: Client, index: usize, shared: Arc<Shared>) -> Vec<Receipt> {
     let mut receipts = Vec::new();
     while !shared.stopped.load(Ordering::Relaxed) {

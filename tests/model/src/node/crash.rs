@@ -14,7 +14,7 @@ use quorate_types::{
 use std::sync::Arc;
 
 impl Node {
-    /// The possible crashes between two turns.
+    /// Lists the ways in which the replica can crash while it is not handling an input.
     pub(crate) fn crashes(&self, row: &Row) -> Vec<Crash> {
         if self.disk.is_none() || self.crashes >= row.crashes {
             return Vec::new();
@@ -30,8 +30,9 @@ impl Node {
         ways
     }
 
-    /// Runs a turn during which the process crashes. `kept` says how many of the turn's records
-    /// reach the disk. The replica sends only the messages that need not wait for the sync (D7).
+    /// Lets the replica handle the inputs of `turn`, but crashes it before its log is synced. Only
+    /// the first `kept` of the new log records reach the disk. The replica sends only the messages
+    /// that may leave before the sync (D7).
     pub(super) fn crash_within(&mut self, context: &mut Context, turn: Turn, kept: usize) {
         let inputs = self.inputs(context, turn);
         let mut out = Outbox::new();
@@ -122,10 +123,11 @@ impl Node {
         self.fill_peer_table(context);
     }
 
-    /// Delivers evidence against the liar before the first vote. A replica keeps only the first
-    /// evidence against each member. Without this step, the model would explore many states that
-    /// differ only in which evidence came first. The step hides no view change: replicas still
-    /// suspect the liar if it later contradicts itself as primary (V1).
+    /// Gives the replica a fixed piece of evidence against the Byzantine member before voting
+    /// begins, to reduce the number of states. A replica keeps only the first evidence against each
+    /// member. Without the fixed evidence, the model would explore many states that differ only in
+    /// which evidence came first. The model still explores the same view changes: if the Byzantine
+    /// member later contradicts itself as primary, the replica suspects it as usual (V1).
     pub(super) fn deliver_evidence(&mut self, context: &mut Context) {
         let Some(liar) = context.row.liar.map(ReplicaId::new) else { return };
         let commit = |digest| Statement::Commit { view: DISTANT_VIEW, seq: Seq::new(1), digest };
@@ -134,16 +136,17 @@ impl Node {
         self.turn(context, Input::Message { from: liar, message });
     }
 
-    /// A replica keeps a table of each peer's highest statements, only to answer HELLOs. The model
-    /// delivers no HELLOs, so changes to the table would only add states that behave alike. This
-    /// function therefore freezes the table. It fills the table with votes and NEW-VIEWs from a
-    /// view so high that no later message replaces them.
+    /// Keeps the replica's peer table from changing, to reduce the number of states. The table
+    /// holds each peer's highest statements, and the replica uses it only to answer HELLOs. The
+    /// model delivers no HELLOs, so states that differ only in this table behave alike. This
+    /// function fills the table with votes and NEW-VIEWs from a view so high that no later message
+    /// replaces them.
     pub(super) fn fill_peer_table(&mut self, context: &mut Context) {
         let me = self.me;
         for from in ReplicaId::all(N).filter(|other| *other != me) {
             let vote = Statement::Commit { view: DISTANT_VIEW, seq: Seq::new(1), digest: Digest::ZERO };
-            // Pick a view in which the sender is not the primary. The replica then notes the
-            // NEW-VIEW in the table, but does not act on it.
+            // Pick a view in which the sender is not the primary. The replica then records the
+            // sender's NEW-VIEW in its peer table, but does not switch to that view.
             let view = if context.members.primary(DISTANT_VIEW) == from {
                 DISTANT_VIEW.next()
             } else {
@@ -160,8 +163,9 @@ impl Node {
         }
     }
 
-    /// Checks the durability rules (table D). A replica restarted from the durable records must
-    /// refuse to contradict any statement that it has sent.
+    /// Checks the protocol's durability clauses (those labelled D). If this replica restarted now,
+    /// with only the log records that have reached the disk, it must refuse to contradict any
+    /// statement that it has sent.
     pub(super) fn check_durability(&mut self, context: &Context) {
         let mut out = Outbox::new();
         let mut shadow = self.clone();

@@ -3,7 +3,7 @@
 use super::Finding;
 use crate::commands::clocks::Clocks;
 
-/// The `phase` value for findings about clocks.
+/// A [`Finding`] about a clock problem has this value in its `phase` field.
 const CLOCK: &str = "clock";
 
 pub(super) fn findings(clocks: &Clocks) -> Vec<Finding> {

@@ -7,13 +7,15 @@ use quorate_types::Signature;
 
 const SECRET: u8 = 11;
 
-/// The key of `secret`, plus the point of small order with the index `torsion`.
+/// Returns the curve point `secret * B + EIGHT_TORSION[torsion]` as a public key, where B is the
+/// base point. A nonzero `torsion` thus adds a point of small order to the ordinary key.
 fn key(secret: u8, torsion: usize) -> PublicKey {
     PublicKey((EdwardsPoint::mul_base(&secret.into()) + EIGHT_TORSION[torsion]).compress().0)
 }
 
-/// A signature of the holder of `secret`, whose R is `key(nonce, torsion)`. It always passes
-/// ZIP-215, but passes the strict rule only if its points of small order cancel out.
+/// Signs with the private scalar `secret`, and uses `key(nonce, torsion)` as the signature's point
+/// R. The signature is always valid under ZIP-215. Under the strict rule, it is valid only if the
+/// small-order components of R and of the public key cancel out in the verification equation.
 fn crafted((secret, public): (u8, PublicKey), (nonce, torsion): (u8, usize), rule: Rule) -> Claim {
     let mut signature = Signature([0; 64]);
     signature.0[..32].copy_from_slice(&key(nonce, torsion).0);
@@ -23,7 +25,7 @@ fn crafted((secret, public): (u8, PublicKey), (nonce, torsion): (u8, usize), rul
     claim
 }
 
-/// Adds `more` to s, without reducing the sum modulo the order of the group.
+/// Adds `more` to the signature's scalar s. The sum is not reduced modulo the group order.
 fn add_to_s(claim: &mut Claim, more: &Scalar) {
     let mut carry = 0;
     for (byte, more) in claim.signature.0[32..].iter_mut().zip(more.as_bytes()) {
@@ -31,8 +33,9 @@ fn add_to_s(claim: &mut Claim, more: &Scalar) {
     }
 }
 
-/// Compares the verdicts with those of the libraries: singly, in pairs and all together. Returns
-/// how many claims are valid.
+/// Asserts that `verifier` accepts the same signatures as `Ed25519Verifier`, which uses the Ed25519
+/// libraries. Passes the signatures to `verifier` one at a time, then in pairs, then all at once.
+/// Returns how many are valid.
 fn compare(verifier: &MemberVerifier, claims: &[Claim]) -> usize {
     let expected: Vec<bool> = claims.chunks(1).flat_map(|one| Ed25519Verifier.verify(one)).collect();
     for size in [1, 2, claims.len()] {
@@ -44,7 +47,8 @@ fn compare(verifier: &MemberVerifier, claims: &[Claim]) -> usize {
 
 #[test]
 fn crafted_signatures_get_the_same_verdicts_as_from_the_libraries() {
-    // With the secret 0, the key has small order. With the nonce 0, R has.
+    // The cases include points of small order: a secret of 0 gives a public key of small order, and
+    // a nonce of 0 gives an R of small order.
     for (secret, torsion) in [(SECRET, 0), (SECRET, 1), (SECRET, 4), (0, 0), (0, 1)] {
         let signer = (secret, key(secret, torsion));
         let all = |rule| -> Vec<Claim> {
@@ -83,7 +87,8 @@ fn changed_signatures_are_refused() {
         let mut pairs: Vec<_> = (0..64).map(|at| changed(&|claim| claim.signature.0[at] ^= 0x80)).collect();
         pairs.push(changed(&|claim| claim.message.push(0)));
         pairs.push(changed(&|claim| claim.key = key(99, 0)));
-        // The two summands add up to the order of the group, so the equation still holds.
+        // Add the group order L to s, as L − 1 and then 1. The verification equation still holds,
+        // but the verifier must refuse an s that is not reduced.
         pairs.push(changed(&|claim| {
             [-Scalar::ONE, Scalar::ONE].iter().for_each(|more| add_to_s(claim, more))
         }));

@@ -7,8 +7,8 @@ use quorate_types::{
 };
 use std::sync::Arc;
 
-/// Returns the ledger after a block has set `keys` at time 1000. Each key is paired with its time
-/// to live in milliseconds.
+/// Returns a ledger with one block, which writes expiring keys at ledger time 1000. Each entry of
+/// `keys` is a key and its time to live in milliseconds.
 fn machine(keys: &[(&str, u64)]) -> Machine {
     let member = |id: u8| GenesisMember::new(format!("r{id}"), PublicKey([id; 32]), PublicKey([id + 10; 32]));
     let members = (1..5).map(member).collect();
@@ -38,7 +38,7 @@ fn machine(keys: &[(&str, u64)]) -> Machine {
 
 #[test]
 fn keys_are_listed_by_the_time_at_which_they_expire() {
-    // Every key is listed once. `b/twice` is set twice, and only its second expiry time applies.
+    // The key `b/twice` is written twice. It must be listed only once, with its second expiry time.
     let machine = machine(&[("b/twice", 100), ("a", 300), ("b/1", 200), ("b/twice", 90_000)]);
     let state = machine.state().snapshot();
     let (mut found, mut asked) = (Vec::new(), KvExpiring { prefix: b"b/".to_vec(), ..Default::default() });

@@ -19,7 +19,7 @@ async fn a_full_node_answers_health_probes_and_refuses_others() {
     let address = listener.local_addr().unwrap();
     let app =
         Router::new().route("/livez", get(|| async { "ok" })).route("/v1/status", get(|| async { "{}" }));
-    // The limit on client connections is zero.
+    // Allow zero client connections, so that the server is full from the start.
     let server = tokio::spawn(serve(Limited::new(listener, 0), app, pending()));
     let live = ask(address, "/livez").await;
     assert!(live.starts_with("HTTP/1.1 200") && live.ends_with("ok"), "{live}");

@@ -1,6 +1,6 @@
 //! Models access control: who may send transactions, and who may change the access rights (section
-//! A of docs/protocol.md). The model keeps one entry for each client, with all its keys. The real
-//! ledger keeps one record for each key.
+//! A of docs/protocol.md). The model stores this data differently from the real ledger: it keeps
+//! one entry per client, with all the client's keys, whereas the ledger keeps one record per key.
 
 use quorate_crypto::{Claim, Rule, Verifier};
 use quorate_ledger::State;
@@ -12,7 +12,8 @@ use quorate_types::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The first rules version in which clients and operators can be changed.
+/// The lowest version of the ledger's rules that allows changes to the registered clients and
+/// operators.
 const FIRST_VERSION: u32 = 3;
 const HOUR_MS: u64 = 3_600_000;
 /// A proposal stays open for approvals for one day.
@@ -25,12 +26,14 @@ const SHORTEST_CAP_MS: u64 = 1_000;
 /// A client and every key it has ever had, oldest key first.
 #[derive(Clone, Debug)]
 struct Client {
-    /// The client's keys. Each replaced key has an expiry time; the current key has `None`.
+    /// The client's keys, each paired with its expiry time. Only replaced keys expire, so the
+    /// current key is paired with `None`.
     keys: Vec<(PublicKey, Option<LedgerTime>)>,
     /// When the client last replaced its key.
     replaced: Option<LedgerTime>,
-    /// Whether the client is registered. On an open ledger, operators can also freeze and remove
-    /// senders that are not registered.
+    /// Whether the client is registered. An open ledger accepts transactions from unregistered
+    /// senders too. The model has an entry for such a sender if operators have frozen or removed
+    /// it.
     registered: bool,
     frozen: bool,
     /// The block in which the client was removed.
@@ -78,7 +81,7 @@ pub(super) struct Call {
     pub(super) time: LedgerTime,
 }
 
-/// The effect of a governance call.
+/// The effect of a governance call, such as a request to change the members, clients or operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Refused,
@@ -98,8 +101,8 @@ pub(crate) struct Access {
     approvals: u16,
     clients: Vec<Client>,
     operators: BTreeSet<PublicKey>,
-    /// Maps each current or former operator key to its owner. The map identifies an owner by the
-    /// first key that the owner had.
+    /// Maps every key that an operator has ever had to that operator's first key. The first key
+    /// thus identifies the operator, even after a change of keys.
     persons: BTreeMap<PublicKey, PublicKey>,
     proposals: BTreeMap<TransactionId, Proposal>,
     member_names: BTreeSet<String>,
@@ -149,7 +152,8 @@ impl Access {
             && (registered || self.registry == RegistryMode::Open)
     }
 
-    /// The height at which the owner of `key` was removed, if any.
+    /// The height of the block that removed the client with this key. `None` if there is no such
+    /// client, or it has not been removed.
     pub(super) fn removed(&self, key: &PublicKey) -> Option<Seq> {
         self.client(key)?.removed
     }
@@ -163,15 +167,17 @@ impl Access {
         self.client(key).is_none() && !self.persons.contains_key(key) && !self.member_keys.contains(key)
     }
 
-    /// Whether `approvals` reaches the threshold. Only current operators count.
+    /// Whether enough operators have approved a proposal. `approvals` lists the approving keys; a
+    /// key counts only if it still belongs to an operator.
     fn suffice(&self, approvals: &[PublicKey]) -> bool {
         let present = approvals.iter().filter(|key| self.operators.contains(key));
         let persons: BTreeSet<_> = present.map(|key| self.persons[key]).collect();
         persons.len() >= usize::from(self.approvals)
     }
 
-    /// Whether the sender may make one more proposal. The limit `MAX_WAITING` applies only to
-    /// proposals that must wait for the approval of other operators.
+    /// Whether the operator who sent `call` may make another proposal. An operator may have at most
+    /// `MAX_WAITING` proposals that wait for approvals. A proposal that needs no further approval
+    /// is exempt from this limit.
     fn may_propose(&self, call: Call) -> bool {
         let person = |key: &PublicKey| self.persons.get(key);
         let own = |proposal: &&Proposal| {
@@ -280,8 +286,9 @@ impl Access {
         };
         match change {
             AccessChange::AddClient(named) => {
-                // The model may already have an entry for this key. On an open ledger, operators
-                // can freeze an unregistered sender, and freezing creates an entry.
+                // The key may have an entry although it is not registered yet. This happens on an
+                // open ledger, which accepts unregistered senders, if operators have frozen the
+                // sender. In that case, register the existing entry.
                 let is_stranger = |client: &&mut Client| {
                     client.has(&named.key) && !client.registered && client.removed.is_none()
                 };
@@ -332,8 +339,9 @@ impl Access {
         }
     }
 
-    /// Applies `change` to the client that owns or once owned `key`. Returns `false` if `key` still
-    /// belongs to an operator.
+    /// Applies `change` to the client that owns or once owned `key`. On an open ledger, first
+    /// creates a client entry if the key has none. Returns `false` if `key` belongs to a current
+    /// operator, if there is no such client, or if the client was removed.
     fn change_client(&mut self, key: &PublicKey, change: impl Fn(&mut Client)) -> bool {
         if self.operators.contains(key) {
             return false;
