@@ -1,4 +1,5 @@
-//! Creates a genesis from files re-saved by editors or Windows tools, and from files with mistakes.
+//! Tests how the commands that create a genesis handle their input files. Files that an editor or a
+//! Windows tool has saved again must still work, and wrong input must be refused.
 
 use crate::harness::Place;
 use std::os::unix::fs::PermissionsExt;
@@ -35,7 +36,7 @@ fn a_genesis_comes_from_files_as_people_pass_them_on() {
     save_as_notepad(&place, "genesis.toml");
     assert_eq!(place.succeed(&["genesis", "hash", "genesis.toml"]), ledger);
 
-    // Each mistake is refused before the genesis file is written.
+    // `genesis new` must refuse each of these wrong options, and must not write a genesis file.
     let client = new[new.iter().position(|option| *option == "--client").unwrap() + 1];
     for (options, exit, cause) in [
         (["--client", client], 1, "given twice"),
@@ -47,7 +48,8 @@ fn a_genesis_comes_from_files_as_people_pass_them_on() {
         assert!(error.to_string().contains(cause), "{error}");
         assert!(!place.path("other.toml").exists());
     }
-    // A sole member may let the system choose its port.
+    // If the ledger has only one member, port 0 is allowed. The operating system then chooses the
+    // port.
     let sole = ["--member", "alice/member.toml@127.0.0.1:0", "--allow-crash-only", "--out", "sole.toml"];
     let made = place.run(&[&new[..4], &sole, &["--client", client]].concat());
     assert!(

@@ -19,9 +19,9 @@ struct Tests {
 }
 
 impl Tests {
-    /// Whether a test of `kind` may start. It may join running tests of the same kind, unless the
-    /// kind is `Alone`. If no test is running, queued `Alone` tests go first, then `Busy` tests,
-    /// then `Waiting` tests.
+    /// Whether a test of `kind` may start. While tests are running, only a test of the same kind
+    /// may join them, and an `Alone` test never may. When no test is running, the queued tests
+    /// start in order of their kind: `Alone`, then `Busy`, then `Waiting`.
     fn allow(&self, kind: Kind) -> bool {
         match self.running.first() {
             Some(running) => *running == kind && kind != Kind::Alone,
@@ -33,7 +33,7 @@ impl Tests {
 static TESTS: Mutex<Tests> = Mutex::new(Tests { running: Vec::new(), queued: Vec::new() });
 static TEST_ENDED: Condvar = Condvar::new();
 
-/// A test's permission to run. The turn ends when this value is dropped.
+/// A test's permission to run. Dropping this value gives the permission back.
 pub(crate) struct Turn(());
 
 impl Turn {

@@ -76,8 +76,8 @@ pub fn main_with(applications: Vec<Arc<dyn Application>>) -> ExitCode {
     let global = cli.global;
     let output = Output { format: global.output, quiet: global.quiet, color: global.color };
     let context = Context { global, output };
-    // Commands such as `lock` run this program again as a helper process. Skip the warnings in a
-    // helper, because the original process has already printed them.
+    // Commands such as `lock` run this program again as a helper process. The helper does not warn
+    // about misspelt environment variables, because the original process has already done so.
     if !matches!(cli.command, Command::Below { .. } | Command::Guard { .. }) {
         for warning in args::misspelt_variables() {
             output.note(format!("warning: {warning}"));

@@ -19,8 +19,8 @@ pub(crate) fn word(text: &str) -> String {
     }
 }
 
-/// Checks a name that the user chooses for a ledger or member. The ledger keeps this name
-/// permanently.
+/// Checks that others can read and type the name that the user chooses for a new ledger or member.
+/// The check matters because the ledger keeps the name permanently.
 pub(crate) fn check_new(name: &str) -> Result {
     check_new_name(name).map_err(|error| {
         Failure::input(error.to_string(), "other members must be able to read and type the name")

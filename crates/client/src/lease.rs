@@ -1,17 +1,18 @@
 //! Leases, the basis of locks and leader elections. A lease grants a name to one holder at a time.
 //!
-//! A lease ends when the ledger's time reaches its deadline, or when the holder releases it. The
-//! ledger decides who holds a lease. A holder that acts outside the ledger must watch its own
-//! clock, and stop before the ledger gives the name to another holder. The holder is safe if it
-//! stops no later than [`HeldLease::until`], provided that clocks differ by less than the ledger's
-//! `max-clock-skew`.
+//! A lease ends when ledger time reaches the lease's expiry time, or when the holder releases it.
+//! The ledger decides who holds a lease. If the lease protects something outside the ledger, the
+//! holder must watch its own clock, and stop working before the ledger gives the name to another
+//! holder. The holder is safe if it stops no later than [`HeldLease::until`], provided that clocks
+//! differ by less than the ledger's `max-clock-skew`.
 //!
 //! A lease can also end while the holder's machine is suspended. On Linux, the holder notices the
 //! suspension. But a process that was stopped, or whose virtual machine was paused, may keep
 //! working after its lease has expired. Only a fencing token can stop that process from doing harm.
-//! The token is a number that grows with each new holder. The protected resource remembers the
-//! highest token so far, and refuses lower ones. If the resource is the ledger itself,
-//! [`LeaseGuard::guard`] makes the ledger check the token.
+//! The token is a number that grows with each new holder, and the holder sends it with each request
+//! to the protected resource. The resource remembers the highest token so far, and refuses requests
+//! with a lower token. If the resource is the ledger itself, [`LeaseGuard::guard`] makes the ledger
+//! check the token.
 
 mod clock;
 
@@ -112,7 +113,7 @@ pub struct HeldLease {
     lease: Lease,
     /// When this candidate asked the ledger for the lease.
     asked: Moment,
-    /// How long the holder may act, counted from `asked`.
+    /// How long the holder may rely on the lease. This period starts at the time in `asked`.
     lasts: Duration,
 }
 
@@ -122,21 +123,23 @@ impl HeldLease {
         &self.lease
     }
 
-    /// The fencing token. It is greater than that of every earlier holder.
+    /// The fencing token: a number that is greater for this holder than for every earlier holder of
+    /// the lease.
     pub fn fence(&self) -> u64 {
         self.lease.fence
     }
 
     /// The deadline by which the holder must stop acting, unless it renews the lease. The client
-    /// measures the lease duration from just before it sent the request, and subtracts a margin for
-    /// clock error. On Linux, the returned `Instant` moves earlier each time the machine is
-    /// suspended.
+    /// counts the lease duration from just before it sent the request, and subtracts a margin for
+    /// clock error. The clock of `Instant` stops while the machine is suspended. On Linux, this
+    /// method compensates by returning an earlier `Instant` after each suspension.
     pub fn until(&self) -> Instant {
         self.asked.after(self.lasts)
     }
 
-    /// Returns an operation that fails if this lease has ended. Put it first in a transaction, so
-    /// that the other operations take effect only under the lease.
+    /// Returns an operation that fails if this lease has ended. If you put this operation first in
+    /// a transaction, the transaction's other operations take effect only while the lease is still
+    /// held.
     pub fn guard(&self, name: impl Into<Vec<u8>>) -> Operation {
         Operation::Guard { name: name.into(), fence: self.lease.fence }
     }
@@ -144,8 +147,8 @@ impl HeldLease {
 
 /// A lease that the client renews until this guard is dropped.
 ///
-/// After the guard is dropped, the lease lasts until it expires. [`LeaseGuard::give_back`] ends the
-/// lease at once.
+/// Dropping the guard does not release the lease, which stays valid until it expires. To release
+/// the lease at once, call [`LeaseGuard::give_back`].
 #[must_use = "the client renews the lease only until this guard is dropped"]
 #[derive(Debug)]
 pub struct LeaseGuard {
@@ -154,18 +157,21 @@ pub struct LeaseGuard {
     /// The lease after the last renewal; `None` if it is lost.
     held: watch::Receiver<Option<HeldLease>>,
     renewals: JoinHandle<()>,
-    /// The task that notifies the watchers of `held` whenever the machine has been suspended.
+    /// A suspension of the machine moves the lease's deadline earlier. After each suspension, this
+    /// task wakes everyone who waits on `held`, so that they read the deadline again.
     suspensions: JoinHandle<()>,
 }
 
 impl LeaseGuard {
-    /// The fencing token. It is greater than that of every earlier holder.
+    /// The fencing token: a number that is greater for this holder than for every earlier holder of
+    /// the lease.
     pub fn fence(&self) -> u64 {
         self.lease.fence
     }
 
-    /// Returns an operation that fails if this lease has ended. Put it first in a transaction, so
-    /// that the other operations take effect only under the lease.
+    /// Returns an operation that fails if this lease has ended. If you put this operation first in
+    /// a transaction, the transaction's other operations take effect only while the lease is still
+    /// held.
     pub fn guard(&self) -> Operation {
         Operation::Guard { name: self.candidate.name.clone(), fence: self.lease.fence }
     }
@@ -176,10 +182,12 @@ impl LeaseGuard {
         self.held.borrow_and_update().as_ref().map(HeldLease::until)
     }
 
-    /// Waits until the deadline has changed since the last call to [`LeaseGuard::until`].
+    /// Waits until the deadline that [`LeaseGuard::until`] returns has changed. The deadline
+    /// changes when the lease is renewed or lost, and after a suspension of the machine. Returns at
+    /// once if the deadline has already changed since the last call to `until`.
     pub async fn changed(&mut self) {
         if self.held.changed().await.is_err() {
-            // The renewals have ended, so the value never changes again.
+            // The renewal task has ended, so the deadline can never change again. Wait forever.
             std::future::pending::<()>().await;
         }
     }
@@ -219,8 +227,8 @@ impl Drop for LeaseGuard {
 
 /// Renews a lease until it is lost, and sends each renewed lease to `latest`.
 async fn renew(candidate: Candidate, mut held: HeldLease, latest: watch::Sender<Option<HeldLease>>) {
-    // Count the renewal interval from when the client asked for the lease, not from when the answer
-    // arrived. A slow answer then does not delay the next renewal.
+    // The interval until the next renewal starts when the client sent its request, not when the
+    // answer arrived. Otherwise a slow answer would delay the next renewal.
     let every = candidate.lasts / RENEWALS;
     let until = held.until();
     let asked = until.checked_sub(candidate.holds_for()).unwrap_or(until);
@@ -245,7 +253,7 @@ async fn renew(candidate: Candidate, mut held: HeldLease, latest: watch::Sender<
 }
 
 /// A process that competes for the lease on a name. The ledger treats each candidate as a different
-/// holder, even if several use the same key.
+/// holder, even if several candidates sign with the same client key.
 #[derive(Clone, Debug)]
 pub struct Candidate {
     client: Client,
@@ -256,8 +264,9 @@ pub struct Candidate {
 }
 
 impl Client {
-    /// Creates a candidate for the lease on `name`. `lasts` is the lease duration. `about` is a
-    /// human-readable description of the candidate, and is truncated to 255 bytes.
+    /// Creates a candidate that can compete for the lease called `name`. The parameter `lasts` is
+    /// the duration of the lease. The parameter `about` describes the candidate for human readers,
+    /// and is truncated to 255 bytes.
     ///
     /// # Errors
     /// If `name` is empty or too long, or `lasts` is out of range. `lasts` must be at least eight
@@ -317,9 +326,9 @@ impl Client {
         loop {
             match candidate.take().await? {
                 Taken::Held(held) if held.until() > Instant::now() => return Ok(candidate.keep(held)),
-                // The ledger granted the lease, but the answer arrived after the deadline
-                // `held.until()`. This candidate must not act until it has a new deadline. The next
-                // attempt renews the lease, and so provides that deadline.
+                // The ledger granted the lease, but the answer came too late: `held.until()`, the
+                // time until which the holder may act, has already passed. So try again. The next
+                // `take` renews the lease and returns a later time.
                 Taken::Held(_) => tokio::time::sleep(MIN_POLL_INTERVAL).await,
                 Taken::By { lease, left } => candidate.wait(lease, left).await,
             }
@@ -331,12 +340,12 @@ impl Client {
     }
 }
 
-/// What the ledger decided about the holder of a name.
+/// The result of a lease transaction. It shows who holds the lease afterwards.
 struct Decision {
     /// Whether the transaction took effect.
     committed: bool,
     lease: Option<Lease>,
-    /// The time of the block.
+    /// The time of the block that executed the transaction.
     time: LedgerTime,
 }
 
@@ -385,15 +394,16 @@ impl Candidate {
         }
     }
 
-    /// How long the holder may act without renewing. The period starts just before the holder
-    /// requests the lease.
+    /// How long the holder may act without renewing. This time is counted from just before the
+    /// holder sent its request for the lease, not from the answer.
     pub fn holds_for(&self) -> Duration {
         self.lasts.saturating_sub(margin(self.lasts, self.client.max_clock_skew()))
     }
 
     /// Waits until `lease` is released or is due to expire. A new attempt to acquire the lease is
-    /// then likely to succeed. `left` is the time remaining on `lease`. While the candidate waits,
-    /// it reads the lease every second. Each read needs a quorum of members, but no transaction.
+    /// then likely to succeed. The parameter `left` is the time until `lease` expires. While the
+    /// candidate waits, it reads the lease every second. Each read needs answers from a quorum of
+    /// members, but does not add a transaction to the ledger.
     pub async fn wait(&self, mut lease: Lease, left: Duration) {
         let (start, mut lasts) = (Moment::now(), left);
         loop {

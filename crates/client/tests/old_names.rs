@@ -28,13 +28,15 @@ async fn old_program(client: Client) -> Result<Option<Done>, ClientError> {
     }
 }
 
-/// Programs may build requests with struct literals, so a new field would break those programs.
+/// Builds requests with struct literals, as a user's program may. A new field would break such
+/// programs, and makes this function fail to compile.
 fn lists(prefix: Vec<u8>) -> [Query; 2] {
     let keys = KvList { prefix: prefix.clone(), after: Vec::new(), limit: 10 };
     [Query::KvList(keys), Query::TopicList(TopicList { prefix, limit: 10 })]
 }
 
-/// Programs may match all variants of [`Outcome`], so a new variant would break them.
+/// Matches every variant of [`Outcome`] without a wildcard, as a user's program may. A new variant
+/// would break such programs, and makes this function fail to compile.
 fn explain(outcome: &Outcome) -> &'static str {
     match outcome {
         Outcome::Committed(_) => "committed",
@@ -47,7 +49,8 @@ fn explain(outcome: &Outcome) -> &'static str {
     }
 }
 
-/// Programs may match all variants of [`ClientError`], so a new variant would break them.
+/// Matches every variant of [`ClientError`] without a wildcard, as a user's program may. A new
+/// variant would break such programs, and makes this function fail to compile.
 fn is_worth_a_retry(error: &ClientError) -> bool {
     match error {
         ClientError::Unreachable(_)
@@ -75,6 +78,7 @@ fn is_worth_a_retry(error: &ClientError) -> bool {
 
 #[test]
 fn old_programs_compile() {
-    // The programs need a ledger to run, so this test only proves that they compile.
+    // The test never calls these functions, because no ledger is running. It checks only that they
+    // compile.
     let _ = (old_program, lists, explain, is_worth_a_retry);
 }

@@ -1,5 +1,6 @@
-//! Verification of Ed25519 signatures by two rules: ZIP-215 for agreement, and strict RFC 8032 for
-//! signatures that clients verify.
+//! Verifies Ed25519 signatures. There are two rules for which signatures are valid. Transactions
+//! and consensus votes use the ZIP-215 rule. Signatures that clients must also verify use the
+//! strict rule of RFC 8032.
 
 mod known_keys;
 
@@ -14,8 +15,8 @@ use rand_core::SeedableRng;
 use std::collections::BTreeMap;
 
 /// Verifies many signatures in one batch. If the batch fails, the verifier checks each signature
-/// alone to find the invalid ones. Under ZIP-215, batch verification and single verification accept
-/// the same signatures.
+/// alone to find the invalid ones. The ZIP-215 validation rule guarantees that both methods accept
+/// exactly the same signatures.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Ed25519Verifier;
 
@@ -33,8 +34,10 @@ fn strict_key(key: &PublicKey) -> Option<VerifyingKey> {
     VerifyingKey::from_bytes(&key.0).ok()
 }
 
-/// Whether a batch proves each claim valid. `all_valid` checks the batch, which holds the claims
-/// under ZIP-215. The strict rule allows no batches.
+/// Returns, for each claim, whether batch verification proved its signature valid. Only the claims
+/// with the ZIP-215 rule go into the batch, because the strict rule does not allow batch
+/// verification. The callback `all_valid` verifies the batch. A `false` in the result means that
+/// the claim must still be verified on its own.
 fn accepted_in_batch(claims: &[Claim], all_valid: impl FnOnce(&[&Claim]) -> bool) -> Vec<bool> {
     let is_in_batch = |claim: &Claim| claim.rule == Rule::Zip215;
     let batch: Vec<&Claim> = claims.iter().filter(|claim| is_in_batch(claim)).collect();
@@ -42,7 +45,8 @@ fn accepted_in_batch(claims: &[Claim], all_valid: impl FnOnce(&[&Claim]) -> bool
     claims.iter().map(|claim| holds && is_in_batch(claim)).collect()
 }
 
-/// The verdicts for `claims`. Verifies only the claims that are not `accepted` yet.
+/// Verifies the signatures in `claims` one by one, and returns whether each is valid. A claim whose
+/// entry in `accepted` is `true` has already passed batch verification, and is not verified again.
 fn verify_singly(claims: &[Claim], accepted: &[bool]) -> Vec<bool> {
     // Certificates that are verified together often share signers, so cache the decoded keys for
     // the rest of this call.
@@ -58,7 +62,8 @@ fn verify_singly(claims: &[Claim], accepted: &[bool]) -> Vec<bool> {
     claims.iter().enumerate().map(valid).collect()
 }
 
-/// Whether all `claims` are valid. Batch verification checks them with a single equation.
+/// Returns whether all signatures in `claims` are valid. Uses batch verification, which checks them
+/// all with a single equation.
 fn verify_batch(claims: &[&Claim]) -> bool {
     let mut verifier = batch::Verifier::new();
     for claim in claims {
@@ -68,8 +73,9 @@ fn verify_batch(claims: &[&Claim]) -> bool {
     verifier.verify(coefficients()).is_ok()
 }
 
-/// The source of the coefficients of a batch equation. They must be random: a signer who could
-/// guess them could make invalid signatures whose errors cancel each other out.
+/// Returns the random number generator for batch verification, which multiplies each signature's
+/// equation by a coefficient and checks the sum. The coefficients must be unpredictable. Otherwise
+/// a signer could craft invalid signatures whose errors cancel out in the sum.
 fn coefficients() -> ChaCha12Rng {
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).expect("the operating system must have random bytes");

@@ -6,7 +6,7 @@ use crate::claim::{Claim, Verifier};
 use quorate_types::Members;
 use std::ops::{Deref, Range};
 
-/// Why an item is invalid.
+/// Why a message, record or transaction failed verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Malformed {
     /// A signer is not a member of the epoch.
@@ -15,13 +15,14 @@ pub enum Malformed {
     OtherEpoch,
     /// The item belongs to another ledger.
     OtherLedger,
-    /// The item exceeds one of [`quorate_types::limits`].
+    /// The item exceeds one of the limits in [`quorate_types::limits`].
     TooLarge,
     /// A digest does not match the data that comes with it.
     DigestMismatch,
     /// A list is unsorted, contains duplicates, or has the wrong number of entries.
     BadList,
-    /// A statement is not of the kind that the enclosing item requires.
+    /// The verified item contains a signed statement of the wrong kind, such as a PREPARE where a
+    /// COMMIT is required.
     WrongKind,
     /// A signature is invalid.
     BadSignature,
@@ -57,8 +58,9 @@ pub trait Attested: Sized {
     fn check(self, members: &Members, claims: &mut Vec<Claim>) -> Result<Self::Checked, Malformed>;
 }
 
-/// An item whose signatures are all valid. Other crates get such items only from [`verify_all`],
-/// [`verify_both`] and [`verify_one`], or from a method of another verified item.
+/// An item whose signatures are all valid. Other crates cannot construct a `Verified` themselves.
+/// They get one only from [`verify_all`], [`verify_both`] or [`verify_one`], or by calling a method
+/// on another `Verified`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Verified<T> {
     item: T,
@@ -128,8 +130,9 @@ pub fn verify_one<T: Attested>(
     verify_all(members, verifier, cache, vec![item]).pop().expect("there must be one result for the item")
 }
 
-/// Either a checked item with the range of its signatures in the list of claims, or the reason why
-/// the item is invalid.
+/// The result of checking one item, before its signatures are verified. The signatures of all items
+/// are collected in one list of claims. `Ok` holds the item and the positions of its signatures in
+/// that list.
 type CheckedWithClaims<T> = Result<(T, Range<usize>), Malformed>;
 
 fn check_all<T: Attested>(

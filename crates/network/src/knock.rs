@@ -1,10 +1,11 @@
 //! Finds out whether another node uses this node's keys.
 //!
-//! Members with lower indices dial this node. If another node has the same keys, these members may
-//! dial the other node and never notice this one. So if one of these members stays disconnected,
-//! this node *knocks*: it opens a probe connection, which the member closes at once. A member that
-//! is already connected to the other node sees the same keys at two addresses. In that case, the
-//! member closes the probe connection with an error code that tells this node about the conflict.
+//! Normally this node waits for each member with a lower index to dial it. If a duplicate node has
+//! the same keys, the member may dial the duplicate instead, and nobody notices the conflict. So
+//! when such a member stays disconnected, this node *knocks*: it opens a probe connection, which
+//! the member closes at once. If the member is already connected to a duplicate, it now sees the
+//! same keys at two addresses. It then closes the probe connection with an error code that reports
+//! the conflict.
 
 use crate::dial::connect;
 use crate::link::HANDSHAKE_TIMEOUT;
@@ -18,19 +19,23 @@ use tokio::time::Instant;
 
 /// How often this node checks whether a member is connected.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// This node knocks after this many checks in a row have found no connection. Together, those
-/// checks take longer than the idle timeout. If this node has restarted, the member has therefore
-/// dropped the connection from before the restart, and cannot mistake it for a second node.
+/// How many times in a row this node must find a member disconnected before it knocks (opens a
+/// probe connection). The total wait must be longer than the idle timeout of a connection.
+/// Otherwise, after a restart of this node, the member could still hold this node's old connection
+/// and mistake it for a second node with the same keys.
 const LOOKS_BEFORE_KNOCK: u32 = 15;
-/// After a knock, this node waits for this many further checks before it knocks again.
+/// How many more times this node must find a member disconnected before it repeats a knock (a probe
+/// connection to that member).
 const LOOKS_BETWEEN_KNOCKS: u32 = 10;
-/// The minimum age of a connection that counts as evidence of a second node with the same keys. A
-/// node knocks only after it has been disconnected for longer than this. So if an older connection
-/// is still alive, it belongs to a different node.
+/// When a member receives a knock (a probe connection), it may already have a connection with the
+/// same keys. That connection proves that a second node uses the keys only if it is at least this
+/// old. A node knocks only after it has been disconnected for longer than `MIN_AGE`, so a live
+/// connection of that age cannot belong to the knocking node.
 const MIN_AGE: Duration = Duration::from_secs(10);
 
-/// Knocks at `peer`, a member with a lower index, whenever `peer` has been disconnected for some
-/// time. Runs until the endpoint closes.
+/// Opens a probe connection to `peer` whenever `peer` has been disconnected for some time. `peer`
+/// must have a lower index than this node, so normally `peer` is the side that dials. Runs until
+/// the endpoint closes.
 pub(crate) async fn knock(endpoint: Endpoint, shared: Arc<Shared>, peer: ReplicaId) {
     let mut closing = shared.closing.subscribe();
     let mut silent = 0;
@@ -54,8 +59,9 @@ pub(crate) async fn knock(endpoint: Endpoint, shared: Arc<Shared>, peer: Replica
     }
 }
 
-/// Whether a knock and an existing connection come from different nodes. The knock comes from the
-/// address `new`. The connection comes from `old` and was opened at `since`.
+/// Whether a knock (a probe connection) and an existing connection come from two different nodes
+/// that use the same keys. `new` is the source address of the knock. `old` is the source address of
+/// the existing connection, and `since` is the time when that connection was opened.
 pub(crate) fn is_rival((old, since): (SocketAddr, Instant), new: SocketAddr, now: Instant) -> bool {
     old != new && now.duration_since(since) >= MIN_AGE
 }

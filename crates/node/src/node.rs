@@ -33,12 +33,12 @@ use tokio::task::JoinHandle;
 /// How long the threads may take to finish when the node stops. After that, the process ends
 /// anyway.
 const EXIT_LIMIT: Duration = Duration::from_secs(3);
-/// How long the threads may take to finish when an epoch ends. If they take longer, the next epoch
-/// fails to start, because the data directory is still locked.
+/// How long the node waits for its threads to finish when an epoch ends. Unfinished threads keep
+/// the data directory locked, so if this limit is exceeded, the next epoch fails to start.
 const EPOCH_END_LIMIT: Duration = Duration::from_secs(60);
-/// The shortest time between two repairs of the blocks. A replica does not vote during a repair.
-/// Without this interval, a failing disk could cause one repair after another and keep the replica
-/// from voting.
+/// The minimum time between two repairs of damaged blocks on disk. A replica does not vote during a
+/// repair. Without this interval, a failing disk could cause one repair after another and keep the
+/// replica from voting.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Why a run ends.
@@ -65,11 +65,12 @@ struct ApiSocket {
     log: Option<AccessLog>,
 }
 
-/// Runs a node until `stop` resolves. The node then finishes the work that it has begun, and notes
-/// in its log that all records are durable.
+/// Runs a node until `stop` resolves. The node then finishes the work that it has begun, and marks
+/// all records in its vote log as durable.
 ///
 /// # Errors
-/// If the node cannot start. If a disk fails later, the process ends with exit code 74 instead.
+/// Returns an error if the node cannot start. A disk failure after the start is not returned as an
+/// error: it ends the process with exit code 74.
 pub async fn run(
     config: FileConfig,
     ready: impl FnOnce(&RunningNode),
@@ -141,8 +142,9 @@ pub async fn run_with(
             () = shared.ended() => End::Epoch,
             () = shared.repair_is_due(next_repair) => End::DamagedBlock,
         };
-        // `end_run` closes the clients' streams, which makes the clients reconnect. The listener
-        // stays open, so clients that connect between two runs wait until the next run serves them.
+        // `end_run` closes the clients' streams, so the clients reconnect. The listening socket
+        // stays open while the replica restarts for a new epoch or a repair. A client that connects
+        // during the restart therefore waits and is not refused.
         shared.end_run();
         server.abort();
         match end {
@@ -177,19 +179,22 @@ impl RunningNode {
     }
 
     /// Like [`RunningNode::stop`], but keeps the peer socket open for the next *run*. The node
-    /// begins a new run for each epoch, and for each repair of its blocks.
+    /// restarts its threads for each new epoch and for each repair of its blocks; a run is the time
+    /// between two such restarts.
     async fn make_way(self, keep: fn(Stores) -> Option<Stores>) -> Option<Stores> {
         let network = self.network.clone();
-        // Some peers may already be dialling for the next epoch. Stop reading the socket, so that
-        // their packets stay in its buffer until the next run reads them.
+        // Some peers may already have started the next epoch and be trying to connect. Stop reading
+        // the socket, so that their packets wait in its buffer until this node has restarted its
+        // threads.
         network.stop_receiving();
         let kept = self.stop(EPOCH_END_LIMIT, keep).await;
         network.close_in_background();
         kept
     }
 
-    /// Lets the threads finish their work, then closes all files. Waits at most `limit` for the
-    /// threads. Passes the open stores to `keep`, and returns what `keep` returns.
+    /// Waits at most `limit` for the threads to finish their work, then closes the files. The
+    /// callback `keep` decides whether the stores stay open for reuse: it returns them to keep them
+    /// open, or `None` to close them. This function returns the stores that were kept.
     async fn stop(self, limit: Duration, keep: fn(Stores) -> Option<Stores>) -> Option<Stores> {
         let Handles { shared, verify, core, state_server } = self.handles;
         post(&core, CoreInput::Stop);
@@ -204,8 +209,8 @@ impl RunningNode {
             post(&execution, ExecutionInput::Stop);
             let kept = execution_thread.join().ok().flatten().and_then(keep);
             // Releasing the directory lock is safe even if the stores stay open, because no thread
-            // writes to the stores any more. If another process takes the lock, the next run fails
-            // to start.
+            // writes to the stores any more. If another process takes the lock in the meantime,
+            // this node fails to restart its threads.
             shared.directory.close();
             kept
         });
@@ -304,10 +309,11 @@ fn network_config(config: &FileConfig, loaded: &Loaded) -> quorate_network::Conf
     }
 }
 
-/// The addresses to try for each member. An address in the configuration overrides all others. If
-/// no address is configured, the node tries three sources in order: the ledger's current state, the
-/// latest handover and the genesis. Operators can change the address in the state (A9). A wrong
-/// address is harmless, since peers prove their identity with their keys.
+/// Lists the addresses at which this node tries to reach each member. If the configuration has an
+/// address for a member, the node tries only that address. Otherwise it first tries the address in
+/// the ledger's current state, which operators can change (A9). It then tries the addresses in the
+/// latest handover and in the genesis. A wrong address is harmless, since peers prove their
+/// identity with their keys.
 fn addresses(config: &FileConfig, member: &LocalMember, state: SharedState) -> Addresses {
     let overrides: &BTreeMap<String, String> = &config.peer.addresses;
     let genesis = &member.trust.genesis().members;

@@ -101,14 +101,15 @@ impl Progress {
         (self.executed, self.ledger_time) = (seq, time);
     }
 
-    /// T3: records that a fetched state at height `seq` has durably replaced the executed state.
+    /// T3: records that a state transfer has finished. The state at height `seq`, fetched from
+    /// peers, is now on disk and has replaced this replica's own state.
     pub(crate) fn install(&mut self, seq: Seq, time: LedgerTime) {
         assert!(seq > self.committed, "T3: an installed state must be above all committed slots");
         (self.executed, self.committed, self.ledger_time) = (seq, seq, time);
         self.make_durable(seq);
     }
 
-    /// D2: restores the checkpoints that the first record of the log names.
+    /// D2: restores the stable and the local checkpoint from the first record of the log.
     pub(crate) fn restore(&mut self, stable: CheckpointProof, local: CheckpointProof) {
         self.durable = local.height();
         (self.stable, self.local) = (stable, local);

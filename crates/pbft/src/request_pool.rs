@@ -9,15 +9,16 @@ use quorate_types::{
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// When several senders are active, each may put only its share of requests into a batch. The share
-/// is this number divided by the number of active senders. A share is never smaller than
+/// The number of requests per batch that is divided equally among the active senders. When several
+/// senders are active, each may put only its share into a batch. A share is never smaller than
 /// [`MIN_SHARE_REQUESTS`].
 const SHARED_BATCH_REQUESTS: usize = 512;
 const MIN_SHARE_REQUESTS: usize = 16;
 
 /// A sender counts as active for at least this long after a request.
 const RECENT_SENDER_TIME: Duration = Duration::from_secs(1);
-/// While several senders are active, the quota of each sender is divided by this number.
+/// Each sender has a quota of requests and bytes in the pool. While other senders are active too,
+/// the quota is divided by this number.
 const SHARED_QUOTA_DIVISOR: usize = 4;
 /// How many times this replica tolerates a delay of the same request before it suspects the
 /// primary. A delay is tolerated only if the request's sender has a large backlog (V10).
@@ -38,7 +39,7 @@ struct Request {
     excused: u8,
 }
 
-/// How many requests one sender has in the pool, or in the batch that is being cut.
+/// How many requests one sender has in the pool, or in the batch that the primary is assembling.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Sender {
     requests: usize,
@@ -65,7 +66,7 @@ impl RecentSenders {
         self.current.insert(sender);
     }
 
-    /// Whether any sender except `than` was active recently.
+    /// Whether any sender other than the given one was active recently.
     fn has_others(&self, than: &PublicKey) -> bool {
         self.current.iter().chain(&self.previous).any(|sender| sender != than)
     }
@@ -80,20 +81,23 @@ impl RecentSenders {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct RequestPool {
     /// The requests, numbered in the order of arrival. Other fields refer to a request by this
-    /// number. Requests are boxed, because the map moves its values at each removal.
+    /// number. Each removal moves other values within the map, so the requests are boxed to make
+    /// those moves cheap.
     requests: BTreeMap<u64, Box<Request>>,
     by_id: BTreeMap<TransactionId, u64>,
     by_nonce: BTreeSet<(TransactionNonce, u64)>,
     senders: BTreeMap<PublicKey, Sender>,
     recent_senders: RecentSenders,
-    /// Each sender's unproposed requests, from which batches are cut.
+    /// The unproposed requests of each sender. The primary fills its batches from these queues.
     ready: BTreeMap<PublicKey, BTreeSet<u64>>,
     /// All unproposed requests.
     all_ready: BTreeSet<u64>,
-    /// The greedy senders: those that used up their share of the last batch. If at least half of
-    /// the active senders did so, no sender counts as greedy.
+    /// The senders that used up their share of the last batch. These senders are called *greedy*
+    /// only while they are a minority: the set is empty if at least half of the active senders used
+    /// up their share.
     greedy: BTreeSet<PublicKey>,
-    /// The round-robin queue of senders. Each batch resumes where the previous one stopped.
+    /// The round-robin queue of senders. The queue keeps its order between batches, so the senders
+    /// that missed their turn in one batch come early in the next.
     round: VecDeque<PublicKey>,
     by_peer: BTreeMap<ReplicaId, usize>,
     by_expiry: BTreeSet<(LedgerTime, u64)>,
@@ -131,8 +135,9 @@ impl RequestPool {
     }
 
     /// V10: adds `transaction`, which is part of the accepted proposal for slot `seq`. If the pool
-    /// already holds the request, only records its slot. No quota applies, since the window limits
-    /// the number of proposals.
+    /// already holds the transaction, this function only records the slot. The pool's quotas do not
+    /// apply here: the window limits the number of proposals, and thus the number of such
+    /// transactions.
     pub(crate) fn insert_proposed(&mut self, transaction: HashedTransaction, seq: Seq, now: Monotonic) {
         let sender = transaction.signed().transaction.sender;
         match self.by_id.get(&transaction.id()) {
@@ -144,11 +149,12 @@ impl RequestPool {
         }
     }
 
-    /// Whether to blame the delay of request `id` on its sender's backlog rather than on the
-    /// primary. If so, the request is excused. Two conditions must hold. The sender must have more
-    /// than [`MIN_SHARE_REQUESTS`] unproposed requests. The primary must also have proposed one of
-    /// the sender's requests less than `within` ago. Each request is excused only a limited number
-    /// of times, so that a faulty primary cannot skip it forever.
+    /// Decides whether to excuse the primary for the delay of request `id`. The primary is excused
+    /// if the request merely waits behind other requests of the same sender. This is the case if
+    /// the sender has more than [`MIN_SHARE_REQUESTS`] unproposed requests, and the primary has
+    /// recently proposed a request of that sender. The parameter `within` says how recently. The
+    /// primary is excused at most [`MAX_EXCUSES`] times per request, so that a faulty primary
+    /// cannot skip a request forever.
     pub(crate) fn excuse(&mut self, id: &TransactionId, now: Monotonic, within: Duration) -> bool {
         let Some(request) = self.by_id.get(id).and_then(|order| self.requests.get_mut(order)) else {
             return false;
@@ -214,8 +220,8 @@ impl RequestPool {
         }
     }
 
-    /// Records that the accepted proposal for `in_slot` contains request `id`. `None` means that no
-    /// accepted proposal contains the request.
+    /// Records which slot's accepted proposal contains the request `id`. Pass `None` as `in_slot`
+    /// if no accepted proposal contains the request.
     pub(crate) fn assign(&mut self, id: &TransactionId, in_slot: Option<Seq>) {
         if let Some(order) = self.by_id.get(id) {
             self.assign_at(*order, in_slot);
@@ -241,9 +247,10 @@ impl RequestPool {
         }
     }
 
-    /// Moves the sender of the oldest unproposed request to the front of the round-robin queue.
-    /// Backups suspect the primary if this request waits too long (V10). With small batches and
-    /// short-lived views, plain round-robin might never reach that request.
+    /// Moves the sender of the oldest unproposed request to the front of the round-robin queue. The
+    /// oldest request needs priority because backups suspect the primary if it waits too long
+    /// (V10). With plain round-robin, small batches and short views, the request's sender might
+    /// never get a turn.
     fn oldest_goes_first(&mut self) {
         let oldest = self.all_ready.first().map(|order| &self.requests[order]);
         if let Some(sender) = oldest.map(|request| request.transaction.signed().transaction.sender)
@@ -254,8 +261,9 @@ impl RequestPool {
         }
     }
 
-    /// N1: cuts a batch. The batch begins with the oldest unproposed request. Then the senders take
-    /// turns, each with its oldest request. The requests stay in the pool.
+    /// N1: selects the requests for the batch of slot `seq`. The batch begins with the oldest
+    /// unproposed request. Then the senders take turns, and each turn adds that sender's oldest
+    /// unproposed request. The requests stay in the pool.
     ///
     /// If several senders are active, each gets at most its share of [`SHARED_BATCH_REQUESTS`] and
     /// of `max_bytes`. Without these shares, one client could fill every batch to the limit, and
@@ -302,8 +310,8 @@ impl RequestPool {
                 skipped.push_back(sender);
                 continue;
             }
-            // `unready` removes the sender from `round` again if this was its last unproposed
-            // request.
+            // Move the sender to the back of the round-robin queue. If the sender has no further
+            // unproposed request, the call to `unready` below removes it from the queue.
             self.round.push_back(sender);
             self.requests.get_mut(&order).expect("an indexed request must be in the pool").in_slot =
                 Some(seq);
@@ -317,7 +325,8 @@ impl RequestPool {
             self.round.push_front(sender);
         }
         taken.retain(|_, taken| has_its_share(taken));
-        // If most senders use up their share of the batch, none of them counts as greedy.
+        // A sender that used up its share counts as greedy only if fewer than half of the senders
+        // did so.
         let few = taken.len() * 2 < senders;
         self.greedy = if few { taken.into_keys().collect() } else { BTreeSet::new() };
         batch
@@ -346,7 +355,8 @@ impl RequestPool {
         true
     }
 
-    /// Removes all requests with the nonce `number`, which a block has used up (C2, F15).
+    /// Removes all requests whose nonce is `number`. A block has used up this nonce, so these
+    /// requests can no longer be executed (C2, F15).
     pub(crate) fn remove_nonce(&mut self, number: &TransactionNonce) {
         self.remove_between(*number, *number);
     }
@@ -391,11 +401,13 @@ impl RequestPool {
         Some((request.transaction.id(), request.in_slot))
     }
 
-    /// C2: returns up to `max_requests` unproposed requests that have not been forwarded since
-    /// `until`, oldest first, and marks them as forwarded at `now`.
+    /// C2: selects the unproposed requests that are due to be forwarded again. A request is due if
+    /// it was last forwarded at or before the time `until`. Returns at most `max_requests` of them,
+    /// oldest first, and records `now` as their forwarding time.
     ///
-    /// If not all of them fit into `max_bytes`, the least recently forwarded requests go first. A
-    /// few large requests therefore cannot starve the others.
+    /// If the selected requests exceed `max_bytes` together, the least recently forwarded requests
+    /// go first. Otherwise a few large, old requests could fill every call's result and starve the
+    /// newer requests.
     pub(crate) fn forward_overdue(
         &mut self,
         until: Monotonic,
@@ -429,13 +441,15 @@ impl RequestPool {
         !self.all_ready.is_empty()
     }
 
-    /// How many requests are unproposed. Does not count the requests of the senders in `greedy`.
+    /// The number of requests that wait to be proposed. The count leaves out greedy senders, which
+    /// used up their share of the last batch.
     pub(crate) fn count_within_share(&self) -> usize {
         let beyond_share = self.greedy.iter().filter_map(|sender| self.ready.get(sender)).map(BTreeSet::len);
         self.all_ready.len() - beyond_share.sum::<usize>()
     }
 
-    /// How many requests the pool holds, apart from those of the senders in `greedy`.
+    /// The number of requests in the pool. The count leaves out greedy senders, which used up their
+    /// share of the last batch.
     pub(crate) fn len_without_greedy(&self) -> usize {
         let greedy = self.greedy.iter().filter_map(|sender| self.senders.get(sender));
         self.len() - greedy.map(|sender| sender.requests).sum::<usize>()

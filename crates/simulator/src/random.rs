@@ -5,7 +5,7 @@
 pub struct Random(u64);
 
 impl Random {
-    /// Creates the stream for `seed`.
+    /// Creates the stream of random numbers that `seed` determines.
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }

@@ -38,8 +38,8 @@
 //! - **request pool**: the transactions that a replica holds until they are executed.
 //!
 //! The ledger:
-//! - **block**: an executed batch with its header. The header contains hashes of the results, the
-//!   state, and the member set for the next block.
+//! - **block**: an executed batch with its header. The header contains hashes of the results, of
+//!   the state, and of the member set that applies to the next block.
 //! - **attestation**: a signed statement (ATTEST) in which a member reports the header that it
 //!   computed for a block.
 //! - **certificate**: the signatures of a quorum on the same batch or the same header.
@@ -54,13 +54,16 @@
 //!   for example because it has expired.
 //!
 //! On disk:
-//! - **log**: the file of a replica's votes and certificates. A replica syncs it before it votes.
-//! - **store**: a replica's data directory. The members *admit* a store, and the replica votes only
-//!   with that store. The *block store* and the *state store* are parts of it.
+//! - **log**: the file of a replica's votes and certificates. A replica syncs the log to disk
+//!   before it sends a vote.
+//! - **store**: a replica's data directory. A replica may vote only while it uses the store that
+//!   the members have *admitted* (accepted) for it. The directory contains the *block store* and
+//!   the *state store*.
 //! - **prune**: to remove old blocks.
 //!
 //! Tests:
-//! - **seed**: one run of the simulator. A single number determines all its random faults.
+//! - **seed**: the number that determines all random faults in one run of the simulator. The word
+//!   also stands for that run.
 //! - **mutant**: a deliberate bug, which a test switches on to show that the tests detect it.
 //!
 //! Clients:

@@ -1,5 +1,6 @@
-//! Measures memory and disk during a long load at a fixed rate. The run injects no faults, so it
-//! fails if the view changes (V11).
+//! Measures the replicas' memory and disk usage while clients send transactions at a fixed rate for
+//! a long time. The run injects no faults, so the replicas have no reason to replace the primary. A
+//! view change therefore fails the run (V11).
 
 use crate::contents::Contents;
 use crate::net::Net;
@@ -16,7 +17,8 @@ use tokio::runtime::Runtime;
 const MEMBERS: usize = 4;
 /// Roughly how many times a run samples memory and disk usage.
 const READING_COUNT: u32 = 120;
-/// With `--keys`, a member's memory must grow by less than this in the second half of a run.
+/// A run with `--keys` fails if a member's memory grows by this amount or more during the second
+/// half of the run.
 const MAX_GROWTH_MIB: f64 = 5.0;
 
 #[derive(Debug, Args)]
@@ -36,7 +38,7 @@ pub(crate) struct Plan {
     /// With --keys, send this many transactions at the same moment
     #[arg(long, default_value_t = 1, value_parser = crate::at_least_one)]
     burst: usize,
-    /// The replicas' `storage.cache-mib`
+    /// Set `storage.cache-mib` to this value in each replica's configuration
     #[arg(long)]
     cache_mib: Option<u32>,
 }
@@ -54,7 +56,8 @@ struct Reading {
 /// Puts a load on a testnet at a fixed rate.
 ///
 /// # Errors
-/// If a command fails, a view changed, memory grew too much, or two ledgers differ at the end.
+/// Fails if a command fails, if the view changes, or if memory grows too much. Also fails if the
+/// replicas' copies of the ledger differ at the end.
 pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
     let duration = Duration::from_secs(plan.seconds);
     let net = Net::new(program, u16::try_from(MEMBERS).expect("16 bits must be enough"))?;
@@ -123,8 +126,9 @@ async fn write_random_keys(net: &Net<'_>, contents: Contents, plan: &Plan) -> Re
 }
 
 /// How many MiB a member's memory grew in the second half of the run. Memory rises and falls with
-/// each checkpoint, so single readings would mislead. This function therefore averages the last
-/// sixth of each half of the run, and returns the difference between the two averages.
+/// each checkpoint, so single readings would mislead. This function therefore compares two
+/// averages: one over the readings just before the middle of the run, and one over the readings
+/// just before the end. Each average covers a twelfth of the run.
 fn growth(readings: &[Reading], member: usize) -> f64 {
     let mean_at_end = |half: &[Reading]| {
         let count = half.len().div_ceil(6);
@@ -141,8 +145,9 @@ fn read_usage(net: &Net<'_>, pids: &[u32], start: Instant) -> Result<Reading, St
     Ok(Reading { at: start.elapsed().as_secs_f64(), resident, disk })
 }
 
-/// Growth in MiB per hour, by least squares over the second half of the readings. The first half
-/// does not count, because caches with a size limit are still filling up.
+/// Returns the growth in MiB per hour, from a least-squares fit to the second half of the readings.
+/// The fit ignores the first half, in which bounded caches are still filling up and would look like
+/// a leak.
 fn slope(readings: &[Reading], of: impl Fn(&Reading) -> f64) -> f64 {
     let half = &readings[readings.len() / 2..];
     let count = half.len() as f64;
@@ -153,8 +158,8 @@ fn slope(readings: &[Reading], of: impl Fn(&Reading) -> f64) -> f64 {
     3_600.0 * covariance / variance
 }
 
-/// A table with one row. Each range goes from the lowest to the highest value among the members.
-/// Growth is measured over the second half of the run.
+/// Formats the results as a Markdown table with one row. A cell that shows a range gives the lowest
+/// and the highest value among the members. Growth is measured over the second half of the run.
 fn text(report: &Value, readings: &[Reading]) -> String {
     let number = |pointer: &str| report.pointer(pointer).and_then(Value::as_f64).unwrap_or(f64::NAN);
     let mut text = String::from(

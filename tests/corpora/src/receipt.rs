@@ -11,7 +11,7 @@ use quorate_types::{
 };
 use std::sync::OnceLock;
 
-/// A genesis of four members with real keys.
+/// Returns a genesis with four members whose keys can make valid signatures.
 pub(crate) fn real_genesis() -> Genesis {
     let key = |seed: u8| Ed25519Signer::from_seed(&[seed; 32]).public_key();
     Genesis {
@@ -37,9 +37,10 @@ pub(crate) fn real_genesis() -> Genesis {
     }
 }
 
-/// The root of trust and two valid receipts of one transaction. `valid` has the certificate of the
-/// transaction's block. `linked` has the certificate of the block two heights above, and the
-/// headers that link the two blocks. All four members signed both certificates.
+/// The root of trust, and two valid receipts for the same transaction. The receipt `valid` contains
+/// the certificate of the transaction's own block. The receipt `linked` instead contains the
+/// certificate of the block two heights later, plus the headers that link the two blocks. All four
+/// members signed both certificates.
 struct Fixture {
     trust: TrustRoot,
     valid: Receipt,
@@ -136,18 +137,20 @@ fn certificate(trust: &TrustRoot, header: &Header) -> BlockCertificate {
     certificate
 }
 
-/// The valid receipt with the certificate of its own block.
+/// Returns a valid receipt whose certificate is for the block that contains the transaction.
 pub(crate) fn valid_receipt() -> &'static Receipt {
     &fixture().valid
 }
 
-/// The valid receipt with the certificate of a later block.
+/// Returns a valid receipt that proves its block indirectly, through the certificate of a later
+/// block and the headers in between.
 pub(crate) fn linked_receipt() -> &'static Receipt {
     &fixture().linked
 }
 
-/// Checks a receipt. The first byte says whether the remaining bytes are a receipt in JSON or a
-/// list of edits to a valid receipt.
+/// Builds a receipt from the fuzzer's `bytes` and tests the verifier on it. The first byte selects
+/// how the remaining bytes are read: as a receipt in JSON, or as a list of edits to apply to a
+/// valid receipt.
 pub fn receipt(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
     match kind % 3 {
@@ -233,8 +236,8 @@ fn edit(receipt: &mut Receipt, cursor: &mut Cursor<'_>) {
         13 => siblings(cursor, &mut receipt.result_path.siblings),
         14 => receipt.result = result(cursor),
         which @ 15..=25 => edit_header(&mut receipt.header, which - 15, cursor),
-        // Point the certificate at the receipt's last header, which an earlier edit may have
-        // changed. The old signatures stay.
+        // An earlier edit may have changed the receipt's last header. Put that header's hash into
+        // the certificate, so that the hashes match again but the signatures do not.
         26 => receipt.certificate.header = header_hash(receipt.links.last().unwrap_or(&receipt.header)),
         36 => drop(receipt.links.pop()),
         37 => receipt.links.push(receipt.links.last().unwrap_or(&receipt.header).clone()),

@@ -1,6 +1,6 @@
-//! The supervisor of a testnet runs the replicas as child processes. The replicas stop when the
-//! supervisor ends, even if it is killed. Each replica arranges that at startup: it asks the kernel
-//! to send it SIGKILL when its parent thread exits.
+//! The supervisor of a testnet runs the replicas as child processes. At startup, each replica asks
+//! the kernel for a SIGKILL when its parent thread exits. The replicas therefore never outlive the
+//! supervisor, even if the supervisor is killed.
 //!
 //! Each child has its own process group, so Ctrl-C reaches only the supervisor. The supervisor
 //! restarts a replica only when a command asks for a restart. The supervisor never signals a child
@@ -59,9 +59,10 @@ pub(crate) struct Supervisor {
 }
 
 impl Supervisor {
-    /// Locks the directory and starts the replicas in `only`, or all if `only` is empty. If `links`
-    /// is true, the replicas reach each other over simulated links. Call this function on the main
-    /// thread, since the kernel kills the replicas when the thread that started them ends.
+    /// Locks the testnet's directory and starts the replicas. If the list `only` is not empty, just
+    /// the replicas with those indices start. If `links` is true, the replicas reach each other
+    /// over simulated links. Call this function on the main thread, since the kernel kills the
+    /// replicas when the thread that started them ends.
     pub(crate) async fn start(dir: &Path, testnet: &Testnet, only: &[usize], links: bool) -> Result<Self> {
         if let Some(none) = only.iter().find(|index| **index >= testnet.node.len()) {
             return Err(Failure::new(ErrorCode::Usage)
@@ -159,7 +160,7 @@ impl Supervisor {
         };
         tokio::select! {
             () = self.stop_all() => {}
-            // A second signal kills the replicas at once.
+            // If SIGINT or SIGTERM arrives while the replicas are stopping, kill them at once.
             _ = interrupt.recv() => self.kill_all(),
             _ = terminate.recv() => self.kill_all(),
         }
@@ -227,7 +228,8 @@ impl Supervisor {
         self.known(node)?;
         let replica = &mut self.replicas[node];
         let which: Signal = format!("SIG{name}").parse().map_err(|_| format!("{name} is not a signal"))?;
-        // The supervisor has not yet reaped this child, so no other process can have its pid.
+        // The signal cannot reach an unrelated process. `Child::id` returns a pid only until the
+        // child is reaped, and the system does not reuse the pid before then.
         let pid =
             replica.child.as_ref().and_then(Child::id).ok_or_else(|| format!("{} is down", replica.name))?;
         kill(Pid::from_raw(i32::try_from(pid).map_err(|error| error.to_string())?), which)

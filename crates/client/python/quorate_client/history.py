@@ -1,8 +1,8 @@
-"""Who wrote a key or a topic, and when: from the newest write back to the oldest.
+"""Lists who wrote a key or a topic, and when. The newest write comes first.
 
-The state has only the last write of a key, so the client scans the blocks backwards, starting at
-that write. A topic needs no scan, because nodes know which transaction appended each entry. The
-client asks for the receipts of those transactions.
+The ledger's state holds only the last write of a key. To find the earlier writes, the client scans
+the blocks backwards from that write. A topic needs no scan: nodes know which transaction appended
+each entry, so the client asks directly for the receipts of those transactions.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ from .transaction import Append, Appended, Cas, Delete, Done, Expire, Put, PutIf
 if TYPE_CHECKING:
     from .aio import AsyncClient
 
-# The client scans blocks in chunks, and the first chunk has `_FIRST_RUN` blocks. After a chunk
-# without a write, the chunk size doubles, up to `_LONGEST_RUN`.
+# The client scans blocks in chunks, and the first chunk has `_FIRST_RUN` blocks. If a chunk
+# contains no write to the key, the next chunk is twice as large, up to `_LONGEST_RUN` blocks.
 _FIRST_RUN, _LONGEST_RUN = 16, 256
 # How many entries of a topic the client asks for at once.
 _PAGE = 64
@@ -37,13 +37,15 @@ _KINDS = {Put: "put", PutIfAbsent: "put-if-absent", Cas: "cas"}
 class PastWrite:
     """One write of a key or a topic, proven by a certified block.
 
-    `how` is `put`, `put-if-absent`, `cas`, `delete`, `expire` or `append`. `value` is the new value
-    or entry; `None` if the key was deleted or expired. `sender` is the public key that signed the
-    transaction `txid`, and `index` the position of this transaction in the block. `place` is the
-    index of an entry in its topic.
+    - `how`: the kind of write: `put`, `put-if-absent`, `cas`, `delete`, `expire` or `append`.
+    - `value`: the new value or topic entry; `None` if the key was deleted or has expired.
+    - `txid`: the id of the transaction that made the write.
+    - `sender`: the public key that signed the transaction.
+    - `index`: the position of the transaction in its block.
+    - `place`: for an `append`, the index of the new entry in its topic.
 
-    An expiry has no transaction of its own. In that case `index` is `None`, and `sender` and `txid`
-    belong to the transaction that set the expiry time.
+    When a key expires, the ledger removes it without a transaction. For such a write, `index` is
+    `None`, and `sender` and `txid` refer to the transaction that set the expiry time.
     """
 
     how: str
@@ -58,8 +60,10 @@ class PastWrite:
 
 @dataclass(frozen=True)
 class Step:
-    """The net effect of one transaction on a key: its last write, and any time to live that it set
-    after that write.
+    """The net effect of one transaction on a key.
+
+    `write` is the transaction's last write to the key. `lasts_ms` is the time-to-live, if the
+    transaction set one after that write.
     """
 
     index: int
@@ -86,15 +90,16 @@ def steps(block: Block, key: bytes) -> list[Step]:
 
 
 class Walk:
-    """Converts steps into writes while walking the blocks from newest to oldest."""
+    """Turns a key's `Step`s into `PastWrite`s. Pass it the blocks from newest to oldest."""
 
     def __init__(self) -> None:
-        # The height and time of each block seen, newest first. The walk uses this list to find the
-        # block in which a value expired. At each write, the walk drops the newer blocks from the
-        # list: an older value cannot expire after it was overwritten.
+        # The heights and times of the blocks visited so far, newest first. `writes` searches this
+        # list for the block in which a value expired. When `writes` finds a write, it removes all
+        # newer blocks from the list. The write replaced the previous value, so that value cannot
+        # have expired in those blocks.
         self._times: list[tuple[int, int]] = []
-        # Several transactions may set an expiry time for the same value, and only the newest
-        # counts. This flag is true once the walk has seen that newest transaction.
+        # Whether the current value's expiry time is known. Several transactions may set an expiry
+        # time for the same value. Only the newest counts, which is the first that `writes` sees.
         self._is_decided = False
 
     def writes(self, height: int, time_ms: int, steps: list[Step]) -> list[PastWrite]:
@@ -119,14 +124,20 @@ class Walk:
 
 
 def last_write(leaf: bytes) -> int | None:
-    """Reads the height of a key's last write from `leaf`; `None` if the key can expire."""
+    """Returns the height of the block that last wrote a key, as recorded in its state tree `leaf`.
+
+    Returns `None` if the key has an expiry time.
+    """
     reader = Reader(leaf)
     height, _, _ = reader.number(8), reader.number(4), reader.long()
     return height if reader.is_at_end() else None
 
 
 class History:
-    """Writes, newest first. Use `async for`. It is safe to continue after an error."""
+    """Iterates over past writes with `async for`, newest first.
+
+    After an error, it is safe to continue the iteration.
+    """
 
     def __init__(self, client: AsyncClient) -> None:
         self._client = client
@@ -156,12 +167,18 @@ class History:
         raise NotImplementedError
 
     async def _read(self, top: int) -> bool:
-        """Reads from `top` down. Returns whether there was anything to read."""
+        """Reads further writes, going backwards from the block height or entry index `top`.
+
+        Returns whether there was anything to read.
+        """
         raise NotImplementedError
 
 
 class KeyHistory(History):
-    """The writes of one key. `complete_from` is the lowest block that the client has read."""
+    """The writes of one key, found by scanning the blocks backwards.
+
+    `complete_from` is the lowest block height that the scan has reached so far.
+    """
 
     def __init__(self, client: AsyncClient, key: bytes, before: tuple[int, int | None] | None, down_to: int) -> None:
         super().__init__(client)
@@ -174,8 +191,8 @@ class KeyHistory(History):
 
     async def _begin(self) -> int:
         newest, leaf = await self._client.newest(kv_key(self._key))
-        # Start the scan at the key's last write. If the key is absent or can expire, start at the
-        # newest block instead.
+        # The scan goes backwards from the block that last wrote the key. `written` is `None` if the
+        # key is absent or has an expiry time; the scan then starts at the newest block.
         written = None if leaf is None else last_write(leaf)
         top = newest if written is None else written
         if self._before is None:
@@ -195,8 +212,8 @@ class KeyHistory(History):
         except BlocksError as error:
             if not error.is_removed:
                 raise
-            # All gateways have pruned the start of the range from `low` to `top`, but may still
-            # have the rest. The next attempt reads only the upper half of the range.
+            # No gateway still has the oldest blocks of the range `low` to `top`. The newer blocks
+            # of the range may still exist, so the next attempt reads only the newer half.
             if low == top:
                 return False
             self._run = (top - low + 1) // 2
@@ -209,7 +226,8 @@ class KeyHistory(History):
         return True
 
     def _is_wanted(self, write: PastWrite) -> bool:
-        # In the block in which a key expires, the expiry comes before all transactions.
+        # An expiry has no index. It sorts as -1, because keys expire before any transaction of the
+        # block is executed.
         def place(height: int, index: int | None) -> tuple[int, int]:
             return height, -1 if index is None else index
 

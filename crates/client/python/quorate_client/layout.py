@@ -1,4 +1,4 @@
-"""The binary layouts of docs/formats.md: big-endian integers and byte strings with a length."""
+"""The binary layouts of docs/formats.md: big-endian integers, and length-prefixed byte strings."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ class LayoutError(QuorateError, ValueError):
 
 
 def tag(text: str) -> bytes:
-    """A domain tag: ASCII text and a zero byte."""
+    """Encodes a domain separation tag: `text` in ASCII, followed by a zero byte."""
     return text.encode("ascii") + b"\0"
 
 
@@ -34,12 +34,12 @@ def u64(number: int) -> bytes:
 
 
 def short(data: bytes) -> bytes:
-    """The length in 16 bits, then the bytes."""
+    """Encodes `data` with a 16-bit length prefix."""
     return u16(len(data)) + data
 
 
 def long(data: bytes) -> bytes:
-    """The length in 32 bits, then the bytes."""
+    """Encodes `data` with a 32-bit length prefix."""
     return u32(len(data)) + data
 
 
@@ -49,14 +49,14 @@ def digest(data: bytes) -> bytes:
 
 
 class Reader:
-    """Reads a layout from its beginning."""
+    """Decodes the fields of a binary layout one after another, from the start of `data`."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data
         self._at = 0
 
     def fixed(self, length: int) -> bytes:
-        """Reads this many bytes."""
+        """Reads exactly `length` bytes."""
         end = self._at + length
         if end > len(self._data):
             raise LayoutError("the bytes end too early")
@@ -65,7 +65,7 @@ class Reader:
         return found
 
     def number(self, length: int) -> int:
-        """Reads an integer of this many bytes."""
+        """Reads an integer that is `length` bytes long."""
         return int.from_bytes(self.fixed(length), "big")
 
     def short(self) -> bytes:
@@ -82,7 +82,7 @@ class Reader:
             raise LayoutError("a name is not UTF-8") from error
 
     def count(self, most: int) -> int:
-        """Reads the item count of a list. Refuses a count above `most`."""
+        """Reads the item count of a list. Raises `LayoutError` if the count exceeds `most`."""
         found = self.number(4)
         if found > most:
             raise LayoutError("too many items")

@@ -1,4 +1,7 @@
-"""Transactions on a ledger whose time is ahead of all clocks. These tests need no ledger."""
+"""Tests how the client builds transactions when the ledger's time is ahead of all clocks.
+
+These tests need no running ledger.
+"""
 
 from __future__ import annotations
 

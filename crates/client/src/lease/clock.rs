@@ -4,12 +4,12 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// How often [`suspension`] looks at the clocks.
+/// How often [`suspension`] checks whether the machine has been suspended.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
-/// The shortest suspension that the client reacts to. The client also reacts once several shorter
-/// suspensions add up to this threshold. The client detects a suspension by comparing two clocks.
-/// It cannot read both at the same instant, and the delay between the readings looks like a short
-/// suspension. The threshold filters out this noise.
+/// The client ignores suspensions of the machine until they add up to this duration. The threshold
+/// filters out measurement noise. The client detects a suspension by comparing two clocks, but
+/// cannot read both at the same instant. The delay between the two readings looks like a short
+/// suspension.
 const SHORTEST_SUSPENSION: Duration = Duration::from_millis(50);
 
 /// A point in time, together with the total time that the machine had spent suspended by then.
@@ -24,8 +24,9 @@ impl Moment {
         Self { at: Instant::now(), suspended: suspended() }
     }
 
-    /// The end of `period`, counted from this moment. The returned `Instant` moves earlier each
-    /// time the machine is suspended.
+    /// Returns the `Instant` at which `period` will have passed since `self`. The clock of
+    /// `Instant` stops while the machine is suspended, so this function subtracts the time spent
+    /// suspended since `self`. A call after a suspension therefore returns an earlier `Instant`.
     pub(super) fn after(self, period: Duration) -> Instant {
         self.after_with(period, suspended())
     }
@@ -47,8 +48,8 @@ async fn suspension_by(suspended: impl Fn() -> Duration) {
     }
 }
 
-/// The total time that this machine has spent suspended since boot. The result stays constant
-/// between suspensions.
+/// The total time that this machine has spent suspended since boot. This function filters out the
+/// noise of the clock readings, so the result changes only after a suspension.
 fn suspended() -> Duration {
     static KNOWN: Mutex<Duration> = Mutex::new(Duration::ZERO);
     let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
@@ -56,7 +57,8 @@ fn suspended() -> Duration {
     *known
 }
 
-/// Returns `reading`, or `known` if the two differ by less than [`SHORTEST_SUSPENSION`].
+/// Chooses between the total suspended time that is already `known` and a new `reading` of it. An
+/// increase of less than [`SHORTEST_SUSPENSION`] counts as noise and is ignored.
 fn without_noise(known: Duration, reading: Duration) -> Duration {
     if reading.saturating_sub(known) < SHORTEST_SUSPENSION { known } else { reading }
 }

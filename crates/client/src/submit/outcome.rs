@@ -56,14 +56,15 @@ impl ProvenOutcome {
 /// The outcome of a transaction (C3). All variants except `Refused` and `Unknown` are final and
 /// proven.
 ///
-/// A call returns `Ok(outcome)` even if the transaction did not commit. [`Outcome::committed`]
-/// turns every outcome but `Committed` into an error.
+/// The methods that submit a transaction return `Ok(outcome)` even if the transaction did not
+/// commit. To treat every outcome except `Committed` as an error, call [`Outcome::committed`].
 #[must_use = "the transaction may have failed; `.committed()?` turns a failure into an error"]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// Every operation took effect.
     Committed(Box<ProvenOutcome>),
-    /// No operation took effect. The transaction's number is used up nevertheless.
+    /// No operation took effect. The transaction has still used up its sequence number in the
+    /// session.
     Failed(Box<ProvenOutcome>),
     /// Another transaction with the same sender, session and number was executed, so the submitted
     /// one can never be executed. The receipt is that of the other transaction.
@@ -78,9 +79,9 @@ pub enum Outcome {
         /// The reason.
         code: ErrorCode,
     },
-    /// Gateways refuse the transaction. Either all gateways that the client knows refuse it, or
-    /// `f + 1` gateways give the same reason. However, [`crate::Client::outcome`] can return this
-    /// variant after a single refusal.
+    /// Gateways refused to accept the transaction. The client normally reports this outcome once
+    /// all its gateways have refused, or once `f + 1` gateways have given the same reason. The
+    /// exception is [`crate::Client::outcome`], which can report it after a single refusal.
     ///
     /// A refusal is only a hint, not a proof: the transaction may still be executed later. If
     /// `f + 1` gateways refuse, at least one of them is correct. If `gateways` lists at most `f`
@@ -90,8 +91,9 @@ pub enum Outcome {
         id: TransactionId,
         /// The reason that the gateways gave. If the reasons differ, this field holds the last one.
         code: ErrorCode,
-        /// The gateways that gave `code` as the reason. The list is empty if the client withheld
-        /// the transaction because the ledger would refuse its number.
+        /// The gateways that gave `code` as the reason. An empty list means that the client never
+        /// sent the transaction, because its sequence number is outside the range that the ledger
+        /// accepts.
         gateways: Vec<String>,
     },
     /// The caller's deadline passed. The transaction may still commit until its `valid_until`.
@@ -140,14 +142,14 @@ impl Outcome {
         !matches!(self, Self::Refused { .. } | Self::Unknown { .. })
     }
 
-    /// The outcome of a transaction that the client does not send, since the ledger would refuse
-    /// its number.
+    /// The outcome to report when the client decides not to send a transaction, because its
+    /// sequence number is outside the range that the ledger accepts.
     pub(crate) fn unsent(id: TransactionId) -> Self {
         Self::Refused { id, code: ErrorCode::NumberOutsideWindow, gateways: Vec::new() }
     }
 
-    /// Whether the client withheld the transaction because the ledger would refuse its number. Such
-    /// a transaction can never be executed.
+    /// Whether the client never sent the transaction, because its sequence number is outside the
+    /// range that the ledger accepts. An unsent transaction can never be executed.
     pub(crate) fn is_unsent(&self) -> bool {
         matches!(self, Self::Refused { code: ErrorCode::NumberOutsideWindow, gateways, .. } if gateways.is_empty())
     }

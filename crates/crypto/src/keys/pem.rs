@@ -36,8 +36,8 @@ pub(super) fn read(text: &str, name: &str, passphrase: Option<&str>) -> Result<K
         })?;
     match decrypt(&encrypted, passphrase, name) {
         // If a passphrase file begins with a byte-order mark, OpenSSL treats the mark as part of
-        // the passphrase. The key may have been encrypted that way, so retry with the mark
-        // prepended.
+        // the passphrase. If OpenSSL encrypted this key with such a file, the real passphrase
+        // includes the mark. So retry with the mark prepended.
         Err(KeyError::WrongPassphrase(_)) if !passphrase.is_empty() => {
             decrypt(&encrypted, &Zeroizing::new(format!("\u{feff}{passphrase}")), name)
         }

@@ -9,8 +9,8 @@ use quorate_types::Seq;
 use std::time::Duration;
 use tonic::Status;
 
-/// The largest number of keys in one request. For each key the answer has a Merkle path in the
-/// state tree.
+/// The largest number of keys in one request. The limit bounds the size of the answer, which
+/// contains one Merkle path for each key.
 const MAX_KEYS: usize = 64;
 /// How long a call waits for the certificate of an executed block.
 const CERTIFICATE_WAIT: Duration = Duration::from_secs(2);
@@ -19,8 +19,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const MAX_WAIT: Duration = Duration::from_secs(30);
 
 impl Service {
-    /// Returns the values of the keys in `asked` as of the last executed block. Waits until a
-    /// certificate proves that block.
+    /// Returns the values that the requested keys have after the last executed block, with a proof.
+    /// The proof needs a certificate that covers the block, so the call waits for one.
     pub(crate) async fn prove_state(&self, asked: v1::ProveStateRequest) -> Result<v1::ProvenState, Status> {
         if asked.keys.is_empty() || asked.keys.len() > MAX_KEYS {
             return Err(Status::invalid_argument(format!("ask for 1 to {MAX_KEYS} keys")));
@@ -64,8 +64,8 @@ impl Service {
         state.height().get() >= asked.at_least && state.time().0 >= asked.not_before_ms
     }
 
-    /// Waits until a certificate proves the block at `height`, then returns `leaves` together with
-    /// that proof.
+    /// Waits until a certificate proves the block at `height`, then returns the state entries in
+    /// `leaves` together with the block's header and its proof.
     async fn proven(&self, height: Seq, leaves: Vec<ProvenLeaf>) -> Result<ProvenState, Status> {
         let most_links = self.shared.trust.genesis().parameters.most_links();
         loop {

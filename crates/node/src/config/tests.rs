@@ -60,7 +60,8 @@ fn a_node_does_not_serve_without_tls_because_of_a_missing_underscore() {
     let certificate = [("QUORATE_API_TLS_CERT", "tls.pem")];
     let error = load("", &certificate).expect_err("ignored").to_string();
     assert!(error.contains("QUORATE_API_TLS_CERT:") && error.contains("QUORATE_API__TLS_CERT?"), "{error}");
-    // The file configures TLS, so the misspelt variable does not cause an error.
+    // If the configuration file already turns TLS on, the misspelt variable cannot leave the node
+    // without TLS, so loading succeeds.
     assert!(load("[api]\ntls-cert = \"tls.pem\"\ntls-key = \"key.pem\"\n", &certificate).is_ok());
 }
 

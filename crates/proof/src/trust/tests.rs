@@ -15,8 +15,8 @@ fn newcomer(epoch: u64) -> Ed25519Signer {
     Ed25519Signer::from_seed(&[100 + u8::try_from(epoch).expect("few"); 32])
 }
 
-/// The vote keys of the members in `epoch`. In each new epoch, a newcomer replaces one more genesis
-/// member.
+/// Returns the keys with which the members of `epoch` sign their votes. Epoch 0 has the four
+/// members of the genesis. Each later epoch replaces one of those four with a new member.
 fn keys(epoch: u64) -> Vec<Ed25519Signer> {
     let key = |place: u64| {
         if place < epoch { newcomer(place + 1) } else { member(u16::try_from(place).expect("few")) }
@@ -104,8 +104,9 @@ fn g4_members_are_followed_from_the_genesis_epoch_by_epoch() {
     assert_eq!(gap, Err(HandoverError::Gap { found: 1, known: 0 }));
 }
 
-/// A client may learn of the next epoch while it collects read marks (`ReadMark`). The client must
-/// then discard the marks from the old epoch.
+/// A `ReadMark` is a member's signed report of how far it has executed. If a client learns of the
+/// next epoch while it collects marks, the marks from the old epoch must no longer count towards
+/// the quorum.
 #[test]
 fn x1_marks_of_two_epochs_make_no_quorum() {
     let mut trust = trust();
@@ -269,7 +270,8 @@ fn m7_the_last_header_of_an_epoch_names_the_next_members() {
     assert!(trust.names_members(&header(&genesis, 1, last(&genesis, 0).next(), 1)));
 }
 
-/// Addresses are hints, so the hash of the members does not cover them.
+/// A member's address is only a hint, so the hash of the member set does not include it. A handover
+/// therefore stays valid when an address in it is changed.
 #[test]
 fn m7_addresses_are_not_hashed() {
     let trust = trust();

@@ -31,7 +31,8 @@ fn network(number: u128, half: u32) -> u128 {
     (left << half) | right
 }
 
-/// Returns the low 64 bits of `half`. No bits are lost if the permutation's size is below 2^126.
+/// Converts one half of the Feistel network's input to a `u64` by keeping its low 64 bits. If the
+/// permutation's size is below 2^126, the half fits and no bits are lost.
 fn low(half: u128) -> u64 {
     u64::try_from(half & u128::from(u64::MAX)).unwrap_or(0)
 }

@@ -1,5 +1,6 @@
-//! Positions of blocks and certificates in the block files. These types are small, since the store
-//! keeps the position of each unsealed block in memory.
+//! Positions of blocks and certificates in the block files. These types must stay small, because
+//! the block store keeps each block's position in memory until it *seals* the block's file. Sealing
+//! saves the positions in a `*.places` file.
 
 use crate::frame::Position;
 use std::num::NonZeroU32;
@@ -54,8 +55,8 @@ impl FrameLocation {
     }
 }
 
-/// The positions of a block and of its own certificate, if it has one. A `BlockLocation` takes 24
-/// bytes.
+/// Where a block is stored in the block files, and where the certificate for that block is stored,
+/// if there is one. A `BlockLocation` takes 24 bytes of memory.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BlockLocation {
     pub(super) block: FrameLocation,

@@ -4,13 +4,13 @@ use crate::frame::Position;
 
 /// The header of a segment.
 pub(super) enum Header {
-    /// The segment begins a compacted log.
+    /// A compaction wrote this segment, and the log now starts here.
     Begin {
         /// The number of records in the compacted log. If the segment has fewer, the compaction was
         /// interrupted.
         records: u64,
     },
-    /// The segment continues the log.
+    /// The segment's records follow those of the previous segment.
     Continue {
         /// The end of the previous segment.
         end: Position,
@@ -55,22 +55,25 @@ pub(super) struct Segment {
     pub(super) header: Header,
     /// The payload of each frame after the header, with the offset of the frame.
     pub(super) payloads: Vec<(usize, Vec<u8>)>,
-    /// The offset up to which this segment was synced, as the marks in its frames prove.
+    /// The offset up to which this segment is known to be synced. The evidence comes from its
+    /// frames: each frame records how far the log was synced when the frame was written.
     pub(super) proven: usize,
     /// The end of the intact frames.
     pub(super) end: usize,
     pub(super) bytes: Vec<u8>,
 }
 
-/// Returns the lowest mark that a record in `segment` can have: the start of the previous segment.
-/// A frame's mark is the position up to which the log was synced when the frame was written.
+/// Each frame stores a *mark*: the position up to which the log was synced when the frame was
+/// written. This function returns the lowest mark that a frame in `segment` can have, which is the
+/// start of the previous segment.
 pub(super) fn lowest_mark(segment: u64) -> Position {
     Position { file: segment.saturating_sub(1), offset: 0 }
 }
 
-/// The size of the incomplete frame, if any, that follows the intact frames of `segment`. Stale
-/// frames in a reused file do not count. This function recognizes a stale frame by its mark, which
-/// points into an older segment.
+/// Returns the size of the partly written frame after the intact frames of `segment`, or 0 if there
+/// is none. The log reuses files, so the bytes there may instead be a leftover frame of an older
+/// segment; the result is then 0 too. The frame's mark (the synced position that it records) tells
+/// the two cases apart: a leftover frame's mark points into an older segment.
 pub(super) fn torn_bytes(segment: &Segment) -> usize {
     let tail = segment.bytes.get(segment.end..).unwrap_or_default();
     let Some(mark) = tail.get(4..12).and_then(|bytes| bytes.try_into().ok()).map(u64::from_be_bytes) else {

@@ -19,7 +19,8 @@ const CREATED: u64 = 1_000_000;
 /// signatures. The second count is for the much faster work without signature checks.
 const REPEATS: [usize; 2] = [1, 25];
 
-/// A ledger with registered clients, and a transaction from each sender.
+/// The setup for the measurement: a ledger with registered clients. Some or all of these clients
+/// have signed one transaction each.
 pub(super) struct Admitting {
     machine: Machine,
     gateway: AdmissionControl,

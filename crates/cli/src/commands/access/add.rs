@@ -16,9 +16,9 @@ use std::collections::BTreeMap;
 const TRANSACTION_OVERHEAD: usize = 256;
 /// How many bytes each new client adds to a transaction, excluding the client's name.
 const CHANGE_OVERHEAD: usize = 35;
-/// The command must check whether the ledger already knows the new clients' keys. It looks up at
-/// most this many keys one by one. For more keys, it fetches all current and former clients
-/// instead.
+/// The command checks whether the ledger already knows the keys of the new clients. With up to
+/// `FEW` new clients, it sends one query per key. With more, it downloads the lists of all current
+/// and former clients instead.
 const FEW: usize = 8;
 
 /// What the ledger knows about the key of a new client.
@@ -79,9 +79,9 @@ fn unfinished(failure: Failure, done: usize, total: usize) -> Failure {
     }
 }
 
-/// Returns the `clients` that still need adding. Skips each client that is already registered or
-/// that a pending proposal would add. Also returns the id of one of those pending proposals, if
-/// any.
+/// Returns the `clients` that still need adding. A client needs no adding if it is already
+/// registered, or if a pending proposal would add it. If any client is waiting for a proposal, the
+/// second return value is the id of one such proposal.
 fn sort(
     clients: Vec<NamedKey>,
     known: &BTreeMap<PublicKey, Known>,
@@ -153,9 +153,9 @@ async fn known(council: &Council, clients: &[NamedKey]) -> Result<BTreeMap<Publi
         return Ok(known);
     }
     for former in access.former_clients("").await? {
-        // Block only keys that really belonged to a client. On an open ledger, operators can also
-        // freeze a key that never had a client. That key appears in this list without a name, and a
-        // new client may still register it.
+        // A former client's key can never be registered again. But on an open ledger,
+        // `former_clients` also lists keys that operators froze and that never belonged to a
+        // client. These entries have no name, and a new client may still register their keys.
         if !former.name.is_empty() || former.record.as_ref().is_some_and(|record| record.removed) {
             known.insert(former.key, Known::Never(format!("client {} had it", word(&former.name))));
         }

@@ -33,7 +33,7 @@ pub(super) struct Form<'a> {
     pub(super) raw: bool,
     /// Whether to pass the value to the command on standard input.
     pub(super) stdin: bool,
-    /// The command to run; may be empty.
+    /// The program to run for each change, followed by its arguments. Empty if the user gave none.
     pub(super) command: &'a [String],
 }
 
@@ -76,8 +76,8 @@ fn event_of(change: &Change) -> &'static str {
     }
 }
 
-/// Returns the revision that `change` created. Returns `None` for an expiry, which has no
-/// transaction and therefore no revision.
+/// Returns the revision that `change` created. A revision identifies the transaction that wrote a
+/// key. A key expires without a transaction, so the result for an expiry is `None`.
 fn revision_of(height: u64, change: &Change) -> Option<String> {
     (!change.is_expiry()).then(|| revision(height, change.index))
 }
@@ -126,9 +126,9 @@ fn misfit(key: &[u8], value: &[u8]) -> Option<&'static str> {
 }
 
 /// Runs the user's command for `change`, and waits for the command to exit. The command is
-/// terminated if this process exits first. If `change` cannot be passed to the command, prints a
-/// note and skips the change. Returning an error would not help, because a restarted `kv watch`
-/// would fail on the same change.
+/// terminated if this process exits first. If the change cannot be passed to the command, for
+/// example because its value is too long, this function prints a note and skips the change. It does
+/// not return an error, because a restarted `kv watch` would then fail on the same change again.
 async fn run_for(context: &Context, form: Form<'_>, height: u64, change: &Change) -> Result {
     let Some(program) = form.command.first() else { return Ok(()) };
     let value = change.value.as_deref().unwrap_or_default();

@@ -8,8 +8,8 @@ use quorate_client::v1;
 /// The steps that a slot goes through, in order. Replicas use these names in their reports.
 const STEPS: [&str; 5] = ["proposal", BATCH, "prepares", "commits", "execution"];
 
-/// If a replica asks for a view change for one of these reasons, the primary is not to blame. Both
-/// reasons mean that too few members can vote in the view.
+/// The two reasons for requesting a view change that do not blame the primary. Both mean that too
+/// few members can vote in the current view.
 const VIEW_REASONS: [&str; 2] = ["abstention", "left-behind"];
 
 impl Snapshot<'_> {
@@ -40,7 +40,7 @@ impl Snapshot<'_> {
         let next = time_left(waits, "new-view")
             .map_or(String::new(), |left| format!("; the replicas try the next view in {left} ms"));
         let action = if self.waits(primary).is_none() {
-            format!("start {name}, or wait for a view whose primary runs{next}")
+            format!("start {name}, or wait for a view whose primary is running{next}")
         } else {
             format!("look at the log and the links of {name}{next}")
         };
@@ -52,8 +52,8 @@ impl Snapshot<'_> {
         let open = self.answered().filter(|(_, waits)| waits.view_change.is_none());
         let open = open.filter_map(|(member, waits)| Some((member, waits, waits.slot.as_ref()?)));
         let step = |slot: &v1::SlotWait| STEPS.iter().position(|step| *step == slot.step).unwrap_or(0);
-        // Use the report of the replica that has got furthest. Its report shows which votes are
-        // still missing.
+        // Pick the replica that has made the most progress: the highest slot, then the latest step
+        // in that slot. Its report shows which votes are still missing.
         let (member, waits, slot) = open.max_by_key(|(_, _, slot)| (slot.seq, step(slot)))?;
         let primary = waits.status.as_ref().map_or(0, |status| index(status.primary));
         let (name, seq) = (self.names[member], slot.seq);
@@ -76,8 +76,8 @@ impl Snapshot<'_> {
         Some(Finding { replica: Some(member), phase: phase.to_owned(), cause, action })
     }
 
-    /// Reports the members whose votes for `slot` are missing. The `but` argument lists the members
-    /// that are not expected to vote in `phase`.
+    /// Reports the members whose votes for `slot` are missing. The report leaves out the members
+    /// listed in the argument `but`, which are not expected to vote in this `phase`.
     fn of_votes(
         &self,
         member: usize,
@@ -120,8 +120,8 @@ impl Snapshot<'_> {
         }
         let left = time_left(waits, "request").or_else(|| time_left(waits, "order"));
         let next = left.map_or(String::new(), |left| format!("; {from} will suspect {name} in {left} ms"));
-        // V1: the primary is replaced once `blocking` members suspect it, because the remaining
-        // members are then too few for a quorum.
+        // V1: `blocking` is how many members must suspect the primary before it is replaced. At
+        // that number, the members that do not suspect it are too few for a quorum.
         let blocking = self.names.len().saturating_sub(self.quorum) + 1;
         let action = format!(
             "look at the log and the links of {name}; another replica becomes primary once the number of \
@@ -151,7 +151,8 @@ impl Snapshot<'_> {
     }
 }
 
-/// Milliseconds until the replica's `timer` expires; `None` if it is not running.
+/// Milliseconds until the replica's timer with the name `timer` expires; `None` if that timer is
+/// not running.
 fn time_left(waits: &v1::Waits, timer: &str) -> Option<u64> {
     waits.timers.iter().find(|left| left.timer == timer).map(|left| left.left_ms)
 }

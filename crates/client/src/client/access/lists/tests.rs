@@ -11,8 +11,8 @@ fn genesis() -> Genesis {
     genesis
 }
 
-/// Nodes of earlier versions do not implement `GetAccess`. On their ledgers, clients and operators
-/// never change, so the client takes these two lists from the genesis.
+/// Nodes of earlier versions do not implement `GetAccess`. A ledger of such nodes cannot change its
+/// registered clients or its operators, so this library reads both lists from the genesis instead.
 #[test]
 fn the_genesis_answers_for_earlier_nodes() {
     let genesis = genesis();

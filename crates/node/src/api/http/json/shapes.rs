@@ -101,7 +101,8 @@ impl TopicEntries {
 struct TopicEntry {
     index: u64,
     entry: Bytes,
-    /// The transaction that appended the entry. `height` is the height of its block.
+    /// The id of the transaction that appended the entry. The field `height` identifies the block
+    /// that contains this transaction.
     txid: String,
     height: u64,
     /// The public key of the client that signed the transaction.
@@ -115,7 +116,7 @@ impl From<v1::TopicEntry> for TopicEntry {
     }
 }
 
-/// An error of the ledger, as `quorate explain` describes it.
+/// An error code with its explanation. `quorate explain` prints the same texts.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Explained {
     code: &'static str,
@@ -272,8 +273,8 @@ fn word(result: &TransactionResult) -> &'static str {
     }
 }
 
-/// Why a transaction failed or was void. If the application refused the transaction, the
-/// transaction's output holds the reason.
+/// Explains why a transaction failed or was void. If the application refused the transaction and
+/// wrote an output, the explanation quotes that output instead of the error code's standard reason.
 fn reason(result: &TransactionResult) -> Option<(ErrorCode, String)> {
     let code = match result {
         TransactionResult::Committed { .. } => return None,
@@ -290,18 +291,20 @@ fn reason(result: &TransactionResult) -> Option<(ErrorCode, String)> {
     Some((code, format!("{}: {why}", text.what)))
 }
 
-/// The output of `quorate -o json tx submit --dry-run`. Only its field `hex` is needed.
+/// A signed transaction to submit. You can send the output of `quorate -o json tx submit --dry-run`
+/// unchanged; the node reads only the field `hex`.
 #[derive(Deserialize, ToSchema)]
 pub(super) struct Submitted {
-    /// The signed bytes and the signature, in hex.
+    /// The transaction in hex: the bytes that the client signed, and the signature.
     pub(super) hex: String,
 }
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct Outcome {
     pub(super) txid: String,
-    /// One of: committed, failed, superseded, unknown. `superseded` means that another transaction
-    /// used the same number in the same session.
+    /// One of: committed, failed, superseded, unknown. `superseded` means that the ledger executed
+    /// another transaction with the same session and sequence number, so this one can never be
+    /// executed.
     outcome: &'static str,
     /// Why the transaction did not commit, or why its outcome is unknown. `quorate explain CODE`
     /// says more.
@@ -313,8 +316,8 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    /// Returns `None` if the transaction has committed, and the HTTP error otherwise. Used for
-    /// requests with `expect=committed`.
+    /// A request with `expect=committed` gets an HTTP error unless the transaction has committed.
+    /// Returns that error, or `None` if the transaction has committed.
     pub(super) fn not_committed(&self) -> Option<Problem> {
         let code: ErrorCode = self.code?.parse().unwrap_or(ErrorCode::Internal);
         let is_known = self.receipt.is_some();

@@ -15,7 +15,8 @@ fn delete(key: &str, existed: bool) -> (Operation, OperationOutput) {
     (Operation::Delete { key: key.into() }, OperationOutput::Done { existed })
 }
 
-/// A block with the time `time_ms` and one transaction of the application `app`.
+/// Builds a block that contains one transaction for the application `app`. The block's timestamp is
+/// `time_ms`.
 fn block(time_ms: u64, app: &str, operations: Vec<(Operation, OperationOutput)>) -> v1::Block {
     let (operations, outputs): (Vec<_>, Vec<_>) = operations.into_iter().unzip();
     let output = OperationOutput::list_to_bytes(&outputs);
@@ -62,7 +63,7 @@ fn a_key_expires_once_and_only_if_nobody_has_set_it_again() {
     assert_eq!(keys(expiries.take(&block(1_000, "kv", first))), b"");
     assert_eq!(keys(expiries.take(&block(1_199, "kv", vec![put("b", "2")]))), b"");
     assert_eq!(keys(expiries.take(&block(1_200, "kv", vec![]))), b"old");
-    // The first key is renewed, so it expires later.
+    // Key `a` gets a new time-to-live, so it expires at 1,900 ms instead of 1,500 ms.
     assert_eq!(keys(expiries.take(&block(1_400, "kv", vec![expire("a", 500)]))), b"");
     assert_eq!(keys(expiries.take(&block(1_899, "kv", vec![]))), b"");
     assert_eq!(keys(expiries.take(&block(1_900, "kv", vec![]))), b"a");
