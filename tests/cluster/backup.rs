@@ -74,7 +74,8 @@ fn a_backup_grows_under_load_and_a_replica_is_made_from_it() {
     net.succeed(&["testnet", "start", "3"]);
     load.stop();
     until("all replicas have the same blocks", || all_equal(&net));
-    // Admitting node2 began a new epoch. The next backup must include blocks from that epoch.
+    // A new epoch began when the members admitted the restored node2. The next backup must include
+    // blocks from that epoch.
     let later = net.json(&["backup", "create", "copy", "--dir", "node1"]);
     assert_eq!((&later["epoch"], &later["missing"]), (&1.into(), &0.into()), "{later}");
     net.succeed(&["backup", "verify", "copy"]);
@@ -136,8 +137,8 @@ fn a_damaged_or_empty_backup_is_refused() {
 }
 
 /// A ledger with few transactions may have no checkpoint for weeks. Even without a checkpoint, a
-/// backup must contain all of the node's confirmed transactions. So must the backup of a node that
-/// was killed.
+/// backup must contain all of the node's confirmed transactions. This also holds if the node was
+/// killed before the backup was made.
 #[test]
 fn a_young_ledger_is_backed_up_and_restored() {
     let place = Place::beside_others(180);

@@ -1,5 +1,5 @@
-//! Tests client APIs with TLS. TLS only serves to keep the traffic private, since clients can
-//! verify answers without it.
+//! Tests nodes that serve the client API over TLS. Clients can verify answers without TLS, so its
+//! only purpose here is to keep the traffic private.
 
 use crate::by_hand::{SECRET, set_up};
 use crate::harness::{Place, until};
@@ -35,7 +35,7 @@ fn a_ledger_behind_tls() {
     });
     let put = ["--genesis", "genesis.toml", "-k", "client.pem", "kv", "put", "deal"];
     let put = |value: &str, more: &[&str]| place.run(&[&put[..], &[value], &SECRET, more].concat());
-    // The client finds the gateways in the genesis.
+    // The command names no endpoint, so the client takes the gateways' addresses from the genesis.
     until("the ledger commits", || put("sealed", &["--tls-trust", "tls.pem"]).status.success());
 
     let says = |more: &[&str], what: &str| {
@@ -51,13 +51,14 @@ fn a_ledger_behind_tls() {
     let known = ["--tls-trust", "tls.pem", "--tls-identity", "identity.pem", "-e", &wary];
     until("a client with a certificate is served", || put("sealed again", &known).status.success());
 
-    // Creates ca.pem, and the certificate in the directory `renewed`.
+    // Renew the nodes' certificate. The command creates a certificate authority (`ca.pem`) and
+    // writes a new certificate to the directory `renewed`.
     place.succeed(&["tls", "new", "--host", &hosts.join(","), "--out", "renewed"]);
     for name in ["tls.pem", "tls-key.pem"] {
         std::fs::copy(place.path("renewed").join(name), place.path(name)).unwrap();
     }
-    // Another organisation has its own certificate authority. Clients trust a file with the
-    // certificates of both authorities.
+    // Another organisation has its own certificate authority. Put the certificates of both
+    // authorities into one file, and let the client trust that file.
     place.succeed(&["tls", "new", "--host", "other.example", "--ca", "other", "--out", "other"]);
     let authorities =
         ["other/ca.pem", "ca.pem"].map(|name| std::fs::read_to_string(place.path(name)).unwrap());

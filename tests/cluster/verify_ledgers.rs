@@ -24,7 +24,7 @@ fn ensure(holds: bool, what: impl FnOnce() -> String) -> Verdict {
     if holds { Ok(()) } else { Err(what()) }
 }
 
-/// The blocks of a stopped replica. All its certificates must verify.
+/// Reads the blocks of a stopped replica. Returns an error if a stored certificate is not valid.
 pub(crate) fn read(net: &Path, member: usize, trust: &TrustRoot) -> Verdict<Vec<StoredBlock>> {
     let directory = net.join(format!("node{member}/data/blocks"));
     let store = BlockStore::open(RealDisk::open(&directory).unwrap(), trust.ledger()).unwrap();

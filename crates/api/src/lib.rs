@@ -22,6 +22,7 @@ pub use certificates::{certificates, identity, private_key, refusal, usable};
 pub use endpoint::{EndpointError, Tls, causes, endpoint};
 
 /// The maximum size of an answer, for both the node and the client. The limit leaves room for one
-/// block with all its transactions and their outputs. A block's outputs share a budget of 8 MiB.
-/// Once the budget is used up, each further transaction can still output 10 KiB.
+/// block with all its transactions and their outputs. Those outputs are bounded: the transactions
+/// of a block share an output budget of 8 MiB, and once it is used up, each further transaction may
+/// output at most 10 KiB.
 pub const MAX_MESSAGE_BYTES: usize = 32 * 1024 * 1024;

@@ -46,7 +46,7 @@ mod tests {
             begun.await
         });
         assert!(done.is_ok());
-        // The look-up hangs until `answer` is dropped.
+        // The simulated lookup is still blocked. Dropping `answer` lets its thread end.
         drop(answer);
     }
 }

@@ -37,7 +37,7 @@ struct Liar {
     lie: Box<Lie>,
     /// Number of answers that were changed or withheld.
     lies: AtomicUsize,
-    /// The liar ignores calls whose method path ends with `mute`.
+    /// The gateway never answers a call whose gRPC method path ends with this string.
     mute: &'static str,
 }
 
@@ -56,8 +56,8 @@ impl Liar {
         (liar, address)
     }
 
-    /// Removes all complete messages from `buffer`, applies the lie to each, and returns the bytes
-    /// to send to the client.
+    /// Removes all complete gRPC messages from `buffer` and lets `self.lie` tamper with each.
+    /// Returns the bytes to send to the client.
     fn messages(&self, (path, request): (&str, &[u8]), buffer: &mut Vec<u8>) -> Vec<u8> {
         let mut passed_on = Vec::new();
         while buffer.len() >= PREFIX_BYTES {
@@ -119,7 +119,8 @@ fn changed<M: Message + Default>(encoded: &[u8], change: impl Fn(&mut M)) -> Opt
     Some(message.encode_to_vec())
 }
 
-/// Forges the answers that contain transaction outcomes, states, marks (from `GetMark`) or blocks.
+/// Forges the answers that contain transaction outcomes, states, blocks, or a member's signed
+/// height (from `GetMark`).
 fn forge(path: &str, encoded: &[u8], _: &[u8]) -> Option<Vec<u8>> {
     match path.rsplit('/').next()? {
         "SubmitStream" => changed(encoded, |outcome: &mut v1::Outcome| {
@@ -133,7 +134,7 @@ fn forge(path: &str, encoded: &[u8], _: &[u8]) -> Option<Vec<u8>> {
             }
         }),
         "GetMark" => changed(encoded, |mark: &mut v1::Mark| mark.executed = 0),
-        // A local read has no proof, so a client could not detect a forged value. The liar
+        // A local read has no proof, so a client could not detect a forged value. The lying gateway
         // therefore changes `asked_ms`, the timestamp that the answer must copy from the request.
         // The client can detect that change.
         "ReadLocal" => changed(encoded, |read: &mut v1::ReadLocalResponse| read.asked_ms -= 1),
@@ -148,8 +149,8 @@ async fn client(ledger: &DevLedger, endpoints: Vec<String>) -> Client {
     builder.connect().await.unwrap()
 }
 
-/// Connects two clients. The first uses the liar and every replica except replica 0. The second
-/// uses only the liar.
+/// Connects two clients. The first uses all replicas, but the lying gateway takes the place of
+/// replica 0. The second uses only the lying gateway.
 async fn among_others_and_alone(ledger: &DevLedger, liar: String) -> (Client, Client) {
     let mut endpoints = ledger.endpoints().to_vec();
     endpoints[0] = liar.clone();
@@ -182,8 +183,8 @@ async fn forged_answers_are_refused_with_every_consistency() {
     assert!(matches!(early, ClientError::BadAnswer { .. }), "{early}");
     assert!(lies() >= 4, "the liar changed each answer");
 
-    // Repeat the reads with the client that also knows honest gateways. Add a current read, which
-    // needs a quorum.
+    // Repeat the reads with the client that also knows honest gateways. This client can reach a
+    // quorum, so also test a linearizable read (`read_current`).
     let value = |read: quorate_client::ProvenRead| read.kv(0).unwrap().value;
     let before = lies();
     assert!(among.kv().get("a").await.unwrap().done().is_some());
@@ -192,8 +193,8 @@ async fn forged_answers_are_refused_with_every_consistency() {
     assert_eq!(among.read_local(local()).await.unwrap().answer.entries[0].value, b"1");
     assert_eq!(among.block(height).await.unwrap().transactions.len(), 1);
     assert!(lies() > before, "the client asked the liar as well");
-    // After a wrong answer, the client tries the liar last, so the following reads never reach the
-    // liar.
+    // The client has caught the lying gateway, and from now on tries the other gateways first. They
+    // answer the following reads, so the number of lies must not grow.
     let before = lies();
     for _ in 0..8 {
         assert_eq!(value(among.read_proven(&KEY, freshness).await.unwrap()), b"1");
@@ -229,8 +230,8 @@ async fn a_client_notices_that_a_block_is_left_out() {
     assert!(liar.lies.load(Ordering::Relaxed) >= 1);
 }
 
-/// The liar saves the first state proof that it forwards, and replays that proof for every later
-/// read. The proof is valid but old.
+/// The lying gateway saves the first state proof that it forwards, and replays that proof for every
+/// later read. The proof is valid but old.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_current_read_refuses_an_old_proof() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
@@ -281,8 +282,9 @@ async fn x2_a_gateway_with_a_false_clock_cannot_make_an_old_block_look_new() {
     let of_now = Freshness { height: 0, max_age: Some(Duration::ZERO) };
     let old = alone.read_proven(&KEY, of_now).await.unwrap_err();
     assert!(matches!(old, ClientError::TooOld(_)), "{old}");
-    // The expiry time of a transaction is different: the client computes it from the gateways'
-    // clocks, because its own clock may be wrong. It does so even if it knows only one gateway.
+    // The false clock does affect the expiry time of new transactions. A client computes that time
+    // from its gateways' clocks, because its own clock may be wrong. So the client that knows only
+    // the lying gateway sets an expiry time that is two minutes too early.
     let valid_until =
         |client: &Client| client.sign(&Operations::default()).unwrap().transaction.valid_until.0;
     assert!(valid_until(&alone) + 110_000 < valid_until(&among));
@@ -291,8 +293,9 @@ async fn x2_a_gateway_with_a_false_clock_cannot_make_an_old_block_look_new() {
     assert!(alone.kv().put("a", "2").await.unwrap().committed().is_ok());
 }
 
-/// The liar holds a member's key. It signs false claims to have executed blocks that do not exist
-/// yet. The other three members are a quorum, so current reads do not need the liar.
+/// The lying gateway holds a member's key. It signs false claims to have executed blocks that do
+/// not exist yet. A linearizable read must not wait for those blocks: the other three members are a
+/// quorum, so their answers are enough.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn x1_a_member_that_claims_future_blocks_does_not_delay_current_reads_for_long() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
@@ -358,9 +361,9 @@ async fn a_silent_gateway_does_not_delay_reads() {
     panic!("in none of 20 tries did a client send all its reads to the silent gateway first");
 }
 
-/// A gateway limits the number of concurrent calls on one connection. Calls that wait for outcomes
-/// must leave room for other calls. The gateway in this test allows 200 calls, as older node
-/// versions do.
+/// A gateway limits the number of concurrent calls on one connection. A client that waits for the
+/// outcomes of many transactions must not use up this limit, or its other calls would block. The
+/// gateway in this test allows 200 calls, as older node versions do.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_that_wait_for_outcomes_do_not_hinder_others() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();

@@ -3,8 +3,9 @@
 use crate::namespace::Namespace;
 use quorate_types::{FailReason, LedgerTime, PublicKey, Seq, TransactionId};
 
-/// A transaction's position in the ledger, its sender and its output limit. The result of a
-/// transaction may depend only on this context, the payload and the state.
+/// What the ledger tells an application about the transaction to execute: its position in the
+/// ledger, its sender and the maximum size of its output. The result of a transaction may depend
+/// only on this context, the payload and the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionContext {
     /// The height of the transaction's block.
@@ -100,9 +101,10 @@ pub trait Application: Send + Sync {
         1
     }
 
-    /// The earliest ledger time at which the application needs a block even if no client sends a
-    /// transaction (K6). `_time` is the last block's time, and `_state` is the state after that
-    /// block. The result must be later than `_time`. Returning any other time makes the ledger
+    /// Lets the application ask for a block at a future ledger time, even if no client sends a
+    /// transaction by then (K6). Returns the earliest time at which the application needs such a
+    /// block. `_time` is the last block's time, and `_state` is the state after that block. The
+    /// result must be later than `_time`. Returning `_time` or an earlier time makes the ledger
     /// produce empty blocks continuously.
     fn obligation(&self, _time: LedgerTime, _state: &Namespace<'_>) -> Option<LedgerTime> {
         None

@@ -18,14 +18,16 @@ pub(crate) fn genesis_leaves(genesis: &Genesis) -> Changes {
     clients.chain(operators).chain([governance::genesis_leaf(genesis)]).collect()
 }
 
-/// Reads the record of a client's key. Only execution writes these leaves, and members certify
-/// them. So an invalid leaf indicates a bug.
+/// Decodes the record of a client's key, and panics if it is malformed. A malformed record can only
+/// come from a bug: the ledger writes these records itself, and the members certify the state that
+/// holds them.
 pub(crate) fn read_record(leaf: &[u8]) -> KeyRecord {
     KeyRecord::from_bytes(leaf).expect("execution must have written a valid key record")
 }
 
-/// The registry mode, which determines who may read and who may send transactions. Decodes `leaf`,
-/// or falls back to the genesis setting if `leaf` is `None`.
+/// The registry mode, which determines who may read and who may send transactions. `leaf` is the
+/// state entry that holds the mode once operators have changed it. If `leaf` is `None`, the mode in
+/// the genesis applies.
 pub(crate) fn registry_mode(leaf: Option<&[u8]>, config: &LedgerConfig) -> RegistryMode {
     leaf.and_then(|leaf| RegistryMode::from_byte(*leaf.first()?)).unwrap_or(config.registry)
 }
@@ -36,15 +38,16 @@ pub(crate) fn view_timeouts(leaves: &impl Lookup, config: &LedgerConfig) -> View
     changed.unwrap_or(config.parameters.view_timeouts())
 }
 
-/// How many operators must approve a change. Decodes `leaf`, or falls back to the genesis setting
-/// if `leaf` is `None`.
+/// How many operators must approve a change. `leaf` is the state entry that holds this number once
+/// operators have changed it. If `leaf` is `None`, the number in the genesis applies.
 pub(crate) fn approvals(leaf: Option<&[u8]>, config: &LedgerConfig) -> u16 {
     let changed = leaf.and_then(|leaf| leaf.try_into().ok()).map(u16::from_be_bytes);
     changed.unwrap_or(config.approvals.max(1))
 }
 
-/// Identifies the person who owns `operator`, by returning that person's first key. `record` is the
-/// stored record of `operator`. If there is no record, `operator` is itself the first key.
+/// Returns the original key of the person who owns the key `operator`. An operator can add spare
+/// keys or replace a key, so the ledger identifies each person by the original key. `record` is the
+/// [`OperatorRecord`] stored for `operator`. A key without a record is itself an original key.
 pub(crate) fn person(record: Option<&[u8]>, operator: PublicKey) -> PublicKey {
     record.map_or(operator, |leaf| {
         OperatorRecord::from_bytes(leaf).expect("execution must have written a valid operator record").person
@@ -73,21 +76,22 @@ pub(crate) fn is_registered(
     }
 }
 
-/// The replaced keys that expire at `time` or earlier, each with its expiry time.
+/// Lists the keys that their owners have replaced and that stop being valid at `time` or earlier.
+/// Each key comes with the time at which it stops being valid.
 fn ended_keys(leaves: &Leaves, time: LedgerTime) -> impl Iterator<Item = (LedgerTime, PublicKey)> {
     prefixed(leaves, &StateKey::KEY_ENDS, &[])
         .map_while(|(key, _)| StateKey::key_end_from_bytes(key).ok())
         .take_while(move |(ends, _)| *ends <= time)
 }
 
-/// The time at which the next replaced key expires. The ledger needs a block at that time to remove
-/// the key from the registry.
+/// The earliest time at which a key that its owner has replaced stops being valid. The ledger needs
+/// a block at that time to remove the key from the registry.
 pub(crate) fn next_key_end(leaves: &Leaves) -> Option<LedgerTime> {
     ended_keys(leaves, LedgerTime(u64::MAX)).next().map(|(ends, _)| ends)
 }
 
-/// Removes replaced keys that have expired by `time` from the registry. `most` limits how many keys
-/// one call removes.
+/// Removes keys from the registry if their owners have replaced them and they are no longer valid
+/// at `time`. The parameter `most` limits how many keys one call removes.
 pub(crate) fn remove_ended_keys(state: &mut BlockState<'_>, time: LedgerTime, most: usize) {
     for (ends, key) in ended_keys(state.leaves(), time).take(most) {
         state.set(StateKey::KeyEnd(ends, key).to_bytes(), None);
@@ -95,7 +99,9 @@ pub(crate) fn remove_ended_keys(state: &mut BlockState<'_>, time: LedgerTime, mo
     }
 }
 
-/// The sender, if any, whose rights depend on the leaf stored under `key`.
+/// If the state key `key` names a registry entry, returns the public key of the client or operator
+/// that the entry is about. A change to the entry may change whether that sender may send
+/// transactions.
 pub(crate) fn concerned_sender(key: &[u8]) -> Option<PublicKey> {
     let kinds = [StateKey::CLIENTS, StateKey::OPERATORS, StateKey::KEY_RECORDS];
     let rest = kinds.iter().find_map(|kind| key.strip_prefix(kind))?;

@@ -27,14 +27,15 @@ pub struct Expiry {
 /// Why a proof of expiry is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ExpiryError {
-    /// The state is not proven.
+    /// The proof of the session's state does not verify.
     #[error("{0}")]
     State(#[from] StateError),
     /// The block's time is not after `valid_until`, so the transaction had not expired yet.
     #[error("at the time of the proof's block, the transaction was still valid")]
     StillValid,
-    /// The block's time is too long after `valid_until`. By then, the ledger may have evicted the
-    /// session and forgotten which numbers were used.
+    /// The proof uses a block from too long after the transaction's `valid_until`. By then, the
+    /// ledger may have evicted the sender's session, so the state no longer shows whether the
+    /// transaction was executed.
     #[error(
         "the proof's block is too late: the ledger may have removed the session, and with it the record that \
          the transaction was executed"
@@ -67,7 +68,8 @@ pub struct VerifiedExpiry {
     pub height: Seq,
     /// The time of the block at `height`.
     pub time: LedgerTime,
-    /// The members that signed the block at `height` or a later one.
+    /// The members that signed the proof's certificate, which is for the block at `height` or for a
+    /// later block.
     pub signers: Vec<ReplicaId>,
 }
 

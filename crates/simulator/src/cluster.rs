@@ -54,7 +54,8 @@ impl InFlight {
 struct Sent {
     message: Message,
     bytes: usize,
-    /// The result of verification for each epoch's member set.
+    /// Caches the result of verifying `message`, with one entry for each epoch that a receiver is
+    /// in.
     checked: RefCell<BTreeMap<Epoch, Result<Verified<CheckedMessage>, Malformed>>>,
 }
 
@@ -113,7 +114,8 @@ pub enum Network {
     Manual(VecDeque<InFlight>),
 }
 
-/// An event that scenarios record and `--trace` prints.
+/// An event in a simulated run. Scenario files list these events, and the option `--trace` prints
+/// them.
 #[derive(Clone, Debug)]
 pub enum StoryEvent {
     Sent { from: ReplicaId, to: ReplicaId, message: Message },
@@ -126,11 +128,13 @@ pub enum StoryEvent {
 pub struct Cluster {
     pub(crate) genesis: Genesis,
     pub(crate) members: Members,
-    /// One entry for each member, then one for each twin.
+    /// One entry for each member, then one for each twin. A twin is a second process that uses a
+    /// member's key.
     pub(crate) nodes: Vec<Node>,
     /// For each twin, the member whose key it shares (see [`crate::twins`]).
     twins: Vec<ReplicaId>,
-    /// In a Twins scenario, decides which messages are delivered.
+    /// The script that decides which messages are delivered in a Twins scenario. Such a scenario
+    /// imitates a Byzantine member by running two replicas with the same key.
     pub(crate) script: Option<Script>,
     pub network: Network,
     pub random: Random,
@@ -160,15 +164,15 @@ pub struct Cluster {
     next_token: u64,
     /// The replicas that will crash during their next log sync, and when and how each will crash.
     planned_crashes: BTreeMap<ReplicaId, (CrashPoint, CrashKind)>,
-    /// The cost of work; `None` if work takes no time.
+    /// How much virtual time each kind of work takes a replica. `None` if work takes no time.
     costs: Option<Costs>,
     meters: Vec<Meter>,
     agreed_lies: Agreed,
     /// The Byzantine replicas.
     adversaries: BTreeMap<ReplicaId, Adversary>,
-    /// The share of sent messages, in permille, that get a restart check. The check copies the
-    /// sender's disk, simulates a crash, and starts a replica from the copy. The restarted replica
-    /// must refuse to sign anything that contradicts the message.
+    /// How many of every 1,000 sent messages the simulator checks for durability. The check copies
+    /// the sender's disk, simulates a crash, and starts a replica from the copy. The restarted
+    /// replica must refuse to sign anything that contradicts the message.
     durability_checks: u64,
     /// The probability, in permille, that a process is killed between two writes while it installs
     /// a state.
@@ -206,8 +210,9 @@ impl Cluster {
             under_way: BTreeMap::new(),
             heard_before: Vec::new(),
             order: 0,
-            // The cache slows a run down, because verifying a test signature is faster than looking
-            // it up. So only one seed in eight uses the cache.
+            // Real nodes cache valid signatures. The simulator's test signatures are faster to
+            // verify than to look up, so the cache only slows a run down. One seed in eight still
+            // uses the cache, so that it gets tested.
             remembers: seed.is_multiple_of(8),
             cache: Cache::new(if seed.is_multiple_of(8) { 1 << 12 } else { 0 }),
             answers: VecDeque::new(),
@@ -235,8 +240,8 @@ impl Cluster {
         self.now
     }
 
-    /// Sets the share of sent messages, in permille, that get a restart check. The check verifies
-    /// that the sender would not contradict the message after a crash.
+    /// Sets how many of every 1,000 sent messages the simulator checks for durability. A message
+    /// passes the check if its sender would not contradict it after a crash and restart.
     pub fn set_durability_checks(&mut self, permille: u64) {
         self.durability_checks = permille;
     }
@@ -377,9 +382,9 @@ impl Cluster {
         }
     }
 
-    /// Simulates the log thread. Each queued outbox holds log records, and effects that must wait
-    /// until those records are durable (D1). This function writes all the records, syncs once, and
-    /// then performs the effects.
+    /// Simulates the log thread. Each queued outbox holds log records, and effects (such as
+    /// messages to send) that must wait until those records are durable (D1). This function writes
+    /// all the records, syncs once, and then performs the effects.
     fn sync(&mut self, member: ReplicaId) {
         let planned = self.planned_crashes.remove(&member);
         let node = &mut self.nodes[member.index()];
@@ -430,7 +435,8 @@ impl Cluster {
     }
 
     /// Submits `transactions` in a single event, just as a real node batches queued submissions.
-    /// The answers have consecutive tokens. Returns the first token.
+    /// Each transaction gets a token that will identify its answer in [`Self::answers`]. The tokens
+    /// are consecutive numbers, and this function returns the first.
     ///
     /// # Panics
     /// If the signature of a transaction is invalid.
@@ -457,8 +463,9 @@ impl Cluster {
         first
     }
 
-    /// Submits a transaction that must never execute. The checkers do not count it as submitted, so
-    /// they report a violation of property S3 if a replica executes it.
+    /// Submits a transaction that must never execute. This function hides the submission from the
+    /// checkers. So if a replica does execute the transaction, they report that nobody submitted it
+    /// (property S3).
     pub fn submit_nonsense(&mut self, gateway: ReplicaId, transaction: SignedTransaction) {
         let token = self.next_token;
         self.next_token += 1;

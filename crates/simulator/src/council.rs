@@ -13,22 +13,24 @@ use quorate_types::{
 
 /// The first rules version in which clients and operators can be changed.
 const RULES: u32 = 3;
-/// The session in which every `Person` sends transactions. Other modules use different sessions for
-/// the same keys.
+/// The session in which every `Person` sends transactions. Other parts of the simulator sign with
+/// the same keys, but in other sessions, so the transaction numbers do not collide.
 const SESSION: u64 = 1 << 40;
 
-/// Someone with a key. The key may be stolen, removed or not yet registered.
+/// A simulated user who signs requests with one key. That key may have been stolen, may have been
+/// removed from the registry, or may not be registered yet.
 #[derive(Clone, Debug)]
 struct Person {
     key: TestSigner,
     /// The index of this person among the [`Clients`].
     place: usize,
-    /// Whether the person sends operator requests. The ledger may not recognize the person as an
-    /// operator.
+    /// Whether the person sends operator requests. The person sends them even if the ledger does
+    /// not list the person as an operator.
     operates: bool,
 }
 
-/// Everyone who takes part in access changes.
+/// The simulated clients and operators who test changes to the registry, such as adding or
+/// replacing keys.
 #[derive(Debug)]
 pub(crate) struct Council {
     /// The probability, in permille, that someone acts in a given step.
@@ -38,7 +40,8 @@ pub(crate) struct Council {
 }
 
 impl Council {
-    /// Starts with the clients and the operator of the genesis. If `rate` is zero, nobody acts.
+    /// Creates one `Person` for each client in the genesis, and one for the operator. A `rate` of
+    /// zero turns these simulated users off.
     pub(crate) fn new(cluster: &Cluster, clients: &mut Clients, rate: u64, longest_timeout_ms: u64) -> Self {
         let mut council = Self { rate, people: Vec::new(), longest_timeout_ms };
         if rate > 0 {
@@ -52,8 +55,9 @@ impl Council {
         self.people.push(Person { key, place: clients.join(), operates });
     }
 
-    /// Lets a random person act, unless that person is still waiting for an answer. Before anyone
-    /// else acts, the operator upgrades the ledger's rules to version `RULES`.
+    /// Picks a random simulated client or operator, who may then send a request unless an earlier
+    /// one is still unanswered. While the ledger's rules version is below `RULES`, the only request
+    /// sent is the first operator's request to upgrade the rules.
     pub(crate) fn act(&mut self, cluster: &mut Cluster, clients: &mut Clients) {
         if self.rate == 0 {
             return;
@@ -86,8 +90,9 @@ impl Council {
         clients.ask(cluster, person.place, cluster.signed_with(&person.key, (SESSION, number), payload));
     }
 
-    /// Replaces a client's key, as the client or a thief would. From then on, the simulator sends
-    /// transactions with both the old key and the new key.
+    /// Builds a request to replace a client's key. In real use, either the client or a thief who
+    /// stole the key could send this request. After building it, the simulator sends transactions
+    /// with both the old key and the new key.
     fn replace_key(&mut self, cluster: &Cluster, clients: &mut Clients, person: &Person) -> Vec<u8> {
         let new = self.new_key();
         let at_once = self.people.len().is_multiple_of(2);
@@ -117,8 +122,8 @@ impl Council {
         AccessRequest::Propose { changes }.to_payload()
     }
 
-    /// Draws one access change. Some of the changes drawn are illegal, and the ledger must refuse
-    /// them.
+    /// Picks a random change for an operator to propose. Some of these changes are illegal on
+    /// purpose, to test that the ledger refuses them.
     fn change(&mut self, random: &mut Random, clients: &mut Clients) -> AccessChange {
         let anyone = |people: &[Person], random: &mut Random| -> PublicKey {
             people[random.index(people.len())].key.public_key()

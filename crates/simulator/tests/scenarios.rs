@@ -1,4 +1,5 @@
-//! Runs every file in `tests/scenarios` and compares the events with the recorded ones.
+//! Runs every scenario file in `tests/scenarios`, and checks that the simulator produces the events
+//! that are recorded in that file.
 
 mod allocator;
 mod parallel;

@@ -1,5 +1,5 @@
 //! The write-ahead log. It stores the votes and proofs that a replica must not contradict after a
-//! restart (D).
+//! restart (section D of `docs/protocol.md`).
 //!
 //! The log consists of files called segments. Segments are created at their full size, since a sync
 //! is cheaper if the file does not grow. Each segment begins with a header frame. A segment that
@@ -22,8 +22,8 @@ use std::io;
 
 /// The size of a segment. If the records of one write need more space, they get a larger segment.
 pub const SEGMENT_BYTES: usize = 4 * 1024 * 1024;
-/// The names of old segment files that the log keeps for reuse. A new file must first be filled
-/// with zeros, which doubles the bytes that the log writes.
+/// The names of old segment files that the log keeps for reuse. Reuse halves the bytes that the log
+/// writes, because a new file would first have to be filled with zeros.
 const SPARES: [&str; 8] = [
     "spare.log",
     "spare-1.log",
@@ -47,7 +47,8 @@ pub enum LogError {
     /// An earlier operation failed, so the content on disk is unknown (D3).
     #[error("the log failed earlier and must not be used any more")]
     Poisoned,
-    /// A synced frame is damaged. Such damage is treated like the loss of the whole disk (D4).
+    /// A synced frame is damaged. The node then refuses to start, as if it had lost the whole disk
+    /// (D4).
     #[error("segment {segment} is damaged at byte {offset}, in a part that was synced")]
     Corrupt {
         /// The number of the segment.
@@ -72,10 +73,10 @@ pub enum LogError {
 pub struct RecoveredLog {
     /// All records, in order.
     pub records: Vec<Record>,
-    /// The size of the torn tail that was cut off. Damaged bytes count as a torn tail unless a
-    /// later mark proves that they were synced. So the tail may have held votes that this replica
-    /// had already sent. The replica learns of these votes from its peers, which send them back in
-    /// reply to its HELLO (D6).
+    /// How many damaged bytes recovery cut off the end of the log. Recovery treats such bytes as an
+    /// interrupted write, unless a later frame records that they were synced. The last synced
+    /// frames may have no such later frame, so the cut bytes may have held votes that this replica
+    /// had already sent. Its peers send those votes back in reply to its HELLO (D6).
     pub cut_bytes: usize,
 }
 
@@ -98,16 +99,18 @@ pub struct SegmentedLog<D> {
     synced: Position,
     /// Whether an operation has failed.
     poisoned: bool,
-    /// Whether the log has synced frames that no mark on disk covers yet.
+    /// Whether some frames have been synced, but no frame on disk records that fact in its mark
+    /// yet.
     unmarked: bool,
     /// The size of new segments.
     segment_size: usize,
 }
 
 impl<D: Disk> SegmentedLog<D> {
-    /// Opens the log, or creates it. A damaged frame is an error if a later mark proves that the
-    /// frame was synced. Without such a mark, this function treats the damage as a torn tail, cuts
-    /// it off, and reports how many bytes it cut.
+    /// Opens the log, or creates it. Each frame carries a mark that says how far the log had been
+    /// synced. A damaged frame is an error if the mark of a later frame proves that the damaged one
+    /// was synced. Otherwise this function treats the damage as an interrupted write, cuts it off,
+    /// and reports how many bytes it cut.
     ///
     /// # Errors
     /// If the log is damaged or the disk fails.
@@ -158,7 +161,8 @@ impl<D: Disk> SegmentedLog<D> {
             let written = match segments.get(at + 1).map(|next| &next.header) {
                 None => None,
                 Some(Header::Continue { end }) if end.file == segment.number => Some(end.offset),
-                // There is a gap between `segment` and the next segment on disk.
+                // The next segment on disk does not continue `segment`, so a segment between them
+                // is missing.
                 Some(_) => return Err(LogError::Corrupt { segment: segment.number + 1, offset: 0 }),
             };
             self.check_end(segment, written, &mut recovered)?;
@@ -180,9 +184,9 @@ impl<D: Disk> SegmentedLog<D> {
                 self.disk.remove(&name)?;
             }
             // The removals must be durable before this function creates the next segment. Otherwise
-            // a crash could bring back a removed segment that was unfinished. Only the last segment
-            // may be unfinished, and the new segment would now be last. So recovery would report
-            // damage.
+            // a crash could bring back a removed, unfinished segment in front of the new one.
+            // Recovery would then report damage, because it allows only the last segment to be
+            // unfinished.
             self.disk.sync_directory()?;
         }
         self.segment = highest;
@@ -190,8 +194,8 @@ impl<D: Disk> SegmentedLog<D> {
             None => Header::Begin { records: 0 },
             Some(last) => Header::Continue { end: Position { file: last.number, offset: last.end } },
         };
-        // Each start begins a new segment, so that new frames never follow the remains of a torn
-        // tail.
+        // Begin a new segment whenever the log is opened. The previous segment may end in a
+        // half-written frame, and new frames must not be mixed with its remains.
         self.start_segment(&header, 0)?;
         self.flush()?;
         self.disk.sync_directory()?;
@@ -203,7 +207,8 @@ impl<D: Disk> SegmentedLog<D> {
     /// previous process may have been killed before it synced the frames, or its sync may have
     /// failed. After a failed sync, the operating system treats the unwritten pages as clean, so
     /// simply syncing again would write nothing. This function therefore repeats the last write to
-    /// each segment. Earlier writes need no repeating, because marks prove that they were synced.
+    /// each segment. Earlier writes need no repeating: the mark in a frame records how far the log
+    /// had been synced, and the marks cover those writes.
     fn make_durable(&mut self, segments: &[Segment]) -> Result<(), LogError> {
         for segment in segments.iter().filter(|_| !mutant(Mutant::TrustUnsyncedLog)) {
             let name = name_of(segment.number);
@@ -215,8 +220,8 @@ impl<D: Disk> SegmentedLog<D> {
         Ok(())
     }
 
-    /// The segments of the current log in order, the names of obsolete files, and the highest
-    /// segment number.
+    /// Reads the segment files. Returns the current log's segments in order, the names of the
+    /// obsolete files, and the highest segment number.
     fn read_segments(&mut self) -> Result<(Vec<Segment>, Vec<String>, u64), LogError> {
         let mut numbers = self.segments_on_disk()?;
         numbers.sort_unstable();
@@ -237,9 +242,10 @@ impl<D: Disk> SegmentedLog<D> {
                 None => return Err(LogError::Corrupt { segment: number, offset: 0 }),
                 Some(segment) => match segment.header {
                     Header::Begin { records } if (segment.payloads.len() as u64) < records => {
-                        // The segment has too few records. If the older log still exists, a
-                        // compaction was interrupted. If the older log is gone, the segment is
-                        // damaged.
+                        // This segment begins a compacted log, but holds fewer records than its
+                        // header announces. If it is the last segment and the older log still
+                        // exists, a crash interrupted the compaction: discard the segment.
+                        // Otherwise the segment is damaged.
                         if segments.is_empty() || !last {
                             return Err(LogError::Corrupt { segment: number, offset: segment.end });
                         }
@@ -263,11 +269,11 @@ impl<D: Disk> SegmentedLog<D> {
 
     /// Reads a segment; `None` if its header was never completely written.
     ///
-    /// `alone` means that no earlier segment exists. The segment then begins either a new log or a
-    /// compacted one. A new log syncs the header before writing any other frame. A compaction syncs
-    /// the header before removing the older log. In both cases, an intact frame after the header
-    /// proves that the header was synced. So if the header is damaged and intact frames follow it,
-    /// the cause is corruption, not an interrupted write.
+    /// The caller sets `alone` if no earlier segment exists. In that case, a damaged header that is
+    /// followed by an intact frame counts as corruption, not as an interrupted write. The reason is
+    /// that the header must have been synced: the segment begins either a new log or a compacted
+    /// one. A new log syncs the header before it writes any other frame, and a compaction syncs the
+    /// header before it removes the earlier segments.
     fn read_segment(&self, number: u64, alone: bool) -> Result<Option<Segment>, LogError> {
         let bytes = self.disk.read(&name_of(number))?;
         let binding = FrameBinding::new(self.ledger, number);
@@ -294,9 +300,9 @@ impl<D: Disk> SegmentedLog<D> {
         Ok(Some(Segment { number, header, payloads, proven, end, bytes }))
     }
 
-    /// Checks that `segment` has lost no synced frame (D4). `written` is the segment's end, as
-    /// recorded in the next segment's header. If `written` is `None`, the segment's own marks show
-    /// how much was synced.
+    /// Checks that `segment` has lost no synced frame (D4). `written` is the offset at which the
+    /// segment should end, according to the next segment's header. For the last segment, `written`
+    /// is `None`, and the marks in the segment's own frames show how much was synced.
     fn check_end(
         &self,
         segment: &Segment,
@@ -393,9 +399,10 @@ impl<D: Disk> SegmentedLog<D> {
         result
     }
 
-    /// Writes a mark that covers everything synced so far. If a synced frame is damaged later, the
-    /// mark lets recovery report the damage instead of mistaking it for a torn tail. The node calls
-    /// this function when the log is idle, and during a graceful shutdown.
+    /// Writes a mark: a note on disk of the position up to which the log has been synced. If a
+    /// synced frame is damaged later, the mark lets recovery report the damage instead of mistaking
+    /// it for a torn tail. The node calls this function when the log is idle, and during a graceful
+    /// shutdown.
     ///
     /// # Errors
     /// When the disk fails.
@@ -418,7 +425,8 @@ impl<D: Disk> SegmentedLog<D> {
         self.push_frames(&payloads);
         self.flush()?;
         self.disk.sync_directory()?;
-        // The new log is complete, so the old segments can be removed. Some become spare files.
+        // The new log is complete, so the old segments can be removed. Keep some of their files
+        // under the names in `SPARES`, to reuse them for later segments.
         let taken = self.spares_on_disk()?;
         let mut free = SPARES.into_iter().filter(|spare| !taken.iter().any(|name| name == spare));
         for number in old {
@@ -452,8 +460,9 @@ impl<D: Disk> Log for SegmentedLog<D> {
             let payload = encode_record(record);
             log.pending_bytes += payload.len();
             log.pending.push(payload);
-            // Some records trigger no sync, because no outgoing message depends on them (D7). Limit
-            // how many bytes wait in memory, so that the next sync need not write a large backlog.
+            // Appended records can pile up in memory, because a record triggers no sync if no
+            // outgoing message depends on it (D7). Limit how many bytes wait in memory, so that the
+            // next sync need not write a large backlog.
             if log.pending_bytes > MAX_PENDING_BYTES { log.write_pending() } else { Ok(()) }
         })
     }

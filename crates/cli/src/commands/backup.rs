@@ -85,8 +85,8 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
     let mut backup = Backup::open(out, trust.ledger())?;
     let had = backup.tip();
     let source = Source::open(context, &files, &trust)?;
-    // The backup should reach the node's newest block or the ledger's newest certified block,
-    // whichever is higher.
+    // This node may lag behind the others. So try to copy up to the ledger's newest certified
+    // block, or up to this node's newest block if that is higher.
     let newest = source.newest()?.max(state::confirmed(context, &config, trust.ledger()).await);
     source.copy(&mut backup, (Seq::ZERO, newest), CONFIRMED_LIMIT).await?;
     let checkpoint = loop {
@@ -153,10 +153,10 @@ impl<'a> Source<'a> {
         newest_height(&self.disk, self.ledger).map_err(|error| Failure::io(&self.files.blocks, &error))
     }
 
-    /// Copies the node's blocks into `backup`. Stops at the newest certified block or at height
-    /// `proven`, whichever is higher. Blocks up to `proven` are copied even without a certificate,
-    /// so the caller must have its own proof for them. If the node is running, waits up to `limit`
-    /// for the backup to reach height `wanted`.
+    /// Copies the node's blocks into `backup`. Copying normally stops at the node's newest
+    /// certified block. If the caller has its own proof for later blocks, it passes the last such
+    /// height as `proven`, and those blocks are copied too. If the node is running, waits up to
+    /// `limit` for the backup to reach height `wanted`.
     async fn copy(&self, backup: &mut Backup, (proven, wanted): (Seq, Seq), limit: Duration) -> Result {
         let begun = Instant::now();
         let progress = Progress::bytes(self.context.output, self.files.bytes());
@@ -229,7 +229,8 @@ fn check_state(backup: &Path, trust: TrustRoot) -> Result<(LedgerFiles, TrustRoo
             signed
                 .map_err(|error| invalid("the certificate of the state is not valid", error.to_string()))?;
         }
-        // Before the first checkpoint, the backup holds the genesis state, which needs no proof.
+        // A backup that was made before the ledger's first checkpoint holds the genesis state. That
+        // state needs no proof.
         None if state.position().0 == Seq::ZERO => {}
         None => return Err(BackupError::NoCheckpoint.into()),
     }

@@ -175,7 +175,7 @@ pub(super) struct Verification<'t> {
     trust: &'t TrustRoot,
     chain: Chain,
     old_hashes: OldHashes,
-    /// With `--replay`, executes every block again.
+    /// Executes every block again. `None` unless the user passed `--replay`.
     replay: Option<Replay>,
     /// The header of the block that produced the stored state. `None` until that block has been
     /// read.
@@ -271,7 +271,8 @@ impl<'t> Verification<'t> {
         Ok(())
     }
 
-    /// Checks that `state` has the state root that its block's header records.
+    /// Checks the root hash of the stored state against the header of the block that produced this
+    /// state.
     fn check_state(&self, state: &FoundState) -> Result<(), Invalid> {
         let Some(state) = &state.summary else { return Ok(()) };
         let height = self.chain.height();

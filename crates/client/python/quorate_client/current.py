@@ -1,4 +1,4 @@
-"""Lets concurrent linearizable reads share one request for the members' heights."""
+"""Lets concurrent linearizable reads share one query for the members' block heights."""
 
 from __future__ import annotations
 
@@ -7,7 +7,10 @@ from collections.abc import Awaitable, Callable
 
 
 class ReadBatcher:
-    """Groups the reads of one client into rounds. One round runs at a time."""
+    """Lets the concurrent reads of one client share a call of `read_index`.
+
+    Each such call is a round. Only one round runs at a time.
+    """
 
     def __init__(self, read_index: Callable[[], Awaitable[int]]) -> None:
         self._read_index, self._round = read_index, asyncio.Lock()
@@ -20,8 +23,9 @@ class ReadBatcher:
         """
         wanted = self._begun + 1
         async with self._round:
-            # The first waiting caller runs the round for all others. If that caller is cancelled,
-            # the next caller runs a new round.
+            # The first caller to get the lock fetches the read index, and the callers that were
+            # waiting with it reuse the result. If the first caller is cancelled, the next one
+            # fetches the index instead.
             if self._ended < wanted:
                 self._begun += 1
                 self._height = await self._read_index()
@@ -29,5 +33,5 @@ class ReadBatcher:
             return self._height
 
 
-# The name of this class in the first release.
+# An alias for older code: the first release called this class `Rounds`.
 Rounds = ReadBatcher

@@ -72,7 +72,7 @@ class Cas:
 
 @dataclass(frozen=True)
 class PutIfAbsent:
-    """Sets a key if it is absent. Else the transaction fails."""
+    """Sets a key that does not exist yet. If the key exists, the transaction fails."""
 
     key: bytes
     value: bytes
@@ -100,7 +100,7 @@ def _holder(holder: bytes) -> bytes:
 
 @dataclass(frozen=True)
 class Acquire:
-    """Grants or renews a lease for `lasts_ms` of ledger time. Fails if another holder has it."""
+    """Takes or renews a lease for `lasts_ms` of ledger time. Fails if someone else holds it."""
 
     name: bytes
     holder: bytes
@@ -139,7 +139,7 @@ class Guard:
 
 @dataclass(frozen=True)
 class Holds:
-    """Reads a lease: the output is `Lease` or `Free`."""
+    """Asks who holds the lease `name`. The output is a `Lease`, or `Free` if nobody holds it."""
 
     name: bytes
 
@@ -167,7 +167,7 @@ def payload(operations: Sequence[Operation]) -> bytes:
 
 
 def operations(data: bytes) -> list[Operation]:
-    """Reads the payload of a transaction of the application `kv`."""
+    """Decodes the payload of a `kv` transaction into its operations."""
     reader = Reader(data)
     found = [_operation(reader) for _ in range(reader.count(_MAX_OPERATIONS))]
     reader.end()
@@ -203,7 +203,7 @@ def _operation(reader: Reader) -> Operation:
 
 @dataclass(frozen=True)
 class Done:
-    """A key was set or deleted. `existed` is whether the key existed before."""
+    """The output of setting or deleting a key. `existed` tells whether the key existed before."""
 
     existed: bool
 
@@ -219,7 +219,7 @@ class Value:
 
 @dataclass(frozen=True)
 class Absent:
-    """The key is absent. This output is falsy."""
+    """The output of reading a key that does not exist. It counts as false in a condition."""
 
     def __bool__(self) -> Literal[False]:
         return False
@@ -227,7 +227,7 @@ class Absent:
 
 @dataclass(frozen=True)
 class Appended:
-    """The zero-based index of the appended entry."""
+    """The output of an append operation: the zero-based index of the new entry."""
 
     index: int
 
@@ -236,7 +236,8 @@ class Appended:
 class Lease:
     """A lease on a name.
 
-    It ends at `expires_ms` of ledger time. `fence` grows with every new holder.
+    The lease ends when ledger time reaches `expires_ms`. `fence` is a fencing token: a number that
+    grows each time the lease gets a new holder.
     """
 
     fence: int
@@ -248,7 +249,7 @@ class Lease:
 
 @dataclass(frozen=True)
 class Free:
-    """No one holds a lease on the name. This output is falsy."""
+    """The output of `Holds` if nobody holds the lease. It counts as false in a condition."""
 
     def __bool__(self) -> Literal[False]:
         return False
@@ -258,7 +259,7 @@ Output = Union[Done, Value, Absent, Appended, Lease, Free]
 
 
 def outputs(data: bytes) -> list[Output]:
-    """Reads the output of a transaction of the application `kv`."""
+    """Decodes the output bytes of a `kv` transaction into one `Output` for each operation."""
     reader = Reader(data)
     found: list[Output] = []
     for _ in range(reader.count(_MAX_OPERATIONS)):
@@ -338,7 +339,8 @@ class SignedTransaction:
 class Result:
     """The result of a transaction in a block: `committed`, `failed` or `void`.
 
-    A void transaction was not executed there, so it has no outcome yet.
+    `void` means that the block includes the transaction but did not execute it. Such a transaction
+    has no outcome yet.
     """
 
     kind: str
@@ -347,7 +349,7 @@ class Result:
     operation: int = 0
 
     def leaf(self, txid: bytes) -> bytes:
-        """The leaf of the result tree."""
+        """Encodes this result of transaction `txid` as a leaf of the block's result tree."""
         if self.kind == "committed":
             return txid + u8(0) + long(self.output)
         if self.kind == "failed":

@@ -1,4 +1,4 @@
-"""The window of a session, without a ledger."""
+"""Tests `SessionWindow`, which tracks the usable transaction numbers. No ledger runs here."""
 
 from __future__ import annotations
 

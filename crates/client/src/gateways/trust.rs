@@ -56,11 +56,11 @@ impl Trust {
         }
     }
 
-    /// Like [`Receipt::verify`], but skips the signature checks for a cached certificate. Attaches
-    /// all handovers between the genesis and the receipt's epoch, so that the receipt can be
-    /// checked offline. `sent` is the transaction that this client submitted, if any. If the
-    /// receipt's transaction equals `sent`, this method also skips the check of the sender's
-    /// signature.
+    /// Like [`Receipt::verify`], but does not check a certificate's signatures again if the
+    /// certificate is in the cache. This method also adds to `receipt` all handovers from the
+    /// genesis to the receipt's epoch, so that the receipt can later be checked offline. `sent` is
+    /// the transaction that this client submitted, if any. If the receipt's transaction equals
+    /// `sent`, this method also skips the check of the sender's signature.
     pub(crate) fn verify(
         &self,
         receipt: &mut Receipt,

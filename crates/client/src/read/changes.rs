@@ -1,4 +1,4 @@
-//! Following the changes of keys.
+//! Lets a client watch keys and receive their changes as a stream.
 
 use super::block::Change;
 use super::blocks::Blocks;
@@ -15,10 +15,10 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// A watch that starts in the past also reads this many blocks before its start. Suppose that a key
-/// was set before the start, and has expired since the start. The watch must report that expiry.
-/// But the key is gone from the current state, so only the blocks before the start show its expiry
-/// time.
+/// How many blocks before its start height a watch reads, to learn when keys expire. A watch that
+/// starts at a past height must report every key that has expired since that height. Such a key is
+/// gone from the current state, so only the block that set its expiry time still shows that time.
+/// That block may lie before the start height.
 const EARLIER_BLOCKS: u64 = 256;
 /// How long the client waits to learn which keys will expire. The limit keeps a gateway from
 /// holding up the watch.
@@ -61,8 +61,9 @@ impl Changes {
             let (blocks, expiries) = match &mut self.following {
                 Some(following) => following,
                 none => {
-                    // If the caller stops waiting, the task continues in the background. The next
-                    // call picks up the task's result.
+                    // Run `begin` as a separate task, so that its work is not lost if the caller
+                    // cancels this call. The following call of `next` then picks up the task's
+                    // result.
                     let (pool, prefix, from) = (&self.pool, &self.prefix, self.from);
                     let start = || tokio::spawn(begin(pool.clone(), prefix.clone(), from));
                     let begun = self.beginning.get_or_insert_with(start).await;
@@ -93,8 +94,8 @@ impl Changes {
         }
     }
 
-    /// Returns the author of the change most recently returned by [`Changes::next`], or `None` if
-    /// that change was an expiry.
+    /// Tells who made the latest change that [`Changes::next`] returned: the sender of the
+    /// transaction. Returns `None` if the change was the expiry of a key.
     pub fn sender(&self) -> Option<PublicKey> {
         self.sender
     }
@@ -111,8 +112,9 @@ async fn begin(pool: Arc<Pool>, prefix: Vec<u8>, from: u64) -> (Blocks, Expiries
     let mut expiries = Expiries::new(prefix.clone());
     let mut first = from.saturating_sub(EARLIER_BLOCKS).max(1);
     if from > 1 {
-        // A failure or timeout of `read_expiring` is tolerable. The watch still finds most expiring
-        // keys, because it reads up to `EARLIER_BLOCKS` blocks before `from`.
+        // Ask a gateway which keys are due to expire. If that request fails or times out, the watch
+        // goes on without the answer. It still learns most expiry times from the transactions that
+        // set them, because it reads up to `EARLIER_BLOCKS` blocks before height `from`.
         if let Ok(Ok((height, keys))) = timeout(EXPIRING_TIMEOUT, read_expiring(&pool, &prefix)).await {
             if height < from {
                 first = first.max(from.min(height + 1));

@@ -89,7 +89,7 @@ fn run(
 struct Fetched {
     header: Header,
     certificate: BlockCertificate,
-    /// How many leaves the records hold.
+    /// How many leaves of the state the transfer has received and recorded.
     leaves: usize,
 }
 
@@ -119,9 +119,9 @@ fn t2_a_state_comes_from_several_peers_each_part_once() {
     assert_eq!((fetched.header.height, fetched.leaves), (Seq::new(9), 2_000));
 }
 
-/// One peer sends a list of parts that hashes to the right root, but splits the state differently
-/// than the honest peers do. Their leaves then contradict the list. The replica must not mistake
-/// the honest peers for liars.
+/// A faulty peer divides the state into parts differently than the honest peers do, but its list of
+/// parts still hashes to the right root. The leaves that the honest peers send then do not match
+/// that list. The replica must not mistake the honest peers for liars.
 #[test]
 fn t2_a_peer_that_divides_the_state_wrongly_is_found_out() {
     let source = Source::of(9, 0);
@@ -166,7 +166,8 @@ fn t2_a_source_that_falls_silent_is_passed_over() {
     assert!(took <= 3 * 1_000, "{took} ms");
 }
 
-/// All peers move on to a later state during the transfer. Unchanged parts are not fetched again.
+/// Halfway through the transfer, all peers move on to a later state. The replica must switch to
+/// that state, and must keep the parts that it has already fetched if they are unchanged.
 #[test]
 fn t2_a_target_that_is_gone_is_replaced_and_what_still_matches_is_kept() {
     let (first, later) = (Source::of(9, 0), Source::of(18, 1));
@@ -220,7 +221,8 @@ fn the_next_deadline_is_the_next_overdue_answer() {
     assert_eq!(asked.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [id(2)], "another peer is asked");
 }
 
-/// The peer answers with an older state. The replica must not ask this peer again at once.
+/// During a state transfer, a peer offers an older state than the replica asked for. The replica
+/// must ignore the offer, and must wait before it asks this peer again.
 #[test]
 fn an_older_state_than_requested_is_ignored() {
     let (older, source) = (Source::of(5, 1), Source::of(9, 0));
@@ -235,7 +237,7 @@ fn an_older_state_than_requested_is_ignored() {
     assert_eq!(transfer.progress().map(|(height, ..)| height), Some(Seq::new(9)));
 }
 
-/// What a restarted replica finds in the records of `transfer`.
+/// Returns the progress that a replica would recover from disk if it restarted during `transfer`.
 fn kept(transfer: &Transfer) -> ResumedTransfer {
     let Target { header, certificate, assembly, .. } = transfer.target.as_ref().unwrap();
     ResumedTransfer { header: header.clone(), certificate: certificate.clone(), assembly: assembly.clone() }
@@ -268,7 +270,8 @@ fn t2_a_transfer_continues_after_a_restart() {
     let before: usize = transfer.records.iter().map(leaves_in).sum();
     assert_eq!((given, before + fetched.leaves), (all - all / 2, 2_000));
 
-    // Resume from the same records again, but this time the peers have only a later state.
+    // Resume the same interrupted transfer once more, but this time the peers have only a later
+    // state.
     let later = Source::of(12, 1);
     let mut again = Transfer::default();
     again.resume(kept(&transfer));
@@ -277,7 +280,8 @@ fn t2_a_transfer_continues_after_a_restart() {
     assert!(given <= all - all / 2 + 1, "{given} of {all}");
 }
 
-/// Answers take longer than the initial timeout, so the timeout must grow.
+/// The peers take longer to answer than the replica initially waits. The replica must lengthen its
+/// timeout, or the transfer would never finish.
 #[test]
 fn t2_the_timeout_grows_until_slow_answers_arrive() {
     let source = Source::of(9, 0);
@@ -304,8 +308,8 @@ fn asks_for_slice(message: &Message) -> bool {
     matches!(message, Message::Notice(Notice::Fetch(Fetch::StateSlice { .. })))
 }
 
-/// Answers `message` like a peer that finds every part of `source` too large to send whole, and so
-/// sends slices.
+/// Returns a simulated peer's answer to `message`. This peer treats every part of the state as too
+/// large for one message, so it sends each part in smaller pieces, called slices.
 fn sliced(source: &Source, message: &Message) -> Option<Message> {
     match *message {
         Message::Notice(Notice::Fetch(Fetch::StateLeaves { height, index })) => {
@@ -319,7 +323,8 @@ fn sliced(source: &Source, message: &Message) -> Option<Message> {
     }
 }
 
-/// Member 1 does not support slices, member 2 sends forged slices, and member 3 sends correct ones.
+/// A replica can fetch a large part of the state in smaller pieces, called slices. In this test,
+/// member 1 does not support slices, member 2 sends forged slices, and member 3 sends correct ones.
 #[test]
 fn t2_only_peers_that_offer_slices_are_asked_for_them() {
     let source = Source::of(9, 0);

@@ -1,4 +1,6 @@
-//! Applies the changes of one proposal, in order, to a copy of the affected leaves.
+//! Applies the access changes that operators have proposed in one request, such as adding a client.
+//! The changes go, in order, to a copy of the affected state, so the ledger can discard them all if
+//! one fails.
 
 use super::own_proposals;
 use crate::governance::{self, GovernanceCall};
@@ -59,8 +61,9 @@ impl<'s, 'b> Draft<'s, 'b> {
         self.changes.insert(key.to_bytes(), value.map(Arc::from));
     }
 
-    /// The record for the client key `key`. A key that has never changed has no stored record, so
-    /// this method returns the initial record for it.
+    /// Returns the `KeyRecord` of a client's key. The state stores a record only once something
+    /// happens to the key, such as a freeze or a replacement. Until then, this method returns a
+    /// record with the initial values.
     pub(super) fn record(&self, key: PublicKey) -> KeyRecord {
         if let Some(leaf) = self.get(&StateKey::KeyRecord(key)) {
             return read_record(&leaf);
@@ -159,9 +162,9 @@ impl<'s, 'b> Draft<'s, 'b> {
         self.check_new(client)?;
         let record = self.get(&StateKey::KeyRecord(client.key)).map(|leaf| read_record(&leaf));
         match record {
-            // Accept a key that has a record but has never belonged to a client. Such a record
-            // arises if operators freeze and unfreeze the key while the registry is open to all
-            // senders.
+            // A `KeyRecord` usually means that the key is taken. But a key that never belonged to a
+            // client gets a record too, if operators freeze and unfreeze it while the registry is
+            // open to all senders. Accept such a key.
             Some(record) if record.name.is_empty() && !record.removed && record.ends.is_none() => {
                 self.need_unused_key(&client.key)?;
                 self.set_record(client.key, &KeyRecord { name: client.name.clone(), ..record });
@@ -222,7 +225,8 @@ impl<'s, 'b> Draft<'s, 'b> {
         self.changes.extend(ended);
     }
 
-    /// Identifies the person who owns `operator`, by returning that person's first key.
+    /// Returns the original key of the person who owns the key `operator`. A person can have
+    /// several keys, and the original key identifies the person.
     fn person(&self, operator: PublicKey) -> PublicKey {
         person(self.get(&StateKey::OperatorRecord(operator)).as_deref(), operator)
     }
@@ -231,7 +235,8 @@ impl<'s, 'b> Draft<'s, 'b> {
     fn check_operators(&self) -> Result<(), Refusal> {
         let needed = approvals(self.get(&StateKey::Approvals).as_deref(), self.call.config);
         let before = self.state.persons();
-        // How many keys each person gains or loses.
+        // One person may hold several operator keys. Count how many keys each person gains or loses
+        // through this request.
         let mut changed: BTreeMap<PublicKey, i64> = BTreeMap::new();
         let operators = self.changes.range(StateKey::OPERATORS.to_vec()..);
         for (key, value) in operators.take_while(|(key, _)| key.starts_with(&StateKey::OPERATORS)) {
@@ -241,8 +246,9 @@ impl<'s, 'b> Draft<'s, 'b> {
                     i64::from(has) - i64::from(had);
             }
         }
-        // `max_operators` limits keys, not persons, because each key makes later changes slower to
-        // execute. So an operator's spare keys count too.
+        // Count operator keys against `max_operators`, including each person's spare keys. The
+        // limit applies to keys rather than persons, because every additional key slows down the
+        // execution of later changes.
         let (operators, joined) = (before.values().sum::<i64>(), changed.values().sum::<i64>());
         let mut persons = before.len();
         for (person, more) in changed {
@@ -276,8 +282,9 @@ impl<'s, 'b> Draft<'s, 'b> {
             if record.ends.is_some_and(|ends| ends <= self.call.time) {
                 break;
             }
-            // This request must not change an operator's key. The check is needed because an open
-            // registry treats every key as a client key.
+            // A request about a client must not affect an operator's key. If the registry is open
+            // to everyone, every key counts as a client key, so an operator's key can reach this
+            // point.
             if self.get(&StateKey::Operator(key)).is_some() {
                 return Err(Refusal::StillOperator);
             }
@@ -339,9 +346,9 @@ impl<'s, 'b> Draft<'s, 'b> {
 }
 
 /// Whether a name or address has control characters, which could hide other text on a terminal.
-/// Replicas with different releases must refuse the same texts. So execution refuses only control
-/// characters, a set that Unicode never changes. The program that signs a request is stricter, and
-/// refuses some other characters too.
+/// Other characters can hide text too, but the ledger refuses only control characters. Unicode
+/// never changes that set, so replicas with different releases refuse the same texts, as they must.
+/// The program that signs a request is stricter, and refuses some other characters too.
 fn has_controls(text: &str) -> bool {
     text.chars().any(char::is_control)
 }

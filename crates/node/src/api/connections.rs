@@ -22,7 +22,8 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(10);
 /// of this length. Nearly every HTTP/1 request is longer. So a real client sends enough bytes with
 /// either protocol.
 const FIRST_BYTES: usize = 24;
-/// The largest number of connections, even if the process may open many more file descriptors.
+/// The node never allows clients more connections than this, however high its limit on open files
+/// is.
 const MAX_CONNECTIONS: u64 = 8_192;
 /// How many spare connections the node accepts beyond the limit for clients. On a spare connection,
 /// it answers only health probes and requests for metrics.
@@ -66,7 +67,7 @@ pub(crate) struct Limited<L> {
     probes: Arc<Semaphore>,
     silence_limit: Duration,
     log: Option<AccessLog>,
-    /// Whether all regular connections were taken when the latest client connected.
+    /// Whether `clients` had no permit left when the most recent connection arrived.
     is_full: bool,
 }
 
@@ -119,13 +120,14 @@ impl<L: Listener<Addr = SocketAddr>> Limited<L> {
     }
 }
 
-/// A connection that fails if its first bytes take too long to arrive.
+/// A client's connection. Reading from it fails if the client takes too long to send its first
+/// bytes.
 pub(crate) struct Connection<I> {
     io: I,
     _permit: OwnedSemaphorePermit,
     /// Whether only health probes may use the connection.
     pub(crate) only_probes: bool,
-    /// `None` if there is no access log.
+    /// Identifies the client in the access log. `None` if the node keeps no access log.
     pub(crate) caller: Option<Caller>,
     /// How many bytes have arrived. Counted only while the `silence` timer runs.
     received: usize,

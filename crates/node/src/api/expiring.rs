@@ -40,8 +40,9 @@ pub(crate) fn expiring(
     Ok((entries, Vec::new()))
 }
 
-/// The entry for the key in the record `expiry`. `None` if the key does not begin with `prefix`, or
-/// if the record is not in effect.
+/// Converts an expiry record, which consists of a time and a key, into an entry of the response.
+/// Returns `None` if the key does not begin with `prefix`, or if the record does not belong to the
+/// key's current expiry time.
 fn entry(state: &Snapshot, expiry: &[u8], prefix: &[u8]) -> io::Result<Option<KvEntry>> {
     let record = expiry.split_at_checked(TIME_BYTES).filter(|(_, key)| key.starts_with(prefix));
     let Some((due, key)) = record else { return Ok(None) };
@@ -57,10 +58,10 @@ fn entry(state: &Snapshot, expiry: &[u8], prefix: &[u8]) -> io::Result<Option<Kv
     }))
 }
 
-/// Finds the expiry record that is in effect for `key`, and returns the time in that record. That
-/// time is `expires`, rounded up to a multiple of some power of two. This function does not know
-/// which power the ledger used, so it tries each one. If several records of `key` match, the
-/// earliest one is in effect.
+/// Returns the time under which the state stores the expiry record of `key`. The ledger derives
+/// that time by rounding the key's expiry time, `expires`, up to a multiple of some power of two.
+/// This function does not know which power the ledger used, so it looks for a record under each
+/// candidate time. If several records of `key` match, the earliest one is in effect.
 fn counting_expiry(
     state: &Snapshot,
     key: &[u8],

@@ -27,10 +27,12 @@ const HEADERS_LIMIT: Duration = Duration::from_secs(60);
 /// take.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_LIMIT: Duration = Duration::from_secs(20);
-/// How many concurrent calls one HTTP/2 connection may carry. The limit is well above 1,024, so
-/// that a client can still make other calls while 1,024 of its calls wait for outcomes.
+/// How many concurrent calls one HTTP/2 connection may carry. A busy client may have 1,024 calls
+/// waiting for the outcomes of transactions. The limit is well above that number, so that the
+/// client can still make other calls.
 const CALLS_PER_CONNECTION: u32 = 4_096;
-/// How long the node keeps a spare connection open. Only health probes may use such connections.
+/// How long the node keeps a spare connection open. Once clients have reached the connection limit,
+/// the node accepts a few spare connections, which only health probes may use.
 const PROBE_LIMIT: Duration = Duration::from_secs(5);
 /// The paths that health probes request.
 const PROBES: [&str; 4] = ["/livez", "/readyz", "/metrics", "/grpc.health.v1.Health/Check"];
@@ -79,15 +81,17 @@ where
     tokio::select! {
         _ = serving.as_mut() => return,
         () = over => return,
-        // The channel carries no values. It closes when `serve` ends.
+        // Nothing is ever sent on `stopped`. This branch runs when the channel closes, which
+        // happens when `serve` ends.
         _ = stopped.changed() => {}
     }
     serving.as_mut().graceful_shutdown();
     let _ = serving.await;
 }
 
-/// Lets only health probes through on a spare connection. The node accepts such connections after
-/// clients have reached the connection limit. Any other request gets an error.
+/// Answers every request with an error, except health probes and requests for metrics. The node
+/// uses this filter on the few spare connections that it accepts after clients have reached the
+/// connection limit.
 async fn refuse_others(request: Request, next: Next) -> Response {
     if PROBES.contains(&request.uri().path()) {
         return next.run(request).await;

@@ -8,8 +8,9 @@ use tokio::sync::oneshot;
 use tonic::Status;
 
 impl Service {
-    /// Returns the part of the state that `asked` names, encoded in the same message that a peer
-    /// would receive. The message is empty if this replica does not have that part.
+    /// Answers a client's request for a part of the state. The answer contains the same message
+    /// that a peer would receive in a state transfer. The message is empty if this replica does not
+    /// have that part.
     pub(crate) async fn state_message(&self, asked: v1::GetStateRequest) -> Result<v1::StateMessage, Status> {
         use v1::get_state_request::What;
         let fetch = match asked.what {

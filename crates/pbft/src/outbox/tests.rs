@@ -96,7 +96,8 @@ fn d7_votes_under_a_reservation_leave_without_a_sync() {
     assert!(!out.needs_sync());
     let Ok(released) = release(&mut log, vec![out]);
     assert_eq!((released.effects.len(), log.durable.len(), log.unsynced.len()), (0, 0, 1));
-    // The next sync also makes the record of this vote durable.
+    // The vote for slot 3 was sent without a sync. Syncing a later vote must make both votes
+    // durable.
     let mut out = Outbox::new();
     out.record(vote(4));
     let Ok(_) = release(&mut log, vec![out]);

@@ -56,7 +56,8 @@ fn n1_batches_are_cut_round_robin_and_oldest_first() {
 fn v10_round_robin_never_passes_over_the_oldest_request() {
     let mut pool = pool(&[(1, 0), (2, 0), (3, 0)]);
     // In each view the oldest request gets a slot, and its sender goes to the back of the
-    // round-robin queue. Then a view change takes the slot away again.
+    // round-robin queue. Then a view change discards the batch. The request is still the oldest, so
+    // the pool must choose it again although its sender is now last in the queue.
     for view in 0..3 {
         assert_eq!(names(&pool.cut_batch(Seq::new(1), 1, usize::MAX)), [(1, 0)], "view {view}");
         pool.unassign_all();
@@ -158,8 +159,8 @@ fn c2_waiting_requests_are_forwarded_again_when_due() {
     assert_eq!(pool.forward_overdue(later, later, (9, usize::MAX)).len(), 2);
 }
 
-/// V10, V12: a backup tolerates a delayed request while the primary proposes other requests from
-/// the same sender, but not indefinitely.
+/// V10, V12: a backup does not blame the primary for delaying a request while the primary proposes
+/// other requests from the same sender. The backup accepts this excuse at most `MAX_EXCUSES` times.
 #[test]
 fn v10_the_primary_is_excused_for_a_sender_beyond_its_share() {
     let mut pool = pool(&[(1, 0), (2, 0)]);
@@ -230,7 +231,7 @@ fn c5_one_sender_does_not_make_batches_as_large_as_it_likes() {
         56,
         "the share stays small although no other sender waits"
     );
-    // No other sender was active for two seconds.
+    // Only sender 1 keeps sending, until the pool no longer counts the other senders as active.
     for second in 1..=2 {
         let later = NOW.plus(RECENT_SENDER_TIME * 2 * second);
         pool.insert(transaction(1, 250 + u64::from(second), 4), None, later).unwrap();

@@ -54,8 +54,9 @@ fn v12_the_limit_follows_the_measured_commit_times() {
     );
 }
 
-/// Four members that have measured enough commits to enforce the primary's time limit. Commits take
-/// no time in these tests, so the limit is `ORDER_LEAST`.
+/// Builds a cluster of four members and commits ten requests. Backups derive the primary's time
+/// limit from measured commit times, so they need these commits before they can enforce the limit.
+/// Commits take no time in these tests, so the limit is `ORDER_LEAST`.
 fn experienced() -> Cluster {
     let mut cluster = Cluster::new(4);
     for number in 0..10 {
@@ -108,7 +109,8 @@ fn v12_a_request_that_one_member_holds_is_forwarded_to_all() {
     cluster.assert_safe();
 }
 
-/// If the proposal comes late, but before the view ends, the member withdraws its suspicion.
+/// A backup suspects the primary because a proposal is overdue. If the proposal still arrives in
+/// the same view, the backup withdraws its suspicion.
 #[test]
 fn v12_a_proposal_withdraws_the_suspicion() {
     let mut cluster = experienced();
@@ -151,7 +153,7 @@ fn v12_a_primary_that_may_not_propose_is_not_timed() {
     let depth = cluster.parameters.depth;
     for number in 0..=depth {
         cluster.request(1, transaction(2, number));
-        // Proposals arrive and votes do not, so nothing is committed.
+        // Deliver the proposals but not the votes, so that nothing is committed.
         cluster.deliver_if(|_, _, message| !matches!(message, Message::Vote(_)));
     }
     cluster.advance(ORDER_LEAST);

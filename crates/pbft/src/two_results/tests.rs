@@ -17,16 +17,16 @@ fn reported(cluster: &Cluster, of: u16) -> Vec<(u64, Vec<Vec<u16>>)> {
     results.collect()
 }
 
-/// The block that currently has conflicting results at the member with id `of`. Also returns how
-/// many members attested each result.
+/// Returns the conflict that member number `of` currently sees, if any: the height of the disputed
+/// block, and how many members attested each result.
 fn known(cluster: &Cluster, of: u16) -> Option<(u64, Vec<usize>)> {
     let held = cluster.waits(of).two_results;
     assert_eq!(held.as_ref().map(|held| held.seq), cluster.status(of).two_results);
     held.map(|held| (held.seq.get(), held.sides.iter().map(Vec::len).collect()))
 }
 
-/// Delivers an ATTEST for block `seq` from member `from` to member 0. Every byte of the attested
-/// hash is `header`.
+/// Delivers an ATTEST for block `seq` from member `from` to member 0. The attested hash is made up:
+/// it repeats the byte `header` 32 times.
 fn attest(cluster: &mut Cluster, from: u16, seq: u64, header: u8) {
     let statement = Statement::Attest { seq: Seq::new(seq), header: Digest([header; 32]) };
     let verdict = cluster.hand(from, 0, Message::Vote(signed(from, statement)));
@@ -40,7 +40,7 @@ fn is_attest(message: &Message) -> bool {
     }
 }
 
-/// `n` members of which `faults` may be faulty.
+/// Builds a set of `n` members that tolerates f = `faults` faulty members.
 fn declared(n: u16, faults: u16) -> Members {
     let all = members(n);
     let each = all.iter().map(|(_, member)| member.clone()).collect();
@@ -52,7 +52,8 @@ fn f_members_raise_no_alarm_and_one_more_does() {
     for (n, f) in (3..=10).flat_map(|n| (0..=(n - 1) / 3).map(move |f| (n, f))) {
         let mut cluster = Cluster::of(declared(n, f), parameters());
         cluster.deliver_all();
-        // f + 1 members attest the first result, and only f members the second.
+        // Members attest two different results for block 1. One result gets f + 1 ATTESTs, and the
+        // other gets only f.
         let weak = f + 1;
         for from in 1..=weak {
             attest(&mut cluster, from, 1, 1);
@@ -63,8 +64,9 @@ fn f_members_raise_no_alarm_and_one_more_does() {
         assert_eq!(known(&cluster, 0), None, "n={n}, f={f}: all members on the second side may be faulty");
         let last = weak + f + 1;
         if last >= n {
-            // With so few members, the second result can get f + 1 ATTESTs only if one of them
-            // comes from member 0 itself. Other tests cover this case.
+            // The rest of the test needs one more member to attest the second result. Only member 0
+            // is left, and it is the member under test. Other tests cover a conflict that involves
+            // a member's own result.
             continue;
         }
         attest(&mut cluster, last, 1, 2);
@@ -87,7 +89,8 @@ fn all_members_find_two_results_after_lost_attests() {
     assert!((0..4).all(|member| cluster.executed(member) == 2 && reported(&cluster, member).is_empty()));
     let all_know = |cluster: &Cluster| (0..4).all(|member| known(cluster, member) == Some((2, vec![2, 2])));
     assert!(cluster.run_until(Duration::from_secs(3), all_know), "{:?}", cluster.waits(0));
-    // Later blocks inherit the conflict from block 2, so they are not reported separately.
+    // The members disagree about block 2, so they also disagree about every later block. They must
+    // report only the first conflict.
     cluster.request(0, transaction(1, 2));
     cluster.run_until(Duration::from_secs(3), |_| false);
     for member in 0..4 {
@@ -135,8 +138,9 @@ fn one_differing_member_halts_without_an_alarm() {
     }
 }
 
-/// Two of six members compute different results from the rest. The ATTESTs of members 2 and 3 come
-/// late. They complete the certificate for the majority's result.
+/// Members 0 to 3 compute one result for each block, and members 4 and 5 compute another. The
+/// ATTESTs of members 2 and 3 are delayed, so member 0 sees two against two and raises the alarm.
+/// The delayed ATTESTs then complete a certificate for the majority's result, which ends the alarm.
 #[test]
 fn a_certificate_ends_the_alarm() {
     let mut cluster = Cluster::new(6);

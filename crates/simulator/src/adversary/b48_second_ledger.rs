@@ -1,6 +1,6 @@
 //! Behaviour 48: colluding replicas present a second ledger to half of the members. In every slot,
-//! that half gets a different proposal from the rest. The ledger can fork only if more than f
-//! replicas collude. After a fork, the colluders' own signed statements prove that they are faulty.
+//! the two halves receive different proposals. The ledger can fork only if more than f replicas
+//! collude. After a fork, the colluders' own signed statements prove that they are faulty.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_crypto::HashedBatch;

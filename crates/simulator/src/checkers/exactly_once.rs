@@ -9,14 +9,15 @@ use quorate_types::{TransactionId, TransactionNonce};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Maps each used (sender, session, number) to the transaction that used it.
+/// Checks that the ledger executes at most one transaction for each (sender, session, number).
+/// `taken` records which transaction was executed for each such triple.
 #[derive(Debug, Default)]
 pub(crate) struct ExactlyOnce {
     taken: BTreeMap<TransactionNonce, TransactionId>,
 }
 
 impl ExactlyOnce {
-    /// Checks an agreed block.
+    /// Checks the transactions of a block that the replicas have agreed on.
     pub(crate) fn block(
         &mut self,
         block: &ExecutedBlock,

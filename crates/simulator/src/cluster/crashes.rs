@@ -11,7 +11,8 @@ use quorate_types::ReplicaId;
 pub enum CrashPoint {
     /// Before the sync. A power cut may then leave only some of the new records, or a torn one.
     BeforeSync,
-    /// After the sync. The replica performs the given number of pending effects and then crashes.
+    /// After the sync. The replica performs the given number of the actions that were waiting for
+    /// the sync, such as sending a message, and then crashes.
     AfterEffects(usize),
 }
 
@@ -25,7 +26,7 @@ pub enum CrashKind {
     PowerCut,
 }
 
-/// Draws how many bytes of an unsynced write survive: none, all, or some.
+/// Chooses at random how many bytes of an unsynced write survive: none, all, or some.
 fn part(random: &mut Random, len: usize) -> usize {
     match random.below(3) {
         0 => 0,
@@ -42,9 +43,9 @@ impl Cluster {
         let was_up = self.stop(member);
         let node = &mut self.nodes[member.index()];
         node.crash_history = node.crash_history.after_power_cut();
-        // Crashing the state store draws random numbers, and their count depends on the store's
-        // file layout. Draw them from a copy of the generator, so that the layout does not affect
-        // later random choices.
+        // Use a copy of the random generator to decide which writes of the state store survive. The
+        // store's file layout determines how many random numbers this takes. Without the copy, any
+        // change to the layout would alter all later random choices of a seed.
         let mut copy = random.clone();
         node.disks.state.crash(|len| part(&mut copy, len));
         for disk in node.disks.files() {

@@ -15,8 +15,9 @@ use std::time::{Duration, Instant};
 /// small state needs this room, because a replica frees disk space only by deleting whole files of
 /// at least 16 MiB.
 const GROWTH_FLOOR_MIB: f64 = 48.0;
-/// How many times the check tries to freeze the member. An attempt fails if the member finishes
-/// fetching a small state before SIGSTOP arrives.
+/// How many times the check tries to freeze a member with SIGSTOP in the middle of a state
+/// transfer. If the state is small, the transfer may finish before the signal arrives, and the
+/// check must try again.
 const ATTEMPTS: usize = 20;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -47,7 +48,8 @@ pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
     all([bounded, resume(ledger, &mut frozen).and_then(|()| ledger.terminate(frozen))])
 }
 
-/// Wipes a member, and freezes it after it has stored the first bytes of a fetched state.
+/// Deletes a member's data, so that the member must fetch the state from its peers. Freezes the
+/// member with SIGSTOP as soon as it has stored the first bytes of that state.
 fn freeze_in_fetch(ledger: &Ledger<'_>) -> Result<Running, String> {
     let net = &ledger.net;
     let installed = || net.count_logged(CHANGED, "state_installed");

@@ -10,7 +10,7 @@ pub(crate) struct Disk {
     pub(crate) bytes: Vec<u8>,
     /// The number of reads so far.
     pub(crate) reads: usize,
-    /// Which reads fail. The first read has number zero.
+    /// The reads that must fail. Reads are numbered in the order in which they happen, from zero.
     pub(crate) failing_reads: Range<usize>,
     /// Whether appends fail.
     pub(crate) full: bool,
@@ -51,7 +51,8 @@ impl PageLog for MemoryLog {
     }
 }
 
-/// A strict reader: it fails for any page outside the range that [`PageLog::reader`] guarantees.
+/// Reads only the pages that [`PageLog::reader`] promises to keep readable. Reading any other page
+/// fails, even if the page is still in memory.
 struct Reader {
     log: MemoryLog,
     readable: Range<u64>,

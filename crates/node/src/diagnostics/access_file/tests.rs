@@ -50,7 +50,7 @@ fn a_full_disk_loses_lines_and_nothing_else() {
     let full = OpenOptions::new().append(true).open("/dev/full").unwrap();
     let disk = std::mem::replace(&mut writer.file, full);
     assert!(writer.append(b"never written\n").is_err());
-    // When there is space again, the writer goes on, and says how many lines are missing.
+    // Once the disk has space again, the writer must resume and log how many lines were lost.
     writer.file = disk;
     let (lines, waiting) = sync_channel(8);
     lines.send("after".to_owned()).unwrap();
