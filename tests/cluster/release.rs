@@ -1,4 +1,4 @@
-//! Packs the program as `deploy/release.sh` does for a release.
+//! Runs `deploy/release.sh` and checks the release that the script packs.
 
 use crate::harness::Place;
 use std::path::Path;
@@ -7,7 +7,8 @@ use std::process::Command;
 #[test]
 fn a_release_has_everything_that_a_machine_needs() {
     let place = Place::beside_others(130);
-    // This fake `cargo` builds nothing. The program under test stands in for the release build.
+    // Avoid a real release build. Give `release.sh` a fake `cargo` that does nothing, and link the
+    // already built `quorate` to the path where the script expects the release binary.
     let (tools, built) = (place.path("tools"), place.path("target/release"));
     std::fs::create_dir_all(&tools).unwrap();
     std::fs::create_dir_all(&built).unwrap();

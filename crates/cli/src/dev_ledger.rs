@@ -25,7 +25,7 @@ pub enum DevError {
     /// A replica did not start.
     #[error("a replica did not start: {0}")]
     Node(#[from] NodeError),
-    /// No transaction committed in time.
+    /// The replicas started, but did not commit a transaction within the time limit.
     #[error("the ledger is not ready: {0}")]
     NotReady(String),
 }
@@ -85,7 +85,7 @@ pub struct DevLedger {
 impl DevLedger {
     /// Starts a ledger that runs the application named `application`. The name must be `kv` or
     /// belong to one of `applications`. Returns once the ledger can commit transactions. By then,
-    /// the ledger and the application both use their newest rules.
+    /// the newest version of the ledger's rules and of the application's rules is in force.
     ///
     /// Give each distinct application its own name, even in different tests. The whole process
     /// shares one registry of applications, which keeps only the first application of each name.
@@ -100,8 +100,8 @@ impl DevLedger {
         quorate_ledger::add_applications(applications);
         for _ in 1..TRIES {
             match Self::start_once(application) {
-                // Another process took one of the chosen ports in the meantime. Retry with new
-                // ports.
+                // Another process took a port after `start_once` chose it, but before the replica
+                // could bind it. Retry with new ports.
                 Err(DevError::Node(error)) if error.code() == ErrorCode::PortInUse => {}
                 started => return started,
             }
@@ -143,8 +143,7 @@ impl DevLedger {
             .expect("the system must start a thread");
         let ledger = Self { endpoints: testnet.endpoints(), stop, replicas: Some(replicas), directory };
         for _ in 0..count {
-            // Receiving fails only if a replica has panicked. The message of the panic is on
-            // stderr.
+            // `recv` fails only if a replica has panicked. The panic message is already on stderr.
             started.recv().map_err(|_| files("a replica panicked".to_owned()))??;
         }
         Ok(ledger)
@@ -199,9 +198,9 @@ impl DevLedger {
     }
 }
 
-/// Runs the replicas on a dedicated runtime until `stopped` is true. `drop` blocks the caller's
-/// thread until the replicas have stopped. On the caller's runtime, the replicas might need that
-/// blocked thread for their shutdown, which would deadlock.
+/// Runs the replicas on a dedicated runtime until `stopped` is true. Sharing the caller's runtime
+/// could deadlock: `DevLedger::drop` blocks the caller's thread until the replicas have stopped,
+/// but the replicas might need that thread in order to stop.
 fn run(
     configs: Vec<FileConfig>,
     directory: &Path,
@@ -241,7 +240,8 @@ fn run(
 impl Drop for DevLedger {
     fn drop(&mut self) {
         self.stop.send_replace(true);
-        // If a replica panicked, its message is already on stderr.
+        // Ignore the error from `join`: if a replica panicked, the panic message is already on
+        // stderr.
         let _ = self.replicas.take().map(JoinHandle::join);
     }
 }

@@ -1,5 +1,5 @@
-//! The trait for signing. The protocol core signs with any implementation of this trait, so the
-//! private key can be in a file, in a test or in another device.
+//! The trait for signing. The protocol core accepts any implementation of this trait, so the
+//! private key can come from a file, from test code or from a separate device.
 
 use quorate_types::{PublicKey, Signature};
 

@@ -36,8 +36,8 @@ pub(crate) fn key_of(spki: &[u8]) -> Option<PublicKey> {
     key.try_into().ok().map(PublicKey)
 }
 
-/// Accepts the transport keys of the other members. The dialling side accepts only the key of
-/// `expected`, the member that it dials.
+/// Checks that a TLS peer presents the transport key of another member. For an outgoing connection,
+/// `expected` is the member that this node dialled, and only that member's key passes.
 #[derive(Debug)]
 struct MemberVerifier {
     members: Arc<Members>,

@@ -11,8 +11,8 @@ use tokio::time::Instant;
 /// If a displaced node takes its connection back within this time, that counts as a *return*. A
 /// displaced node that is still running dials again within 2 s, well inside this limit.
 const RETURN_LIMIT: Duration = Duration::from_secs(10);
-/// This many returns in a row show that two nodes use the same keys. A node that moves to another
-/// address and back causes only one return.
+/// If a displaced node takes its connection back this many times in a row, two nodes must be using
+/// the same keys. Once is not enough: a single node may have moved to another address and back.
 const MIN_RETURNS: u32 = 2;
 
 #[derive(Debug, Default)]

@@ -37,8 +37,9 @@ impl<S: Signer> Replica<S> {
         if candidates.len() < strong {
             return;
         }
-        // The new primary need not hold the batches up to the stable checkpoint. No member votes in
-        // those slots, and a peer that lacks the batches fetches certified blocks instead.
+        // The new primary does not need the batches of slots at or below its stable checkpoint. No
+        // member votes in those slots, and a peer that lacks the batches fetches certified blocks
+        // instead.
         let proven = self.progress.stable_checkpoint();
         let holds = |seq: Seq, digest: &Digest| {
             *digest == null_batch_digest()
@@ -84,8 +85,9 @@ impl<S: Signer> Replica<S> {
             .map(|(seq, digest)| self.safety.sign(Statement::PrePrepare { view, seq, digest }, out).signature)
             .collect();
         let new_view = NewView { statement, proposals: signatures, view_changes: chosen };
-        // Broadcast the NEW-VIEW with only the digests of the VIEW-CHANGEs. Their senders have
-        // already broadcast the full messages. A replica that lacks a VIEW-CHANGE sends FETCH (V8).
+        // The NEW-VIEW that is broadcast contains only the digests of the VIEW-CHANGEs, because
+        // each member has already broadcast its own VIEW-CHANGE in full. A replica that lacks a
+        // VIEW-CHANGE sends FETCH (V8).
         let brief = NewView { view_changes: Vec::new(), ..new_view.clone() };
         self.enter_view(now, Arc::new(new_view), &reproposals, out);
         out.broadcast(Message::NewView(Arc::new(brief)));
@@ -155,8 +157,9 @@ impl<S: Signer> Replica<S> {
         let Statement::NewView { chosen, .. } = &new_view.statement.statement else {
             return Verdict::Ignored(Ignored::Invalid);
         };
-        // Keeps only the NEW-VIEW of the lowest view, so that a faulty primary of a much higher
-        // view cannot displace the NEW-VIEW that this replica needs next.
+        // Only one NEW-VIEW can be pending, so keep the one with the lower view. Otherwise a faulty
+        // member could send a NEW-VIEW for a much higher view, and displace the NEW-VIEW that this
+        // replica needs next.
         let pending = self.view.pending_new_view();
         if pending.is_some_and(|pending| pending.view() < new_view.view()) {
             return Verdict::Ignored(Ignored::TooFarAhead);
@@ -171,14 +174,15 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// V8: enters the view. Records `new_view` and adopts its checkpoint and proposals. Then sends
-    /// PREPARE for each re-proposed batch that this replica holds.
+    /// V8: enters the view. Writes `new_view` to the log, and adopts its checkpoint and proposals.
+    /// Then sends PREPARE for each re-proposed batch that this replica holds.
     fn enter_view(&mut self, now: Now, new_view: Arc<NewView>, reproposals: &Reproposals, out: &mut Outbox) {
         self.note_adoption(reproposals);
         self.view.enter(new_view.clone());
         self.timers.cancel(Timer::NewView);
-        // V7: records the batches before the NEW-VIEW. A crash may cut off the last records, and
-        // the log must never contain a NEW-VIEW without its batches.
+        // V7: write the re-proposed batches to the log first, and the NEW-VIEW after them. A crash
+        // may cut off the last records, and the log must never contain a NEW-VIEW without its
+        // batches.
         for (seq, digest) in reproposals.slots() {
             self.record_batch(seq, digest, out);
         }
@@ -237,8 +241,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Reassigns requests to slots. A request in a re-proposed or committed batch gets the slot of
-    /// that batch. The other requests wait for a proposal.
+    /// Recomputes the slot of each request in the pool. If a re-proposed or committed batch
+    /// contains the request, the request gets that batch's slot. Otherwise the request has no slot
+    /// until the primary proposes it.
     pub(crate) fn reassign_requests(&mut self) {
         self.pool.unassign_all();
         let mut marks = Vec::new();
@@ -256,8 +261,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// V8: whether the current view's NEW-VIEW re-proposed slot `seq`. This replica does not
-    /// compare the timestamp of a re-proposed batch with its own clock.
+    /// V8: whether the current view's NEW-VIEW re-proposed slot `seq`. Such a batch comes from an
+    /// earlier view, so the replica skips the usual check of the batch's timestamp against its own
+    /// clock.
     pub(crate) fn is_reproposed(&self, seq: Seq) -> bool {
         let Some(new_view) = self.view.new_view() else { return false };
         let Statement::NewView { view, min, proposals, .. } = &new_view.statement.statement else {
@@ -266,8 +272,8 @@ impl<S: Signer> Replica<S> {
         *view == self.view.number() && seq > *min && seq <= min.plus(proposals.len() as u64)
     }
 
-    /// V8, V9: sends PREPARE for the re-proposed slot `seq` once this replica has the batch. The
-    /// null batch needs no fetching.
+    /// V8, V9: sends PREPARE for the re-proposed slot `seq` once this replica has the batch. If the
+    /// slot holds the null batch, there is no batch to wait for.
     pub(crate) fn prepare_reproposed(&mut self, now: Now, seq: Seq, out: &mut Outbox) {
         if !self.view.is_active()
             || !self.can_vote()

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The view of a replica, with its timeout and suspicion. The fields change only through the
-/// methods of this type.
+/// A replica's current view, its timeout, and whether it suspects the primary. The fields change
+/// only through the methods of this type.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ViewState {
     number: View,
@@ -33,19 +33,21 @@ pub(crate) struct RequestTimer {
     pub(crate) work: TimedWork,
 }
 
-/// The oldest work that waits for the primary or for a checkpoint.
+/// What the request timer is running for. This is the oldest work that cannot proceed until the
+/// primary proposes a batch or a checkpoint becomes stable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum TimedWork {
     Request(TransactionId),
-    /// The executed state needs a block at this ledger time (K6).
+    /// Something in the ledger's state falls due at this ledger time. The primary must then propose
+    /// a batch, even if no request is waiting (K6).
     Obligation(LedgerTime),
-    /// Requests wait for the next checkpoint, because the window above the given stable checkpoint
-    /// is full.
+    /// The window is full, so requests must wait for the next stable checkpoint. The `Seq` is the
+    /// height of the current stable checkpoint.
     Window(Seq),
 }
 
 impl ViewState {
-    /// View 0, which needs no NEW-VIEW.
+    /// Starts in view 0. This view is active at once, without a NEW-VIEW.
     pub(crate) fn new(timeout: Duration) -> Self {
         Self {
             number: View::ZERO,
@@ -84,7 +86,8 @@ impl ViewState {
         self.suspicion
     }
 
-    /// The highest valid VIEW-CHANGE of each member, this replica's own included (V4).
+    /// For each member, including this replica, the valid VIEW-CHANGE with the highest view number
+    /// (V4).
     pub(crate) fn view_changes(&self) -> &BTreeMap<ReplicaId, Arc<ViewChange>> {
         &self.view_changes
     }
@@ -109,7 +112,7 @@ impl ViewState {
         &self.missing_batches
     }
 
-    /// V2: leaves the present view and waits for the NEW-VIEW of `to`.
+    /// V2: leaves the current view and waits for the NEW-VIEW that starts view `to`.
     pub(crate) fn leave_for(&mut self, to: View) {
         (self.number, self.active) = (to, false);
         self.suspicion = None;
@@ -162,25 +165,25 @@ impl ViewState {
         self.missing_batches.clear();
     }
 
-    /// K3: forgets missing batches of slots up to the local checkpoint.
+    /// K3: stops tracking missing batches for the slots at or below the local checkpoint.
     pub(crate) fn truncate(&mut self, checkpoint: Seq) {
         self.missing_batches.retain(|seq, _| *seq > checkpoint);
     }
 
-    /// V1: suspects the view. Also resets `progress_streak`, the count of executions without
-    /// suspicion (V6).
+    /// V1: records that this replica suspects the view's primary. Also resets `progress_streak`, so
+    /// the replica needs a new run of progress before it halves its timeout (V6).
     pub(crate) fn suspect(&mut self, suspicion: Suspicion) {
         self.suspicion = Some(suspicion);
         self.progress_streak = 0;
     }
 
-    /// V1: withdraws the suspicion after progress.
+    /// V1: stops suspecting the primary, because the view has made progress.
     pub(crate) fn withdraw_suspicion(&mut self) {
         self.suspicion = None;
     }
 
-    /// V6: resets `progress_streak`, the count of executions without suspicion. Called when the
-    /// oldest request is executed while this replica suspects the primary.
+    /// V6: called when the oldest request is executed while this replica suspects the primary.
+    /// Restarts the count that [`Self::extend_streak`] uses to decide when to halve the timeout.
     pub(crate) fn break_streak(&mut self) {
         self.progress_streak = 0;
     }
@@ -212,16 +215,16 @@ impl ViewState {
         self.timeout = (self.timeout * 2).min(most);
     }
 
-    /// A9: clamps the timeout to `first..=longest`, the range that operators have newly set.
-    /// `before` is the minimum of the old range. If the timeout equals `before`, it becomes
-    /// `first`, the new minimum.
+    /// A9: adjusts the timeout after operators have changed its allowed range to `first..=longest`.
+    /// If the timeout was at the old minimum (`before`), it moves to the new minimum. Otherwise it
+    /// is clamped to the new range.
     pub(crate) fn fit_timeout(&mut self, before: Duration, first: Duration, longest: Duration) {
         let present = if self.timeout == before { first } else { self.timeout };
         self.timeout = present.max(first).min(longest);
     }
 
-    /// V10: notes the work for which the request timer runs. Returns whether the work or its view
-    /// has changed.
+    /// V10: records which work the request timer is waiting for, and in which view. Returns true if
+    /// either differs from the previous record.
     pub(crate) fn bind_request_timer(&mut self, wanted: Option<RequestTimer>) -> bool {
         std::mem::replace(&mut self.request_timer_for, wanted) != wanted
     }
@@ -231,19 +234,20 @@ impl ViewState {
         self.request_timer_for.take()
     }
 
-    /// D2: restores the view that a record of the log names.
+    /// D2: after a restart, sets the view to the one in a log record.
     pub(crate) fn restore(&mut self, number: View, active: bool) {
         (self.number, self.active) = (number, active);
     }
 
-    /// D2: replays this replica's own logged `view_change`, so that the replica waits for that
-    /// view.
+    /// D2: after a restart, restores a VIEW-CHANGE that this replica wrote to its log. The replica
+    /// then waits again for the NEW-VIEW of the view that it asked for.
     pub(crate) fn restore_view_change(&mut self, view_change: Arc<ViewChange>) {
         self.restore(view_change.view(), false);
         self.keep_own_view_change(view_change);
     }
 
-    /// D2: replays the logged `new_view`, so that the replica is active in that view.
+    /// D2: after a restart, restores a NEW-VIEW from the log. The replica is then active in that
+    /// view again.
     pub(crate) fn restore_new_view(&mut self, new_view: Arc<NewView>) {
         self.restore(new_view.view(), true);
         self.new_view = Some(new_view);

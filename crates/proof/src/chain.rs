@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The first invalid block, and what is wrong with it. The ledger is still proven up to the last
-/// certified block before the invalid one.
+/// The first invalid block, and what is wrong with it. The error does not invalidate the earlier
+/// blocks: they remain proven, up to the last one that has a certificate.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("block {height}: {fault}")]
 pub struct ChainError {
@@ -36,14 +36,15 @@ pub enum Fault {
     /// The header names the wrong members.
     #[error("its header does not name the members of the next block")]
     OtherMembers,
-    /// The block is not at the next height. The field holds the height of the chain's last block.
+    /// The block's height is not one above the height of the chain's last block. The `Seq` is the
+    /// height of that last block.
     #[error("it comes after block {0}, but its height is not {0} + 1")]
     OutOfOrder(Seq),
     /// The header has the wrong parent.
     #[error("its header does not name the previous block as its parent")]
     Parent,
-    /// The header's time is wrong. The correct time is the later of two: the batch's time and the
-    /// previous block's time.
+    /// The header's time is wrong. It must equal the batch's time or the previous block's time,
+    /// whichever is later.
     #[error("its time is not the later of its batch's time and the previous block's time")]
     Time,
     /// The batch does not match the header.
@@ -67,11 +68,12 @@ pub enum Fault {
     /// The results do not match the header's result root.
     #[error("the root of its results does not match its header")]
     ResultsRoot,
-    /// A transaction is for another ledger. The field is its position in the block.
+    /// A transaction is for another ledger. The `usize` is the transaction's position in the block.
     #[error("transaction {0} is for another ledger")]
     TransactionOfAnotherLedger(usize),
-    /// A transaction lacks a valid signature. The field is its position in the block. The sender
-    /// must sign every transaction. If the transaction adds a member, that member must sign too.
+    /// A transaction lacks a valid signature. The `usize` is the transaction's position in the
+    /// block. The sender must sign every transaction. If the transaction adds a member, that member
+    /// must sign too.
     #[error("transaction {0} has no valid signature by its sender, or by the member that it adds")]
     Signature(usize),
     /// The transaction was executed in an earlier block.
@@ -113,9 +115,10 @@ impl CheckedContents {
     }
 }
 
-/// Checks each of `blocks` in isolation. The checks cover the ledger id, the members, the digest of
-/// the batch, the transaction and result roots, and the signatures of clients and of joining
-/// members (M5 to M7, G5). Returns one result for each block, in order.
+/// Checks each of `blocks` in isolation. The header must name the right ledger and members. Its
+/// batch digest, transaction root and result root must match the block's contents. Each transaction
+/// must be signed by its sender, and by any member that it adds (M5 to M7, G5). Returns one result
+/// for each block, in order.
 ///
 /// All signatures are verified in one call. With hundreds of signatures, batch verification is more
 /// than twice as fast as verifying them one by one.
@@ -124,8 +127,8 @@ pub fn check_contents(
     blocks: &[(&Block, &[TransactionResult])],
 ) -> Vec<Result<CheckedContents, ChainError>> {
     let mut claims = Vec::new();
-    // A claim is a signature to verify. `claims[i]` comes from one transaction, and `places[i]` is
-    // that transaction's position in its block.
+    // `claims` collects the signatures to verify. If `claims[i]` is invalid, the error must name
+    // its transaction, so `places[i]` holds that transaction's position in its block.
     let mut places = Vec::new();
     let checked: Vec<_> = blocks
         .iter()
@@ -200,7 +203,7 @@ pub fn match_header(block: &Block, results: &[TransactionResult]) -> Result<(), 
     mismatch(&block.header, batch.as_ref(), results).map_or(Ok(()), Err)
 }
 
-/// The first part of a block's contents that does not match its header.
+/// Compares a block's batch and results with its header, and returns the first mismatch.
 fn mismatch(header: &Header, batch: Option<&HashedBatch>, results: &[TransactionResult]) -> Option<Fault> {
     let ids = batch.map_or(&[][..], HashedBatch::ids);
     let counted = usize::try_from(header.transaction_count).is_ok_and(|said| said == ids.len());
@@ -268,18 +271,18 @@ pub struct Totals {
     pub transactions: u64,
     /// How many certificates were checked.
     pub certificates: u64,
-    /// How many valid signatures the certificates have.
+    /// The total number of valid signatures in all checked certificates.
     pub signatures: u64,
-    /// The lowest number of valid signatures in one certificate.
+    /// The number of valid signatures in the certificate that has the fewest.
     pub fewest: usize,
 }
 
 /// A chain of checked blocks that starts at the genesis or at a later certified block.
 ///
 /// The chain's memory use grows by 32 bytes for each block. The chain also keeps the id of each
-/// executed transaction until the transaction expires, to detect a second execution. The chain can
-/// forget the id of an expired transaction, because it refuses to accept an execution after the
-/// expiry anyway (C1).
+/// executed transaction until the transaction expires, to detect a second execution. After the
+/// expiry the id is not needed, because the chain rejects any block that executes an expired
+/// transaction (C1).
 #[derive(Clone, Debug)]
 pub struct Chain {
     time: LedgerTime,
@@ -307,8 +310,8 @@ impl Chain {
     /// pruned. `certificate` must prove `header`.
     ///
     /// # Errors
-    /// If the block is for another ledger or other members, or the certificate is for another
-    /// block.
+    /// Fails if `header` belongs to another ledger or names the wrong members. Also fails if
+    /// `certificate` is for another block.
     pub fn from_base(
         trust: &TrustRoot,
         header: &Header,
@@ -352,7 +355,7 @@ impl Chain {
         self.hashes_from.plus(self.hashes.len() as u64 - 1)
     }
 
-    /// The height of the first block; 0 for the genesis.
+    /// The height of the chain's first block, or 0 if the chain starts at the genesis.
     pub fn start(&self) -> Seq {
         self.start
     }

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 pub struct StateProof {
     /// The key, as [`quorate_types::StateKey::to_bytes`] encodes it.
     pub key: Vec<u8>,
-    /// The proven state at the block. Its only leaf is the one for `key`.
+    /// The proof of the block's state. It covers only `key`.
     pub state: ProvenState,
     /// The handovers from the first epoch to the block's epoch (G4).
     pub handovers: Vec<Handover>,
@@ -25,10 +25,10 @@ pub struct StateProof {
 struct File {
     schema: String,
     key: String,
-    /// The leaf; null if the key was absent.
+    /// The key's value in hex; null if the key was absent.
     value: Option<String>,
     path: Vec<String>,
-    /// The leaf at which the path ends; null if the path ends in an empty subtree.
+    /// The leaf at the end of the key's Merkle path. Null if the path ends in an empty subtree.
     path_end: Option<PathEndFile>,
     #[serde(flatten)]
     proof: BlockProofFile,
@@ -77,8 +77,8 @@ impl StateProof {
     /// Reads a proof file. This does not verify the proof; [`StateProof::verify`] does.
     ///
     /// # Errors
-    /// If the text differs from what [`StateProof::to_json`] writes for this proof. Only white
-    /// space and the order of fields may differ.
+    /// Fails unless the text is a proof in exactly the form that [`StateProof::to_json`] writes,
+    /// apart from white space and the order of fields.
     pub fn from_json(text: &str) -> Result<Self, ReceiptError> {
         from_text(text, Self::from_file, Self::to_json)
     }

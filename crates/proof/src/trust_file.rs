@@ -15,15 +15,16 @@ pub enum TrustFileError {
     /// The text is not a genesis.
     #[error("{0}: {1}")]
     Malformed(String, GenesisFileError),
-    /// The genesis breaks a rule.
+    /// The file parses, but the genesis in it fails validation.
     #[error("{0}: {1}")]
     Refused(String, TrustError),
 }
 
 impl TrustRoot {
-    /// Reads and validates a genesis file. The ledger id is the hash of the genesis. If somebody
-    /// else sent you the file, ask them for the ledger id, and compare it with the result of
-    /// `TrustRoot::ledger`.
+    /// Reads and validates a genesis file. If somebody else sent you the file, check that it is the
+    /// right one: ask them for the ledger id, and compare that id with the result of
+    /// `TrustRoot::ledger`. The id is a hash of the genesis, so it changes if somebody alters the
+    /// members' keys or the parameters.
     ///
     /// # Errors
     /// If the file cannot be read, is malformed, or its genesis breaks a rule.

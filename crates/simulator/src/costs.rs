@@ -8,21 +8,22 @@ use std::collections::BTreeSet;
 /// The CPU time of each kind of work, in nanoseconds, and the bandwidth of a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Costs {
-    /// Verifying one signature in a batch.
+    /// The time to verify one signature, when many signatures are verified together.
     pub verify_ns: u64,
-    /// Signing a statement.
+    /// The time to sign a statement.
     pub sign_ns: u64,
-    /// Sending a message to one receiver, or receiving one: system calls, encryption and thread
-    /// switches.
+    /// The time to send a message to one receiver, or to receive a message. It covers system calls,
+    /// encryption and thread switches.
     pub message_ns: u64,
     /// The additional time for each KiB in a message. Both the sender and the receiver spend this
     /// time.
     pub kib_ns: u64,
-    /// Pooling, ordering, executing and storing one transaction at one replica.
+    /// The time that one replica needs to add one transaction to its request pool, and to order,
+    /// execute and store it.
     pub transaction_ns: u64,
     /// The fixed work for one block, excluding messages and signatures.
     pub block_ns: u64,
-    /// Serving a client's call: receiving the transaction and returning the receipt.
+    /// The time to serve a client's call: to receive the transaction and to return the receipt.
     pub call_ns: u64,
     /// The upload bandwidth of a replica, in bytes per second.
     pub bytes_per_second: u64,
@@ -33,7 +34,7 @@ pub struct Costs {
 pub struct Meter {
     /// CPU time in nanoseconds.
     pub spent: u64,
-    /// Sent messages, counted once for each receiver.
+    /// The number of messages sent. A message counts once for each of its receivers.
     pub messages: u64,
     pub bytes: u64,
     /// The virtual time in nanoseconds until which the CPU is busy.
@@ -59,7 +60,7 @@ impl Meter {
         self.work(now, nanoseconds)
     }
 
-    /// Charges a gateway for serving a client's call.
+    /// Adds the CPU time that a gateway spends on serving one call from a client.
     pub(crate) fn called(&mut self, costs: &Costs, now: u64, transaction: &SignedTransaction) {
         self.known.insert(transaction.signature);
         self.work(now, costs.call_ns + costs.verify_ns);

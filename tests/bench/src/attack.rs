@@ -17,8 +17,9 @@ use std::time::{Duration, Instant};
 #[derive(Clone, Copy, Debug)]
 enum Attacker {
     None,
-    /// A thread that only keeps one core busy. Every attacker takes CPU time from the replicas,
-    /// because they share a machine. The spinner measures that effect alone.
+    /// A control case: a thread that keeps one CPU core busy and attacks nothing. Every attacker
+    /// runs on the replicas' machine and takes CPU time from them. This case shows how much that
+    /// loss of CPU time alone slows the replicas.
     Spinner,
     /// The attacker is member 0, the primary of view 0.
     Member(&'static [u16]),
@@ -65,7 +66,7 @@ const ATTACKS: &[Attack] = &[
 #[derive(Clone, Debug)]
 struct Attacked {
     sample: Sample,
-    /// How many cores the attacker kept busy, on average.
+    /// How many CPU cores the attacker kept busy, on average.
     attacker: f64,
 }
 
@@ -122,8 +123,8 @@ impl AttackerProcess {
         Ok(Some(Self { child, since: Instant::now() }))
     }
 
-    /// Ends the attacker and returns how many cores it kept busy. Fails if the attacker ended early
-    /// or never attacked.
+    /// Stops the attacker and returns how many CPU cores it kept busy. Fails if the attacker ended
+    /// early or never attacked.
     fn end(mut self, place: &Path) -> Result<f64, String> {
         let failed = |why: &str| {
             let log = std::fs::read_to_string(place.join("attacker.log")).unwrap_or_default();
@@ -193,8 +194,8 @@ fn measure(program: &Path, attack: &Attack, load: &Load, duration: Duration) -> 
     Ok(Attacked { sample, attacker: taken.unwrap_or_default() })
 }
 
-/// Formats a table with one row per attack. Throughput is shown as a percentage of the throughput
-/// without an attack in the same round.
+/// Formats a table with one row per attack. Each round also measures the throughput without an
+/// attack. The table shows the throughput under attack as a percentage of that baseline.
 fn text(attacks: &[Attack], rounds: &[Vec<Attacked>]) -> String {
     let mut text =
         String::from("| attack | tx/s, % of the first row | worst run | p99, ms |\n|---|---|---|---|\n");

@@ -1,4 +1,5 @@
-//! Intercepts and replaces the messages sent by the honest engine inside a Byzantine member.
+//! A Byzantine member runs the normal, honest engine. This module intercepts the messages that the
+//! engine sends, and replaces them.
 
 use crate::b37_retired_key::RetiredKey;
 use crate::b40_malformed_frames::MalformedFrames;
@@ -16,20 +17,21 @@ use std::time::{Duration, Instant};
 
 /// The interval at which the adversary may inject messages.
 const UNSOLICITED_INTERVAL: Duration = Duration::from_millis(20);
-/// How many injected messages can be queued. The queue is sent with the next honest message.
+/// How many of the adversary's extra messages can wait to be sent. They go out when the node next
+/// sends an honest message.
 const MAX_UNSOLICITED: usize = 1_024;
 
 /// A behaviour that the simulator's adversary cannot implement. It either sends bytes that are not
 /// a valid [`Message`] or signs with a retired key.
 pub(crate) trait FrameLie: Send {
-    /// The number of the behaviour.
+    /// Returns the number that identifies this Byzantine behaviour in docs/assurance.md.
     fn way(&self) -> u16;
 
     /// Returns extra frames to send before `honest`, the correct encoding of `message`.
     fn beside(&mut self, random: &mut Random, message: &Message, honest: &[u8]) -> Vec<Vec<u8>>;
 }
 
-/// The frame behaviours whose numbers are in `ways`.
+/// Returns each [`FrameLie`] whose behaviour number is listed in `ways`.
 pub(crate) fn frame_lies(ways: &[u16], retired: RetiredKey) -> Vec<Box<dyn FrameLie>> {
     let all: [Box<dyn FrameLie>; 3] = [Box::new(MalformedFrames), Box::new(LyingLengths), Box::new(retired)];
     all.into_iter().filter(|lie| ways.contains(&lie.way())).collect()
@@ -45,7 +47,8 @@ struct State {
     unsolicited: Vec<(ReplicaId, Message)>,
 }
 
-/// Replaces the outgoing messages of a node.
+/// Makes a node Byzantine: intercepts each message that the node sends, and sends what the
+/// adversary chooses instead.
 pub(crate) struct Liar {
     state: Mutex<State>,
     start: Instant,

@@ -21,7 +21,7 @@ impl Report {
         self.lies.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts one occurrence of behaviour `way`.
+    /// Adds one to the count of the Byzantine behaviour whose number is `way`.
     pub(crate) fn lied(&self, way: u16) {
         *self.lies().entry(way).or_default() += 1;
     }

@@ -1,5 +1,5 @@
-//! Explores small clusters of the real protocol core with stateright. The search is exhaustive
-//! within stated bounds.
+//! Model-checks small clusters that run the real protocol core, using the `stateright` crate. The
+//! search is exhaustive within stated bounds.
 //!
 //! A cluster has four members (f = 1). Either all four are correct, or one is a Byzantine member,
 //! the liar. The liar sends anything that it can sign within the bounds. Correct replicas run
@@ -7,29 +7,30 @@
 //! verification code. Every sent message can reach every replica at any time, any number of times,
 //! or never.
 //!
-//! A row is one set of bounds (see [`Row`]). A turn is the work of one replica on one event. In
-//! addition to its bounds, every row makes these simplifications:
-//! - Replicas start after the exchange of HELLOs. When a replica restarts after a crash, two
-//!   HELLO-REPLYs arrive before any other message. The replies hold the highest statements that the
-//!   replica ever sent. If the crash came between two turns, the model also tries replies without
-//!   statements.
-//! - The network drops STATUS, FETCH, FORWARD, EVIDENCE, ATTEST and certificates for clients.
-//!   Replicas never suspect their view on their own initiative (V1). Instead, the model may at any
-//!   time tell a replica that two others suspect the view, whether or not that is true. If a row
-//!   sets `batches`, replicas can obtain any batch at any time.
+//! Each search has its own set of bounds, called a *row* (see [`Row`]). A *turn* is one replica's
+//! handling of one event. Every search also makes these simplifications:
+//! - The model skips the first exchange of HELLOs, in which a starting replica asks the others what
+//!   it has signed. When a replica restarts after a crash, two HELLO-REPLYs arrive before any other
+//!   message. The replies hold the highest statements that the replica ever sent. If the crash came
+//!   between two turns, the model also tries replies that hold no statements.
+//! - The network drops all STATUS, FETCH, FORWARD, EVIDENCE and ATTEST messages. It also drops the
+//!   certificates that are meant for clients. Replicas never suspect their view on their own
+//!   initiative (V1). Instead, the model may at any time tell a replica that two others suspect the
+//!   view, whether or not that is true. If a row sets `batches`, replicas can obtain any batch at
+//!   any time.
 //! - A NEW-VIEW travels with its VIEW-CHANGEs. If the receiver has not entered a view yet, that
 //!   view's votes and proposals wait in the network rather than in the receiver's buffer (R2).
-//! - A turn and the sync of its records are one step, unless a crash comes between them. This
-//!   simplification hides no behaviour: if a crash undoes a turn before the sync, other replicas
-//!   never see that turn.
+//! - A replica takes a turn and syncs that turn's log records in a single step of the model, unless
+//!   it crashes before the sync. This simplification hides no behaviour: if a crash undoes a turn
+//!   before the sync, other replicas never see that turn.
 //! - In rows whose name contains `no decisions`, COMMITs are never delivered. The model then uses
 //!   the sent COMMITs to check agreement (S1), and to check that view changes keep committed
 //!   batches (S9). It does not explore what a replica does after committing a slot.
-//! - All replicas start with one proof that the liar has equivocated. A replica keeps only its
-//!   first proof, so later proofs add no states to explore. Replicas still suspect the liar if it
-//!   equivocates again as primary.
+//! - All replicas start with one proof that the liar has equivocated. This keeps the search small:
+//!   a replica keeps only its first such proof, so later proofs create no new states. Replicas
+//!   still suspect the liar if it equivocates again as primary.
 //! - A prepared certificate needs PREPAREs from q−1 backups. When the liar builds a certificate for
-//!   a VIEW-CHANGE, it tries only one such set of backups.
+//!   a VIEW-CHANGE, it tries only one of the possible sets of q−1 backups.
 
 mod envelopes;
 mod explorer;

@@ -64,8 +64,9 @@ fn crates_have_only_allowed_dependencies() {
 }
 
 /// The Byzantine member (`quorate-byz`) is only for tests. No released crate may depend on it, and
-/// only `quorate-node` may contain the hook with which that member replaces its outgoing messages.
-/// Released crates have no default features either, because some features are only for tests.
+/// the hook that lets it replace a node's outgoing messages may appear only in `quorate-node`.
+/// Released crates must also have no default features, so that a test-only feature cannot be on by
+/// default.
 #[test]
 fn released_crates_have_no_byzantine_code() {
     let metadata = metadata();
@@ -117,7 +118,8 @@ fn nothing_banned_is_in_the_sources() {
         for banned in ["todo!(", "unimplemented!(", "#[ignore]", "FIXME"] {
             assert!(!text.contains(banned), "{banned} in {name}");
         }
-        // The seed runner catches panics, to report which seed caused them.
+        // The simulator's binary may catch panics, because it must report which seed caused each
+        // one.
         let runs_seeds = name.starts_with("crates/simulator/src/bin/");
         // `panics.rs` catches application panics. It also catches redb's panics on damaged pages.
         let catches = name == "crates/ledger/src/panics.rs";
@@ -182,8 +184,8 @@ fn dependencies_have_allowed_licences() {
     }
 }
 
-/// Checks minimum versions for dependencies whose older releases have known vulnerabilities or
-/// bugs.
+/// Older releases of some dependencies have known vulnerabilities or bugs. `Cargo.lock` must not
+/// contain those releases.
 #[test]
 fn the_lock_file_keeps_minimum_versions() {
     let lock = std::fs::read_to_string(root().join("Cargo.lock")).unwrap();
@@ -207,8 +209,9 @@ fn the_lock_file_keeps_minimum_versions() {
     }
 }
 
-/// Checks the systemd unit with `/bin/true` as its program. Without systemd, the test only prints a
-/// note.
+/// Runs `systemd-analyze verify` on the unit file. The test replaces the path of `quorate` with
+/// `/bin/true`, because the program in a unit must exist. If `systemd-analyze` is not installed,
+/// the test prints a note and passes.
 #[test]
 fn systemd_accepts_the_unit() {
     let unit = std::fs::read_to_string(root().join("deploy/systemd/quorate@.service")).unwrap();

@@ -40,17 +40,17 @@ pub(crate) enum Genesis {
     New(NewGenesis),
     /// Show a genesis, and how many faulty members it tolerates
     Show {
-        /// The genesis; by default that of the ledger in use
+        /// Genesis file; by default the genesis of the ledger in use
         file: Option<PathBuf>,
     },
     /// Print the ledger id, which is a hash of everything in the genesis except the addresses
     Hash {
-        /// The genesis; by default that of the ledger in use
+        /// Genesis file; by default the genesis of the ledger in use
         file: Option<PathBuf>,
     },
     /// Check that a genesis is valid, and warn of mistakes that nobody can correct later
     Check {
-        /// The genesis; - for stdin
+        /// Genesis file, or - to read from stdin
         file: PathBuf,
     },
 }
@@ -74,7 +74,7 @@ pub(crate) struct NewGenesis {
     /// Write https:// addresses into the genesis, for client APIs that use TLS
     #[arg(long)]
     pub(crate) https: bool,
-    /// File for the genesis
+    /// File to write the genesis to
     #[arg(long, default_value = "genesis.toml")]
     pub(crate) out: PathBuf,
 }
@@ -104,10 +104,10 @@ pub(crate) enum Node {
     Run {
         #[command(flatten)]
         file: NodeFile,
-        /// TCP address of the client API; by default api.listen of the configuration
+        /// TCP address of the client API; by default the api.listen setting
         #[arg(long)]
         listen: Option<SocketAddr>,
-        /// UDP address for the other members; by default peer.listen of the configuration
+        /// UDP address on which to listen for other members; by default the peer.listen setting
         #[arg(long)]
         peer_listen: Option<SocketAddr>,
         /// Die when the process with this pid dies
@@ -155,9 +155,9 @@ pub(crate) enum Member {
     ///
     /// Run this on the machine of the node, with the key of an operator.
     #[command(
-        after_help = "Example, with vote.pem, transport.pem and quorate.toml in eve:\n  quorate node init \
-                      --dir eve --join\n  quorate node run --dir eve &\n  quorate member add --dir eve --peer \
-                      10.0.0.5:7238 --key operator.pem"
+        after_help = "Example, where the directory eve holds vote.pem, transport.pem and quorate.toml:\n  \
+                      quorate node init --dir eve --join\n  quorate node run --dir eve &\n  \
+                      quorate member add --dir eve --peer 10.0.0.5:7238 --key operator.pem"
     )]
     Add {
         #[command(flatten)]
@@ -231,7 +231,7 @@ pub(crate) enum Backup {
         #[command(flatten)]
         file: NodeFile,
     },
-    /// Check everything in a backup against the genesis, like `verify`
+    /// Check everything in a backup against the genesis, as `quorate verify` does
     Verify {
         /// Directory of the backup
         backup: PathBuf,

@@ -5,7 +5,7 @@
 use super::{Format, Output, escaped};
 use serde_json::{Value, json};
 
-/// A partly written table, or a partly written JSON document with an array.
+/// A list that is being printed, either as a table or as an array in a JSON document.
 pub(crate) struct List<'a> {
     output: Output,
     /// The column headings. `None` once the first page has been written.
@@ -21,8 +21,8 @@ impl<'a> List<'a> {
         Self { output, columns: Some(columns), json }
     }
 
-    /// Writes `entries`. JSON output converts each entry with `document`. The other formats use
-    /// `row`.
+    /// Writes one page of the list. For JSON output, the closure `document` converts each entry to
+    /// a JSON value. For any other format, the closure `row` converts each entry to table cells.
     pub(crate) fn page<E>(
         &mut self,
         entries: &[E],
@@ -38,7 +38,7 @@ impl<'a> List<'a> {
         }
     }
 
-    /// Ends the list. The JSON document also gets the fields of `tail`.
+    /// Ends the list. In JSON output, the fields of the object `tail` are written after the array.
     pub(crate) fn end(self, tail: &Value) {
         if self.output.is_json() {
             self.output.bytes_of(&Value::Null, (escaped(&self.json.end(tail)) + "\n").as_bytes());
@@ -73,7 +73,8 @@ impl JsonList<'_> {
         format!("{before}]{rest}{}}}", self.line(0))
     }
 
-    /// The text before the first entry. Fields are sorted by name, as in other documents.
+    /// The text before the first entry. All JSON output sorts its fields by name, so this text
+    /// includes only the fields of `head` whose names sort before the array's name.
     fn beginning(&self) -> String {
         let first = fields(&self.head).filter(|(name, _)| *name < self.name);
         let first: String = first.map(|field| self.field(field) + ",").collect();
@@ -89,8 +90,8 @@ impl JsonList<'_> {
     }
 
     fn value(&self, value: &Value, depth: usize) -> String {
-        // JSON escapes newlines inside strings, so it is safe to indent after every literal
-        // newline.
+        // Indent the value by adding spaces after each newline. This cannot alter a string in the
+        // value, because JSON escapes the newlines inside strings.
         if self.is_pretty { format!("{value:#}").replace('\n', &self.line(depth)) } else { value.to_string() }
     }
 

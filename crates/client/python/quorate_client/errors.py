@@ -12,24 +12,28 @@ class QuorateError(Exception):
 
 
 class ClientError(QuorateError):
-    """A client cannot connect, or a call has no answer.
+    """Raised when a client cannot connect, or a call gets no answer.
 
-    A transaction that did not commit is reported as an `Outcome` instead.
+    If a transaction does not commit, the client returns an `Outcome` and does not raise this error.
     """
 
 
 class InputError(ClientError, ValueError, TypeError):
-    """An argument has a wrong type, or the ledger would refuse it. Nothing was signed or sent."""
+    """Raised if an argument has the wrong type, or a value that the ledger would refuse.
 
-
-class TooOldError(ClientError):
-    """No gateway has a block that is new enough. This can happen on an idle ledger, which makes no
-    blocks.
+    The client has not signed or sent anything.
     """
 
 
-# The error codes with which a transaction can fail. Each has its meaning from docs/errors.md, and
-# advice for programmers.
+class TooOldError(ClientError):
+    """Raised if a read needs a more recent block than any gateway has.
+
+    This can happen on an idle ledger, because an idle ledger makes no blocks.
+    """
+
+
+# The error codes with which a transaction can fail. Each code maps to two texts: its meaning, as in
+# docs/errors.md, and advice for programmers.
 _CODES = {
     "Q0401": ("the signature is not valid", "sign the transaction with the sender's key"),
     "Q0402": ("the sender is not registered", "use the key of a registered client"),
@@ -63,7 +67,7 @@ _CODES = {
 
 
 def meaning(code: str) -> str:
-    """What an error code says, followed by the code."""
+    """Returns the explanation of an error code, followed by the code in parentheses."""
     return f"{_CODES[code][0]} ({code})" if code in _CODES else code
 
 
@@ -73,7 +77,7 @@ def advice(code: str) -> str:
 
 
 # The reasons for which the ledger can refuse a change of members, clients, operators or settings.
-# The failed transaction's output is an index into this list, counted from 1.
+# The output of the failed transaction gives the reason as a position in this list, starting at 1.
 _REFUSALS = (
     "the sender is not an operator",
     "there is no such proposal, or it expired",

@@ -68,7 +68,7 @@ class Certificate:
 
 @dataclass(frozen=True)
 class MemberSet:
-    """The members of an epoch. They sign the blocks above the height `after`."""
+    """The members of an epoch. The first block that they sign has the height `after + 1`."""
 
     after: int
     faults: int
@@ -92,7 +92,7 @@ class MemberSet:
         return strong_quorum(len(self.members), self.faults)
 
     def hash(self, ledger: bytes, epoch: int) -> bytes:
-        """The hash of the members, as headers contain it."""
+        """The hash of this member set, as it appears in a header's `members_hash`."""
         hashed = tag("quorate/members/v1") + ledger + u64(epoch) + u16(self.faults) + u16(len(self.members))
         for member in self.members:
             store = u8(0) if member.store is None else u8(1) + member.store
@@ -137,16 +137,17 @@ class Trust:
         return self.sets[-1]
 
     def owner(self, height: int) -> int | None:
-        """The epoch to which a block of this height belongs, as far as the known handovers show."""
+        """The epoch of the block at `height`, according to the handovers known so far."""
         epochs = (epoch for epoch in range(self.epoch, -1, -1) if epoch == 0 or height > self.sets[epoch].after)
         return next(epochs, None)
 
     def names_members(self, header: Header) -> bool:
         """Whether the header's `members_hash` matches the member set for the next block.
 
-        Any checkpoint may be the last block of its epoch. Its header then has the hash of the next
-        epoch's members. The client cannot check that hash until it knows those members. Until then,
-        this method accepts any `members_hash` in a checkpoint's header.
+        There is one exception. Any checkpoint may be the last block of its epoch, and its header
+        then has the hash of the next epoch's members. If the client does not know those members
+        yet, it cannot check the hash. In that case, this method accepts any `members_hash` in a
+        checkpoint's header.
         """
         if header.epoch > self.epoch or self.owner(header.height) != header.epoch:
             return False
@@ -158,7 +159,10 @@ class Trust:
         return following > self.epoch and header.height > 0 and header.height % self.genesis.checkpoint_every == 0
 
     def signers_of(self, header: Header, links: Sequence[Header], certificate: Certificate) -> list[int]:
-        """Checks the proof of a header, and returns the members whose signatures prove it."""
+        """Checks that `certificate` proves `header`, and returns the members that signed.
+
+        If the certificate is for a later block, `links` holds the headers up to that block.
+        """
         if header.ledger != self.ledger:
             raise ProofError("it is for another ledger than the genesis")
         if len(links) > MAX_LINKED_WINDOWS * self.genesis.window:
@@ -197,8 +201,10 @@ class Trust:
         return valid
 
     def holds_mark(self, member: int, epoch: int, nonce: bytes, executed: int, signature: bytes) -> bool:
-        """Whether `signature` is `member`'s signature over `nonce` and the height `executed`.
-        Accepts only members of the last known epoch.
+        """Verifies a member's signed claim that it has executed the blocks up to a given height.
+
+        `executed` is that height. The signature must also cover `nonce`. Returns False unless
+        `epoch` is the last known epoch.
         """
         if epoch != self.epoch or member >= len(self.members.members):
             return False
@@ -206,7 +212,7 @@ class Trust:
         return verify_strict(self.members.members[member].vote, signed, signature)
 
     def follow(self, handovers: Sequence[Handover]) -> Trust:
-        """Follows handovers to the members of later epochs.
+        """Verifies `handovers`, and returns a `Trust` that also knows the later epochs' members.
 
         Ignores handovers to epochs that are already known.
         """

@@ -66,7 +66,8 @@ def test_one_call_reads_a_value_a_list_or_a_topic(net: Net) -> None:
 def test_an_expiry_is_a_change(net: Net) -> None:
     gone = Change(b"worker/1", None, b"", -1, expired=True)
     with connect(net) as client:
-        # This key gets its expiry before the stream begins.
+        # Set this key's time to live before `watch` starts. The stream must still report that the
+        # key expires.
         client.put_for("worker/1", "a", 1.5).committed()
         live = client.watch("worker/")
         client.put_for("worker/2", "b", 600).committed()
@@ -112,7 +113,7 @@ def test_payloads_for_an_application(net: Net) -> None:
     with connect(net) as client:
         assert client.execute_payload("kv", payload([Put(b"raw", b"1")]))
         assert client.value("raw") == b"1"
-        # This ledger runs no such application.
+        # The transaction must fail, because this ledger does not run an application named "tokens".
         foreign = client.execute_payload("tokens", b"\1\2")
         assert isinstance(foreign, Failed)
         assert (foreign.code, foreign.outputs, foreign.output) == ("Q0414", [], b"")

@@ -1,4 +1,4 @@
-"""Streams of blocks from gateways that fail, and keys that expire. These tests need no ledger."""
+"""Tests how streams handle failing gateways and expiring keys. These tests need no ledger."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def test_keys_expire_unless_they_are_set_again() -> None:
 
 
 class Gateway:
-    """A gateway whose streams follow the test's script. An exception in the script ends the stream."""
+    """A fake gateway whose stream returns `answers` in order, raising any that is an exception."""
 
     address, invalid_answers, access = "test", 0, None
 

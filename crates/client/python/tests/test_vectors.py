@@ -168,7 +168,8 @@ def test_both_rules_for_signatures() -> None:
     signature = key.sign(message)
     assert verify_strict(key.public, message, signature) and verify_client(key.public, message, signature)
     assert not verify_client(key.public, b"another", signature)
-    # With the neutral element as the key, ZIP-215 accepts every message and RFC 8032 accepts none.
+    # The two rules differ if the public key is the curve's neutral element. `verify_client`
+    # (ZIP-215) then accepts this signature for any message, and `verify_strict` rejects it.
     neutral, made = b"\1" + bytes(31), b"\1" + bytes(63)
     assert not verify_strict(neutral, message, made)
     assert verify_client(neutral, message, made)

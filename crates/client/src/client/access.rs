@@ -31,10 +31,10 @@ impl Client {
     }
 }
 
-/// The clients, the operators and the settings of a ledger.
+/// A handle for reading and changing a ledger's clients, operators and settings.
 ///
 /// An operator proposes changes with [`Access::propose`]. They take effect once enough operators
-/// have approved them. The ledger must follow version 3 or later of the rules.
+/// have approved them. These calls work only if the ledger's rules are at version 3 or later.
 ///
 /// ```no_run
 /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -78,8 +78,8 @@ impl Access<'_> {
         Ok(KeyProof { key, state: read.state, handovers })
     }
 
-    /// Returns the proposal `id` if it is still awaiting approvals. The client looks for the
-    /// proposal in a certified state at `height` or later. `None` means that the proposal has taken
+    /// Returns the proposal `id` if it is still awaiting approvals. The client reads a certified
+    /// state whose block height is at least `height`. `None` means that the proposal has taken
     /// effect, has expired, was withdrawn, or was never made.
     ///
     /// # Errors
@@ -129,9 +129,9 @@ impl Access<'_> {
     /// Replaces this client's registered key with `next`. The request carries a signature from
     /// `next`, which proves that the new key's owner agrees. If `at_once` is true, the old key
     /// becomes invalid immediately. If it is false, the old key can send transactions for one more
-    /// hour. A client can replace its key once an hour.
+    /// hour. A client can replace its key at most once an hour.
     ///
-    /// This client keeps signing with the old key. To sign with the new key, see
+    /// After this call, this `Client` still signs with the old key. To sign with the new key, see
     /// [`Client::signing_as`].
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! The writes of one key.
+//! Finds all past writes to one key.
 //!
 //! The state has only the last write of a key. A gateway could list the earlier writes, but could
 //! not prove that its list is complete. So the client scans the blocks backwards, starting at the
@@ -46,16 +46,18 @@ impl KeyHistory {
         Self { client, key, before: None, from: 1, top: None, run, walk, found }
     }
 
-    /// Leaves out the write at `height` and `index`, and all later writes. To resume an earlier
-    /// history, pass the `height` and `index` of the last write that you have. If `index` is
-    /// `None`, the whole block at `height` is left out.
+    /// Limits the history to the writes that come before transaction `index` of the block at
+    /// `height`. To continue a history that you have partly read, pass the `height` and `index` of
+    /// the oldest write that you received. If `index` is `None`, the whole block at `height` is
+    /// left out.
     #[must_use]
     pub fn before(mut self, height: u64, index: Option<u32>) -> Self {
         self.before = Some((height, index));
         self
     }
 
-    /// Reads no block below `height`.
+    /// Limits the history to the blocks at `height` and above. The client does not read older
+    /// blocks.
     #[must_use]
     pub fn down_to(mut self, height: u64) -> Self {
         self.from = height.max(1);
@@ -84,9 +86,9 @@ impl KeyHistory {
     }
 
     /// Returns the lowest height that the history covers so far. [`KeyHistory::next`] has returned
-    /// every write at this height or above. The history can end at a height above 1. In that case,
-    /// either every reachable gateway has pruned the older blocks, or [`KeyHistory::down_to`]
-    /// excluded them.
+    /// every write at this height or above. A finished history may not reach back to block 1. This
+    /// happens if every reachable gateway has pruned the older blocks, or if
+    /// [`KeyHistory::down_to`] excluded them.
     pub fn complete_from(&self) -> u64 {
         let read = self.found.front().map(|next| next.height).or(self.top);
         read.map_or(u64::MAX, |height| height + 1)
@@ -126,8 +128,8 @@ impl KeyHistory {
                 self.top = Some(low - 1);
                 self.run = if self.found.is_empty() { (self.run * 2).min(LONGEST_RUN) } else { FIRST_RUN };
             }
-            // Every reachable gateway has pruned the start of `low..=top`, but may still have the
-            // rest. Retry with the upper half of the range.
+            // Every reachable gateway has pruned the oldest blocks of `low..=top`. A gateway may
+            // still have the newer blocks, so retry with the upper half of the range.
             Err(ClientError::NotFound(_)) if low < top => self.run = (top - low).div_ceil(2),
             Err(ClientError::NotFound(_)) => self.from = top + 1,
             Err(error) => return Err(error),
@@ -188,7 +190,7 @@ impl Steps {
 }
 
 impl Step {
-    /// Records how `operation` affects one key. `of` is that key.
+    /// Records how `operation` affects the key given in the parameter `of`.
     fn take(&mut self, operation: Operation, output: &OperationOutput, of: &[u8]) {
         let existed = *output == (OperationOutput::Done { existed: true });
         let (key, kind, value) = match operation {
@@ -208,12 +210,13 @@ impl Step {
     }
 }
 
-/// Converts steps into writes while walking the blocks from newest to oldest.
+/// Builds the key's history from the [`Steps`] of each block. It visits the newest block first.
 #[derive(Debug, Default)]
 struct Walk {
-    /// Block times in descending order of height, starting at block `highest`. The walk uses this
-    /// list to find the block in which a value expired. At each write, the walk drops the newer
-    /// blocks from the list: an older value cannot expire after it was overwritten.
+    /// The times of the visited blocks, newest first. The first entry is for the block at height
+    /// `highest`. The walk uses this list to find the block in which a value expired. At each
+    /// write, the walk drops the newer blocks from the list: an older value cannot expire after it
+    /// was overwritten.
     times: Vec<LedgerTime>,
     highest: u64,
     /// Several transactions may set an expiry time for the same value, and only the newest counts.
@@ -245,7 +248,8 @@ impl Walk {
             if let Some(lasts_ms) = lasts_ms.filter(|_| !self.is_decided) {
                 self.is_decided = true;
                 let expires = LedgerTime(time.0.saturating_add(lasts_ms));
-                // `times` is in descending order, so the blocks at or after `expires` come first.
+                // Find the block in which the value expired: the oldest block whose time is at
+                // least `expires`. `times` lists the newest block first.
                 let expired = self.times.partition_point(|time| *time >= expires);
                 if let Some(first) = expired.checked_sub(1) {
                     let height = self.highest - first as u64;

@@ -1,13 +1,16 @@
-//! The window of a session: the ledger accepts only numbers close to the lowest unused one (C1).
+//! Keeps a client's transactions within their session's window. A session numbers its transactions,
+//! and the ledger accepts only numbers close to the lowest number that it has not used yet (C1).
+//! This range of numbers is the window.
 //!
-//! While a transaction is in flight, its number is still unused. Gateways refuse numbers that are
-//! too far above that number. The client therefore holds each transaction back until its number
-//! fits in the window.
+//! A transaction in flight has not used its number yet, so the window cannot move past that number.
+//! Gateways refuse numbers beyond the window. The client therefore holds each later transaction
+//! back until its number fits in the window.
 //!
 //! A number stays unused if, for example, its transaction is signed but never sent. The window
 //! cannot move past that gap, so the session is blocked permanently. The client then needs a new
-//! session. The client must notice the blocked session before it sends a transaction. Once sent, a
-//! transaction may still execute, so signing it again with another number could apply it twice.
+//! session. It can safely move a transaction to the new session only if it has never sent that
+//! transaction: if it has, the ledger might execute both copies. So the client must check for a
+//! blocked session before it sends.
 
 use quorate_types::{Number, Transaction, TransactionNonce};
 use std::collections::BTreeSet;
@@ -15,23 +18,26 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
-/// How many idle numbers the client remembers. A number is idle if the client has signed a
-/// transaction with it, but that transaction is neither in flight nor known to be executed. If the
-/// limit is exceeded, the client forgets all idle numbers. If a forgotten number blocks a session,
-/// the client finds out only by asking the ledger.
+/// How many idle transaction numbers the client remembers. A number is idle if the client has
+/// signed a transaction with it, but that transaction is neither in flight nor known to be
+/// executed. An idle number can leave a gap that blocks its session (see
+/// [`SessionWindow::is_blocked`]). Beyond this limit, the client forgets all idle numbers, and can
+/// then detect such a gap only by asking the ledger.
 const MAX_IDLE: usize = 4_096;
 
-/// The numbers that this client has taken but has not yet seen the ledger use.
+/// The nonces of the transactions that this client has signed. A nonce is removed once the client
+/// knows that the ledger has used it.
 #[derive(Debug, Default)]
 struct Taken {
     /// The transactions that are being submitted.
     in_flight: BTreeSet<TransactionNonce>,
-    /// The taken numbers that are not in flight. Their transactions were never sent, or have no
-    /// known outcome.
+    /// The nonces of signed transactions that are not being submitted now. Each such transaction
+    /// was never sent, or has no known outcome.
     idle: BTreeSet<TransactionNonce>,
 }
 
-/// The nonces of this client's transactions.
+/// Tracks the nonces of this client's unfinished transactions. The client uses them to avoid
+/// sending a number that is too far ahead of an unused number in the same session.
 #[derive(Debug, Default)]
 pub(crate) struct SessionWindow {
     taken: Mutex<Taken>,

@@ -1,7 +1,8 @@
 //! A row holds a few keys with their values in one buffer. Rows form the bottom level of both the
 //! Merkle tree and the B-tree.
 //!
-//! Each key and each value is prefixed with its length. Numbers are in unsigned LEB128.
+//! Each key and each value is prefixed with its length. Lengths and all other numbers are encoded
+//! as unsigned LEB128.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -65,8 +66,8 @@ pub(super) fn of<'a>(entries: impl Iterator<Item = Entry<'a>>) -> Arc<[u8]> {
     })
 }
 
-/// Lends `work` an empty buffer. The thread reuses the buffer, which therefore stays in the
-/// processor's cache.
+/// Calls the closure `work` with an empty buffer. All calls on one thread reuse the same buffer, so
+/// that it stays in the CPU cache.
 pub(super) fn with_buffer<T>(work: impl FnOnce(&mut Vec<u8>) -> T) -> T {
     const KEPT_BYTES: usize = 64 << 10;
     thread_local!(static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) });

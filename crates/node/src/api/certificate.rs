@@ -62,7 +62,7 @@ impl RenewedTls {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Accepts connections with the current certificate.
+    /// Returns a TLS acceptor that presents the current certificate to clients.
     pub(crate) fn acceptor(&self) -> TlsAcceptor {
         self.state().served.acceptor.clone()
     }
@@ -179,7 +179,7 @@ fn fingerprint(api: &ApiSection) -> u64 {
 pub(crate) fn expiry_ms(certificate: &[u8]) -> Option<u64> {
     let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let seconds = certificate.validity().not_after.timestamp();
-    // A certificate that expired before 1970 counts as expired in 1970.
+    // The result is unsigned, so an expiry time before 1970 becomes 0.
     Some(u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000))
 }
 

@@ -90,7 +90,7 @@ fn a_valid_ledger_verifies() {
     // The time of this batch is earlier than the time of the previous block. So the block takes the
     // time of the previous block.
     let third = block_after(&second.header, 3, vec![transaction(&trust, 1)], &[COMMITTED]);
-    // A certificate may come before its block.
+    // The chain must accept the third block's certificate before it has the block itself.
     let early = check_certificate(&trust, &certificate_of(&trust, &third.header)).expect("signed");
     for (block, results) in [(&first, &[COMMITTED][..]), (&second, &[])] {
         chain.link(&contents(block, results).expect("good")).expect("in order");
@@ -222,7 +222,8 @@ fn a_certificate_must_be_of_the_block_and_signed_by_a_quorum() {
     assert_eq!(chain.link(&first), expected);
 }
 
-/// All signatures are verified in one call. An invalid signature must not make other blocks fail.
+/// The signatures of many blocks are verified together, in one call. An invalid signature in one
+/// block must not make the other blocks fail.
 #[test]
 fn only_the_invalid_blocks_of_many_are_refused() {
     let trust = trust();
@@ -242,7 +243,8 @@ fn only_the_invalid_blocks_of_many_are_refused() {
     assert_eq!(faults, [None, Some(Fault::Signature(1)), Some(Fault::ResultsRoot), None, None]);
 }
 
-/// A ledger whose older blocks were removed is checked from a later certified block.
+/// If a ledger's older blocks have been pruned, verification starts at a certified block instead of
+/// the genesis.
 #[test]
 fn a_chain_may_begin_with_a_certified_block() {
     let trust = trust();
@@ -272,8 +274,8 @@ fn a_chain_may_begin_with_a_certified_block() {
     assert_eq!(fault(&other, &other), Fault::OtherMembers);
 }
 
-/// All signatures are verified in one call. An invalid signature must not make other certificates
-/// fail.
+/// The signatures of many certificates are verified together, in one call. An invalid signature in
+/// one certificate must not make the other certificates fail.
 #[test]
 fn only_the_invalid_certificates_of_many_are_refused() {
     let trust = trust();
@@ -333,8 +335,8 @@ fn g5_a_new_member_must_sign_with_both_of_its_keys() {
     assert_eq!(refused, Fault::Signature(1));
 }
 
-/// The transaction is valid until time 900. The chain refuses it as a duplicate at 900, and as
-/// expired at 901.
+/// The transaction is valid until time 900. The chain must refuse a second execution of it: as a
+/// duplicate at time 900, and as expired at time 901.
 #[test]
 fn c1_a_chain_forgets_an_expired_transaction_but_still_refuses_it() {
     let trust = trust();

@@ -9,7 +9,7 @@ pub(crate) struct PrepareForBoth;
 impl Behaviour for PrepareForBoth {
     fn instead(&mut self, liar: &mut Liar, to: ReplicaId, message: Message) -> Vec<Held> {
         match liar.contradiction(&message, StatementKind::Prepare) {
-            // Half of the members receive the other digest first.
+            // Every member receives both PREPAREs. Half of the members receive the false one first.
             Some(other) if liar.deceives(to) => vec![(0, other), (50, message)],
             Some(other) => vec![(0, message), (50, other)],
             None => at_once(message),

@@ -26,7 +26,8 @@ impl Behaviour for DroppedRequests {
     }
 }
 
-/// Returns a copy of `honest` with extra requests that the honest engine has refused.
+/// Copies the batch `honest`, and adds some requests that this replica's honest engine refused to
+/// accept.
 fn with_dropped(liar: &Liar, honest: &Batch) -> Batch {
     let mut batch = honest.clone();
     let most = liar.parameters.block_max_transactions as usize;

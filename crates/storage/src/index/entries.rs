@@ -17,7 +17,7 @@ pub struct IndexEntry {
     pub index: u32,
     /// The transaction's id.
     pub id: TransactionId,
-    /// The [`number_key`] of the transaction.
+    /// The key that finds the transaction by its session and number; see [`number_key`].
     pub number: Vec<u8>,
     /// The topic entries that the transaction appended. Each tuple holds the topic, the entry's
     /// index in the topic, and the operation's index in the transaction.
@@ -54,7 +54,7 @@ pub fn index_entries<'a>(
 fn appended(signed: &SignedTransaction, result: &TransactionResult) -> Vec<(Vec<u8>, u64, u32)> {
     let TransactionResult::Committed { output } = result else { return Vec::new() };
     let Ok(outputs) = OperationOutput::list_from_bytes(output) else { return Vec::new() };
-    // Most transactions append nothing, so their operations need not be decoded.
+    // Fast path: most transactions append to no topic. Return before decoding their operations.
     if !outputs.iter().any(|output| matches!(output, OperationOutput::Appended { .. })) {
         return Vec::new();
     }

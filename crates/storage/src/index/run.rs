@@ -16,17 +16,18 @@ const RECORD_BYTES: usize = size_of::<Key>() + 16;
 const RECORDS_PER_FRAME: usize = 64;
 const FRAME_BYTES: usize = RECORDS_PER_FRAME * RECORD_BYTES + OVERHEAD;
 const WRITE_BYTES: usize = 256 << 10;
-/// After this many interpolation steps, a lookup falls back to binary search. Senders could
-/// otherwise slow down lookups by choosing unevenly distributed ids.
+/// After this many interpolation steps, a lookup falls back to binary search. Interpolation is slow
+/// if the keys are unevenly distributed. Without this limit, a client could slow down lookups by
+/// crafting transactions whose ids lie close together.
 const MAX_GUESSES: usize = 4;
 
-/// The description of a run in the state store's manifest.
+/// What the state store's manifest records about one run (one index file).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct RunInfo {
     pub(super) number: u64,
-    /// The value that the frame checksums use as the file number. After a crash, a new run may
-    /// reuse the name of an earlier file. The new run has a different salt, so frames left over
-    /// from the earlier file fail their checksums.
+    /// A value that is mixed into each frame's checksum, in place of the file number. After a
+    /// crash, a new run may reuse the name of an earlier file. The new run has a different salt, so
+    /// frames left over from the earlier file fail their checksums.
     salt: u64,
     pub(super) records: usize,
     /// The highest block with a record in this run.

@@ -34,7 +34,8 @@ async fn ask(address: SocketAddr, path: &str) {
     tcp.read_to_end(&mut Vec::new()).await.unwrap();
 }
 
-/// A reader cannot forge a log line by embedding the line in a key name.
+/// The key's name contains a newline and a fake log entry. The log must escape the name, or a
+/// client could forge entries by reading such a key.
 #[tokio::test]
 async fn a_line_tells_who_read_what() {
     const NAME: &[u8] = b"a\n{\"event\":\"forged\"}\x1b[2K\xc2\x9b";
@@ -95,7 +96,7 @@ async fn a_refused_handshake_has_a_reason() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let _listener = TlsListener::new(listener, tls, Some(log(place.path()))).unwrap();
-    // This client does not know that the API needs TLS.
+    // Send plain HTTP to the TLS port. The log must record the failed handshake.
     ask(address, "/livez").await;
     let found = lines(place.path(), 1).await;
     assert_eq!(found[0]["event"], "refused-handshake");

@@ -1,4 +1,5 @@
-//! Tests the checker for replicas that may have lost votes.
+//! Tests the simulator's checks on a replica that may have forgotten some of its own votes. For
+//! example, a replica must not sign after it learns that it has lost votes.
 
 use super::*;
 
