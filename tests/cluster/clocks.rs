@@ -1,4 +1,5 @@
-//! Sets the clocks of processes, and checks a ledger whose time is ahead of all clocks.
+//! Lets tests set the clocks of their processes. Also tests what happens when ledger time is ahead
+//! of every node's clock.
 
 use crate::harness::Place;
 use std::fs::File;
@@ -31,14 +32,15 @@ impl SharedClock {
         clock
     }
 
-    /// Sets the clock to the host's time plus `ahead` seconds.
+    /// Sets the clock to the machine's real time plus `ahead` seconds.
     pub(crate) fn set(&self, ahead: i64) {
         self.0.write_all_at(&ahead.to_ne_bytes(), 0).unwrap();
     }
 }
 
-/// The genesis has a creation time in the future, as if all clocks had been ahead and were
-/// corrected later. The ledger must still accept transactions.
+/// The ledger must accept transactions even if ledger time is in the future. That happens if all
+/// clocks were ahead and are then corrected. The test imitates this with a genesis whose creation
+/// time is in the future.
 #[test]
 fn a_ledger_whose_time_is_ahead_takes_transactions() {
     let place = Place::beside_others(119);

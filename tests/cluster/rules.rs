@@ -1,5 +1,5 @@
-//! Tests raising a ledger's rules version: who must agree, and which programs can open a data
-//! directory afterwards.
+//! Tests a *raise*, which upgrades a ledger to the next version of its rules. The tests check who
+//! must agree to a raise, and which versions of the program can open a data directory afterwards.
 
 use crate::harness::{Net, Place, all_equal, until};
 use serde_json::Value;

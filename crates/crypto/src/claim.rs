@@ -1,4 +1,5 @@
-//! Claims that a key has signed a message, and the trait for verifiers of such claims.
+//! Signature verification. A [`Claim`] says that a key has signed a message, and a [`Verifier`]
+//! checks such claims.
 
 use crate::keys::check_public_key;
 use quorate_types::{Digest, PublicKey, Signature};
@@ -42,8 +43,9 @@ pub trait Verifier {
     /// Returns for each claim, in order, whether its signature is valid.
     fn verify(&self, claims: &[Claim]) -> Vec<bool>;
 
-    /// Whether `key` is safe to use. A weak key is unsafe because its signatures prove nothing. The
-    /// ledger refuses unsafe keys, so this method must give the same answer on every replica.
+    /// Whether `key` is safe to use. Returns `false` for a weak key, whose signatures anyone can
+    /// forge. This method must give the same answer on every replica, because the answer decides
+    /// whether the ledger accepts the key.
     fn accepts_key(&self, key: &PublicKey) -> bool {
         check_public_key(key).is_ok()
     }

@@ -23,7 +23,8 @@ mod pem;
 const HRP: Hrp = Hrp::parse_unchecked("qpk");
 
 /// The cost parameters of scrypt. With these parameters, scrypt needs 16 MiB of memory and runs for
-/// tens of milliseconds. OpenSSL refuses parameters that need more than 32 MiB.
+/// tens of milliseconds. The memory must not exceed 32 MiB, or OpenSSL would refuse to read the key
+/// file.
 const SCRYPT_LOG_N: u8 = 14;
 const SCRYPT_R: u32 = 8;
 const SCRYPT_P: u32 = 1;
@@ -169,10 +170,11 @@ impl Ed25519Signer {
         written.map_err(|error| KeyError::Io(name, error))
     }
 
-    /// Reads a key file that only its owner may read, or that an orchestrator has mounted.
+    /// Reads a key file. The file must be readable only by its owner, unless an orchestrator such
+    /// as Kubernetes has mounted it as a secret.
     ///
     /// # Errors
-    /// If the file cannot be read, is accessible to other users or contains no key, or if the
+    /// If the file cannot be read, is accessible to other users, or contains no key. Also if the
     /// passphrase is missing or wrong.
     pub fn read_file(path: &Path, passphrase: Option<&str>) -> Result<Self, KeyError> {
         let name = path.display().to_string();
@@ -267,9 +269,9 @@ pub fn public_key_from_text(text: &str) -> Result<PublicKey, KeyError> {
 /// If the key is malformed, not canonical, or of small order.
 pub fn check_public_key(key: &PublicKey) -> Result<(), KeyError> {
     let parsed = VerifyingKey::from_bytes(&key.0).map_err(|_| KeyError::WeakPublicKey)?;
-    // A canonical key has a y-coordinate below 2^255 - 19. The sign bit needs no check. A
-    // non-canonical sign bit is possible only for the two points with x = 0, and `is_weak` already
-    // refuses those points.
+    // A key encodes a point's y-coordinate and the sign of its x-coordinate. In a canonical key, y
+    // is below 2^255 - 19. The sign bit needs no check. A non-canonical sign bit is possible only
+    // for the two points with x = 0, and `is_weak` already refuses those points.
     let [first, middle @ .., last] = &key.0;
     let canonical = *first < 0xed || last & 0x7f != 0x7f || middle.iter().any(|byte| *byte != 0xff);
     if parsed.is_weak() || !canonical { Err(KeyError::WeakPublicKey) } else { Ok(()) }

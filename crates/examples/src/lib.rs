@@ -1,4 +1,4 @@
-//! Example applications for a Quorate ledger: tokens, seats, and a hand of poker.
+//! Example applications for a Quorate ledger: tokens, seat reservations, and a hand of poker.
 //! `docs/applications.md` explains how to run them and how to write your own.
 
 mod poker;

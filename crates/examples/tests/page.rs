@@ -1,5 +1,5 @@
-//! The code of `docs/applications.md`. The last test checks that the page and this file have the
-//! same code.
+//! Compiles and runs the example code from `docs/applications.md`. The last test checks that the
+//! page and this file have the same code.
 
 use quorate::{Application, Execution, Namespace, TransactionContext};
 use std::sync::Arc;

@@ -23,7 +23,7 @@ pub struct SealedBlock {
     /// The nonces (sender, session and number) that transactions of this block have used up, in
     /// order (C1).
     pub consumed: Vec<TransactionNonce>,
-    /// Whether and why the ledger needs more blocks even if no client sends a transaction.
+    /// The work that the ledger must do in future blocks, even if no client sends a transaction.
     pub pending_work: PendingWork,
     /// The Merkle tree of the transactions and the Merkle tree of the results.
     pub(crate) trees: (MerkleTree, MerkleTree),
@@ -33,9 +33,11 @@ pub struct SealedBlock {
 /// [`SealedBlock`].
 #[derive(Clone, Debug)]
 pub struct ExecutedBlock {
-    /// The block with its results. Callers can keep this value without the other fields.
+    /// The block with its results. It is in an `Arc` so that a caller can keep it after dropping
+    /// the `ExecutedBlock`.
     pub sealed: Arc<SealedBlock>,
-    /// The changes to the ledger's own part of the state, for [`crate::AdmissionControl`].
+    /// The changes to the state entries that the ledger itself maintains, such as sessions.
+    /// [`crate::AdmissionControl`] uses them to update its copy of these entries.
     pub(crate) own_changes: Changes,
     /// Transactions that failed because the application panicked.
     pub panics: Vec<ApplicationPanic>,
@@ -72,7 +74,8 @@ pub(crate) fn transaction_leaf(id: &TransactionId, signed: &SignedTransaction) -
 }
 
 impl SealedBlock {
-    /// The block as replicas store and send it.
+    /// Returns the header and the batch as a [`Block`], the form in which replicas store and send
+    /// blocks.
     pub fn block(&self) -> Block {
         Block { header: self.header.clone(), batch: self.batch.as_ref().map(|batch| batch.batch().clone()) }
     }

@@ -1,4 +1,5 @@
-//! Keys and values in memory: the ledger's own leaves, and the changes of a block.
+//! In-memory maps of state entries (*leaves*). They hold the entries that the ledger itself
+//! maintains, such as sessions, and the changes that a block makes to the state.
 
 use quorate_types::StateKey;
 use std::collections::BTreeMap;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 /// removal.
 pub type Changes = BTreeMap<Vec<u8>, Option<Arc<[u8]>>>;
 
-/// Keys with their values, sorted.
+/// State entries, sorted by key.
 pub(crate) type Leaves = BTreeMap<Vec<u8>, Arc<[u8]>>;
 
 /// A collection of leaves that supports lookup by key.

@@ -15,14 +15,16 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 struct World {
     keys: Vec<Ed25519Signer>,
     addresses: Vec<SocketAddr>,
-    /// For each member, a wrong address that the others try first, if any.
+    /// An optional wrong address for each member. The other members dial it before the correct
+    /// address.
     wrong_addresses: Vec<Option<SocketAddr>>,
     /// The member that runs an outdated version, which the others refuse.
     outdated: Option<u16>,
-    /// The member whose address is given to the others without a port.
+    /// The member for which the others get an invalid address: one that lacks the port.
     unnamed: Option<u16>,
-    /// A pair. If the first field is set, the others dial member 1 only at that address. The second
-    /// field counts how often they have looked up member 1.
+    /// Lets a test move member 1 to a new address. The `Option` holds the new address; once it is
+    /// set, the other members dial only that address. The `usize` counts how often they have looked
+    /// up member 1's address.
     moved: Arc<Mutex<(Option<String>, usize)>>,
 }
 
@@ -166,7 +168,8 @@ async fn frames_arrive_on_each_stream_and_again_after_a_restart() {
     stop(one).await;
 }
 
-/// Loopback carries jumbo frames.
+/// The loopback interface allows very large packets. A link must discover this and send large
+/// messages in packets of more than 8,000 bytes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_frames_travel_in_jumbo_packets() {
     let world = World::new();
@@ -205,8 +208,8 @@ async fn a_member_is_found_at_its_new_address() {
     stop(one).await;
 }
 
-/// A node holds only a few unhandled frames per member. So a member that floods the node does not
-/// delay the votes of other members.
+/// A member that floods a node must not delay the votes of other members. To ensure this, the node
+/// queues only a few frames from each member.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_flood_of_one_member_does_not_hold_the_others_up() {
     let world = World::new();
@@ -221,7 +224,8 @@ async fn a_flood_of_one_member_does_not_hold_the_others_up() {
     for _ in 0..10_000 {
         zero.send(target, Stream::Votes, Bytes::from_static(b"junk"));
     }
-    // Hold on to the arriving frames so that they count as unhandled, as they would on a busy node.
+    // Imitate a busy node by keeping the frames that arrive. The network counts a frame as
+    // unhandled until the frame is dropped.
     next(&mut at_two, frame).await;
     let mut unread = Vec::new();
     let vote = async {
@@ -237,7 +241,8 @@ async fn a_flood_of_one_member_does_not_hold_the_others_up() {
     tokio::time::timeout(TIMEOUT, vote).await.expect("the vote must arrive despite the flood");
     assert!(unread.len() < 100, "{} frames of the flood came first", unread.len());
     unread.clear();
-    // While reading from the member is paused, the flood stops. After the pause, the flood goes on.
+    // Make member 2 stop reading from the flooding member 0 for a while. No new frames may arrive
+    // during the pause, and frames must arrive again afterwards.
     let (start, pause) = (Instant::now(), Duration::from_millis(500));
     two.pause_reading(ReplicaId::new(0), pause);
     let late = async {
@@ -331,7 +336,8 @@ async fn a_member_with_an_outdated_program_is_refused_on_both_sides() {
 async fn strangers_and_members_of_another_ledger_are_refused() {
     let world = World::new();
     let (one, mut at_one) = world.honest(1).await;
-    // A stranger claims to be member 0. Then member 0 of another ledger connects.
+    // Two connections must be refused. The first claims to be member 0 but has an unknown key. The
+    // second has member 0's key but belongs to another ledger.
     let (stranger, _s) = world.start(0, 7, Ed25519Signer::from_seed(&[77; 32])).await;
     next(&mut at_one, |event| match event {
         NetworkEvent::Refused { .. } => Some(()),
@@ -351,9 +357,9 @@ async fn strangers_and_members_of_another_ledger_are_refused() {
     stop(one).await;
 }
 
-/// A killed process does not close its connections. The next process with the same key answers
-/// packets on those connections with a stateless reset. The peer then dials again at once instead
-/// of waiting for the idle timeout.
+/// A killed member does not close its connections, so its peer keeps sending on them. After a
+/// restart with the same key, the member answers these packets with a QUIC stateless reset. The
+/// peer then dials again at once instead of waiting for the idle timeout.
 #[test]
 fn a_restarted_member_is_dialled_again_at_once() {
     let runtime = || tokio::runtime::Runtime::new().unwrap();

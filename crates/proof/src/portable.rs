@@ -2,8 +2,9 @@
 //! also ensures that each proof has exactly one valid representation.
 //!
 //! After reading a file, [`from_text`] serializes the proof again, and refuses the file if the two
-//! texts differ. Only white space and the order of fields may differ, since editors and JSON tools
-//! change them. Adding or changing a field therefore always makes a valid file invalid.
+//! texts differ. So nobody can add or change a field without making the file invalid. The
+//! comparison ignores white space and the order of fields, since editors and JSON tools change
+//! them.
 
 use crate::receipt::ReceiptError;
 use quorate_crypto::SparsePath;
@@ -23,17 +24,19 @@ const MAX_STATE_PATH: usize = 256;
 /// The fields that end every proof file. They link the block's header to the signatures of a
 /// quorum.
 ///
-/// The files embed this struct with `serde(flatten)`, which serde cannot combine with
-/// `deny_unknown_fields`. [`from_text`] still rejects unknown fields: it serializes the parsed
-/// proof again, which drops those fields, so the result differs from the input.
+/// This struct cannot use `deny_unknown_fields`, because the file types embed it with
+/// `serde(flatten)`. Instead, [`from_text`] detects unknown fields: it serializes the parsed proof
+/// again and compares the result with the input.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct BlockProofFile {
     header: HeaderFile,
-    /// The headers from the next block up to the certified block. Omitted if the certificate is for
-    /// `header` itself.
+    /// The chain of headers that links `header` to the certificate. It starts with the block after
+    /// `header` and ends with the certified block. Omitted if the certificate is for `header`
+    /// itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     links: Vec<HeaderFile>,
-    /// The handovers that lead to the block's epoch. Omitted for a block of the first epoch.
+    /// The chain of handovers from the first epoch to the block's epoch. Omitted for a block of the
+    /// first epoch.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     handovers: Vec<HandoverFile>,
     certificate: CertificateFile,
@@ -218,7 +221,8 @@ pub(crate) fn path_to_file(path: &SparsePath) -> (Vec<String>, Option<PathEndFil
     (path.siblings.iter().map(Digest::to_string).collect(), end)
 }
 
-/// Reads a path in the state tree. `field` names the JSON field that `siblings` came from.
+/// Converts a Merkle path of the state tree from its form in a proof file. `field` names the JSON
+/// field that `siblings` came from.
 pub(crate) fn path_from_file(
     siblings: &[String],
     field: &str,
@@ -242,15 +246,15 @@ fn parse<T: std::str::FromStr>(text: &str, what: &str) -> Result<T, ReceiptError
     text.parse().map_err(|_| malformed(what))
 }
 
-/// The canonical text of a file.
+/// Serializes a proof file as canonical JSON text.
 pub(crate) fn to_text(file: &impl Serialize) -> String {
     let mut json = serde_json::to_string_pretty(file).expect("a proof must have a JSON form");
     json.push('\n');
     json
 }
 
-/// Parses `text` as a proof file. Fails if `text` differs from what `write` produces for the parsed
-/// proof, ignoring white space and field order.
+/// Parses `text` as a proof file. Then serializes the proof again with the `write` callback, and
+/// fails if the result differs from `text`. The comparison ignores white space and field order.
 pub(crate) fn from_text<File: DeserializeOwned, T>(
     text: &str,
     read: impl Fn(&File) -> Result<T, ReceiptError>,
@@ -262,8 +266,8 @@ pub(crate) fn from_text<File: DeserializeOwned, T>(
             "the proof is inside a JSON string; save only the text of the string, for example with jq -r",
         ));
     }
-    // Parse into `File` first, to reject duplicate fields. `Value` would silently keep the last
-    // duplicate.
+    // Parse into the typed `File` first, which rejects duplicate fields. Parsing into a
+    // `serde_json::Value` would silently keep the last duplicate.
     let file = serde_json::from_str(text).map_err(|error| malformed(&error.to_string()))?;
     let found = read(&file)?;
     let written = write(&found);

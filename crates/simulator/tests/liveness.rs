@@ -1,5 +1,5 @@
-//! Tests that the liveness check in seeded runs can fail. The check must report a violation if all
-//! NEW-VIEWs are lost, but not if only one primary's NEW-VIEWs are lost.
+//! Tests that the simulator's liveness check really detects a ledger that is stuck. The check must
+//! report a violation if all NEW-VIEWs are lost, but not if only one primary's NEW-VIEWs are lost.
 
 mod allocator;
 
@@ -11,8 +11,9 @@ fn members(ids: &[u16]) -> Vec<ReplicaId> {
     ids.iter().copied().map(ReplicaId::new).collect()
 }
 
-/// Three configurations with a single fault: the first primary is down in the healing phase. A
-/// transaction is still pending in that phase, so a view change is needed.
+/// Returns three simulator configurations in which the first primary is dead. It stays dead in the
+/// healing phase, when the simulator has stopped injecting faults. A transaction is still pending
+/// in that phase, so a view change is needed.
 fn without_the_first_primary() -> impl Iterator<Item = (u64, Draw)> {
     let quiet = |seed: &u64| {
         let draw = Draw::of(*seed);
@@ -22,7 +23,7 @@ fn without_the_first_primary() -> impl Iterator<Item = (u64, Draw)> {
         let draw = Draw { calm: false, dead: members(&[0]), load_while_healing: true, ..Draw::of(seed) };
         (seed, draw)
     });
-    // Keep only the runs in which the next primary must take over.
+    // Keep only the runs with a view change, in which a new primary replaces the dead one.
     let needs_one = |(seed, draw): &(u64, Draw)| {
         let report = run_draw(*seed, draw).unwrap_or_else(|failure| panic!("{:?}", failure.violation));
         report.view_changes > 0
@@ -35,8 +36,8 @@ fn the_next_primary_takes_over() {
     assert_eq!(without_the_first_primary().count(), 3);
 }
 
-/// All NEW-VIEWs of the next primary are lost. The replicas then time out and move on to the
-/// following primary (V6).
+/// The first primary is dead, and all NEW-VIEWs of the second primary are lost. The replicas must
+/// time out and move on to the third primary (V6).
 #[test]
 fn new_views_of_one_primary_may_be_lost() {
     for (seed, draw) in without_the_first_primary() {
@@ -46,7 +47,8 @@ fn new_views_of_one_primary_may_be_lost() {
     }
 }
 
-/// The NEW-VIEWs of all primaries are lost, so no view change can complete.
+/// If the NEW-VIEWs of all primaries are lost, no view change can complete. The simulator must then
+/// report that the ledger makes no progress.
 #[test]
 fn new_views_of_every_primary_may_not_be_lost() {
     for (seed, draw) in without_the_first_primary() {

@@ -6,16 +6,16 @@ use crate::ids::{Epoch, ReplicaId, Seq, View};
 use crate::statement::SignedStatement;
 use bincode::{Decode, Encode};
 
-/// A notice from one replica to another. FORWARD is not a notice but a separate
-/// [`Message`](crate::Message), since the receiver must verify the signatures of the forwarded
-/// transactions.
+/// A notice from one replica to another. A notice needs no signature check. FORWARD, which passes
+/// on clients' signed transactions, does need one, so it is a separate kind of
+/// [`Message`](crate::Message).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Notice {
     /// Reports the sender's progress and the messages that it has received.
     Status(Status),
     /// Asks for a PONG with the same number, to measure the round trip.
     Ping {
-        /// A number that the sender chooses.
+        /// A number that the sender chooses, so that it can match the PONG to this PING.
         number: u64,
     },
     /// Answers a PING.
@@ -62,46 +62,48 @@ pub struct Status {
     /// The members from which the sender has a VIEW-CHANGE for `view` or a higher view. Like every
     /// member set in this file, the field is a bitmap with one bit per member index.
     pub view_changes: u128,
-    /// The status of the slots that follow `executed`. The list also includes an executed slot if
-    /// the NEW-VIEW for `view` proposes that slot again. The slot stays in the list until the
-    /// sender has sent its COMMIT for the slot in `view` (R1). The list is sorted by slot and has
-    /// at most [`crate::limits::STATUS_SLOTS`] entries.
+    /// The status of the slots above `executed`, sorted by slot. The NEW-VIEW for `view` may
+    /// propose a slot that the sender has already executed. The list then includes that slot too,
+    /// until the sender has sent a COMMIT for it in `view` (R1). The list has at most
+    /// [`crate::limits::STATUS_SLOTS`] entries.
     pub slots: Vec<SlotStatus>,
-    /// The members whose CHECKPOINT the sender has received. The field refers to the sender's
-    /// lowest checkpoint without a certificate.
+    /// The members from which the sender has a CHECKPOINT. Only one checkpoint counts: the lowest
+    /// one for which the sender has no certificate yet.
     pub checkpoints: u128,
     /// The members from which the sender has an ATTEST for block `certified + 1`.
     pub attests: u128,
 }
 
-/// Why a replica suspects its view.
+/// Why a replica suspects that its current view has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum Suspicion {
-    /// The request timer expired (V10).
+    /// A request has waited too long to be executed, so the request timer expired (V10).
     RequestTimeout,
     /// The primary is silent although requests are waiting (V1).
     Silence,
     /// Two statements of the primary contradict each other.
     Misbehaviour,
-    /// The primary's proposals have bad timestamps. Either a timestamp is too old (N2), or two
-    /// empty batches are less than half a `tick` apart (K6). A timestamp is too old if it lags this
-    /// replica's clock by more than the view timeout plus twice `max-clock-skew`.
+    /// The primary's proposals have bad timestamps. Either a timestamp is too old (N2), or the
+    /// primary proposes empty batches too often: less than half a `tick` apart (K6). A timestamp is
+    /// too old if it lags this replica's clock by more than the view timeout plus twice
+    /// `max-clock-skew`.
     BadTime,
     /// The replica restarted during this view, and may have sent PREPAREs that never reached its
-    /// log. It therefore sends no new PREPARE for slots in which it may already have voted. Without
-    /// those PREPAREs, the view may lack a quorum (D7).
+    /// log. To avoid contradicting itself, it sends no new PREPARE for any slot in which it may
+    /// already have voted. Without this replica's PREPAREs, the view may lack a quorum (D7).
     Abstention,
-    /// The primary has not proposed a request that has been waiting for several times the usual
-    /// commit latency (V12).
+    /// A request has waited several times as long as a commit usually takes, and the primary has
+    /// still not proposed it (V12).
     Slow,
-    /// Another member waits in the next view, so its vote is missing in the current view. The
-    /// replica wants to join that member in the next view (V13).
+    /// Another member has already moved to the next view, so its vote is missing in the current
+    /// view. The replica wants to join that member in the next view (V13).
     LeftBehind,
 }
 
 impl Suspicion {
-    /// Whether this reason blames the primary. `Abstention` and `LeftBehind` do not. They mean that
-    /// too few members may be able to vote in the view, even if the primary is correct (D7, V13).
+    /// Whether this reason blames the primary. Returns `false` for `Abstention` and `LeftBehind`.
+    /// These two reasons mean that the view may lack a quorum of voters, which can happen even with
+    /// a correct primary (D7, V13).
     pub fn is_of_primary(self) -> bool {
         !matches!(self, Self::Abstention | Self::LeftBehind)
     }
@@ -114,11 +116,11 @@ pub struct SlotStatus {
     pub seq: Seq,
     /// Whether the sender has both the current view's proposal and the proposed batch.
     pub proposal: bool,
-    /// Whether the sender knows that the slot is committed. The sender may still lack earlier
-    /// slots, which it must execute first.
+    /// Whether the sender knows that the slot is committed. A committed slot may still be
+    /// unexecuted, because the sender must execute all earlier slots first.
     pub committed: bool,
-    /// The digest of a batch that the sender lacks. Set only if the sender knows that the members
-    /// have agreed on that batch for the slot.
+    /// The digest of the slot's batch, if the sender lacks that batch. The field is `None` unless
+    /// the sender knows that the members have agreed on the batch.
     pub wants_batch: Option<Digest>,
     /// The members from which the sender has a PREPARE, as a bitmap by member index.
     pub prepares: u128,
@@ -136,7 +138,7 @@ pub enum Fetch {
         /// The digest of the batch.
         digest: Digest,
     },
-    /// A VIEW-CHANGE that a NEW-VIEW names (V8).
+    /// A VIEW-CHANGE whose digest is listed in a NEW-VIEW (V8).
     ViewChange {
         /// The member that signed the VIEW-CHANGE.
         sender: ReplicaId,
@@ -160,14 +162,14 @@ pub enum Fetch {
         /// The part's index.
         index: u32,
     },
-    /// One slice of a state part (T2). A replica sends this request only to a peer that has
-    /// answered with [`crate::StateLeaves::too_large`].
+    /// One slice of a state part (T2). A replica asks for slices only after the peer has answered
+    /// that the part is too large to send at once ([`crate::StateLeaves::too_large`]).
     StateSlice {
         /// The height of the last block applied to the requested state.
         height: Seq,
         /// The part's index.
         index: u32,
-        /// The key hash at which the slice must begin.
+        /// Where the slice must begin, given as the hash of a key.
         from: Digest,
     },
 }
@@ -187,13 +189,15 @@ pub struct Hello {
 pub struct HelloReply {
     /// The nonce of the [`Hello`].
     pub nonce: [u8; 32],
-    /// The asking replica's VIEW-CHANGE or NEW-VIEW with the highest epoch and view.
+    /// The latest VIEW-CHANGE or NEW-VIEW that the asking replica has signed, ordered by epoch and
+    /// then by view.
     pub view: Option<SignedStatement>,
-    /// The asking replica's PRE-PREPARE, PREPARE or COMMIT with the highest epoch, view and slot.
+    /// The latest PRE-PREPARE, PREPARE or COMMIT that the asking replica has signed, ordered by
+    /// epoch, view and slot.
     pub vote: Option<SignedStatement>,
-    /// All of the asking replica's COMMITs that the answering replica still has, sorted by slot. If
-    /// the asking replica's log lacks one of these COMMITs, the log has lost votes. Checking only
-    /// the highest COMMIT would not be enough: a replica can commit slots out of order, so a lost
-    /// COMMIT may be for a lower slot.
+    /// All of the asking replica's COMMITs that the answering replica still has, sorted by slot.
+    /// The asking replica looks for each one in its log, to find out whether the log has lost
+    /// votes. Checking only the highest COMMIT would not be enough: a replica can commit slots out
+    /// of order, so a lost COMMIT may be for a lower slot.
     pub commits: Vec<SignedStatement>,
 }

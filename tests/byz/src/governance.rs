@@ -1,4 +1,5 @@
-//! Submits governance calls signed with an arbitrary key.
+//! Submits governance calls, such as a proposal to change the members. The caller chooses the key
+//! that signs them.
 
 use crate::client::Place;
 use quorate_api::v1::{GetStatusRequest, SubmitAndWaitRequest, ledger_client::LedgerClient, outcome};
@@ -44,8 +45,8 @@ impl GovernanceCaller {
         Some(Seq::new(status.into_inner().executed))
     }
 
-    /// Builds a READY statement signed with `vote`. The statement claims that `store` has reached
-    /// the gateway's height.
+    /// Builds a READY statement and signs it with the vote key `vote`. The statement claims that
+    /// the data directory with the id `store` has caught up to the gateway's height.
     pub(crate) async fn ready(&self, vote: &Ed25519Signer, store: StoreId) -> Option<Ready> {
         let unsigned = Signature([0; 64]);
         let ready =

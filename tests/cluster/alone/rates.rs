@@ -46,8 +46,8 @@ fn batches_grow_under_256_clients() {
     let load = Load::start(&net, 256);
     load.progress(1_000);
     let names = ["quorate_block_txs", "quorate_crypto_verify_batch_size"];
-    // Other processes may slow down the clients. So the test takes three measurements, and passes
-    // if at least one of them shows large batches.
+    // Other processes may slow down the clients, which makes the batches smaller. So the test takes
+    // three measurements, and passes if at least one of them shows large batches.
     let windows: Vec<(f64, f64)> = (0..3)
         .map(|_| {
             let before = names.map(|name| sums(&net, name));

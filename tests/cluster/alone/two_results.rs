@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 /// ran another version of an application.
 const WRONG: [usize; 2] = [1, 3];
 
-/// Restarts the replicas in [`WRONG`]. Adds `line` to their configuration if `present` is true, and
-/// removes the line otherwise.
+/// Restarts the replicas listed in [`WRONG`]. Adds `line` to their configuration if `present` is
+/// true, and removes the line otherwise.
 fn restart(net: &Net<'_>, line: &str, present: bool) {
     for node in WRONG {
         let config = net.dir().join(format!("node{node}/quorate.toml"));

@@ -1,4 +1,4 @@
-//! Reads the values of options, such as durations, sizes and replicas.
+//! Parses the values of command-line options, such as durations, sizes and replicas.
 
 use clap::Args;
 use quorate_types::RegistryMode;

@@ -1,4 +1,4 @@
-//! `quorate debug`: replays and shows recordings of a replica's core.
+//! `quorate debug`: lists or replays the recorded inputs of a replica's protocol core.
 
 use crate::args::Debug;
 use crate::context::Context;

@@ -48,8 +48,8 @@ enum Stop {
     /// The lease was not renewed in time, so the command got SIGTERM. SIGKILL follows when the
     /// lease expires.
     Asked,
-    /// The command got SIGKILL. The field is the time to resend SIGKILL if the command is still
-    /// running.
+    /// This process has sent SIGKILL. If the command is still running at the given instant, this
+    /// process sends SIGKILL again.
     Killed(Instant),
 }
 
@@ -86,8 +86,9 @@ async fn terms(context: &Context, hold: &Hold, restart: bool) -> Result<u8> {
         let held = tokio::select! {
             held = acquire(context, hold, grace, &candidate) => held,
             number = end_signal(&mut signals) => {
-                // A request for the lease may still be in flight, and the ledger may grant it.
-                // Release the lease, so that other processes need not wait until it expires.
+                // A signal tells this process to exit. Its request for the lease may still be in
+                // flight, and the ledger may grant it. Release the lease, so that other processes
+                // need not wait until it expires.
                 give_back(&candidate).await;
                 return Ok(128 + number);
             }
@@ -104,7 +105,8 @@ async fn terms(context: &Context, hold: &Hold, restart: bool) -> Result<u8> {
         if end.signalled || !restart {
             return Ok(end.code.unwrap_or(LEASE_LOST_EXIT));
         }
-        // The command is not to blame for a lost lease, so rejoin the election without a delay.
+        // No exit code means that this process stopped the command because the lease was lost. The
+        // command itself did not fail, so rejoin the election without the usual restart delay.
         let Some(code) = end.code else { continue };
         let ran = began.elapsed();
         let pause = restarts.pause_after(ran, code == 0);
@@ -144,8 +146,9 @@ fn failure(error: LeaseError) -> Failure {
     }
 }
 
-/// Writes a note from a separate thread, because a stopped terminal or a full pipe can block the
-/// write. A blocked write must not keep this process from stopping the command in time.
+/// Writes `text` to stderr. The write runs on a separate thread, because a stopped terminal or a
+/// full pipe can block it. Meanwhile, this process must remain able to stop the command before the
+/// lease ends.
 fn note(context: &Context, text: String) {
     let output = context.output;
     let (done, written) = std::sync::mpsc::channel();
@@ -156,9 +159,10 @@ fn note(context: &Context, text: String) {
     let _ = written.recv_timeout(NOTE_LIMIT);
 }
 
-/// How long the command has between SIGTERM and SIGKILL. SIGKILL comes when the lease ends, so a
-/// longer grace period moves SIGTERM earlier. Fails if SIGTERM would come so early that two
-/// attempts to renew the lease do not fit before it.
+/// Returns the grace period: how long the command has between SIGTERM and SIGKILL. If the lease is
+/// not renewed, the command gets SIGKILL when the lease ends, and SIGTERM one grace period earlier.
+/// Fails if the grace period is too long. There must be time for two renewal attempts before
+/// SIGTERM is due.
 fn grace(hold: &Hold, candidate: &Candidate) -> Result<Duration> {
     let grace = hold.grace.unwrap_or(hold.ttl / 4);
     let most = candidate.holds_for().saturating_sub(hold.ttl / RENEWALS * 2);
@@ -196,9 +200,9 @@ async fn acquire(
                 return Ok(held);
             }
             Ok(Taken::Held(_)) => {
-                // The lease has almost expired. Either the answer came late, this machine was
-                // suspended, or the local clock differs from the ledger's. The next request renews
-                // the lease.
+                // The ledger granted the lease, but too little of it is left to start the command.
+                // Either the answer came late, this machine was suspended, or the local clock
+                // differs from the ledger's. Ask again, which renews the lease.
                 let late =
                     "was granted, but by the clock of this machine the lease is nearly over; asking again";
                 note(context, format!("waiting  {} {late}", hold.name));
@@ -232,8 +236,9 @@ async fn acquire(
                 if hold.no_wait || !is_temporary(failure.code) {
                     return Err(failure);
                 }
-                // Wait and retry. While the ledger has no quorum, no other process can take the
-                // lock, so this process loses nothing by waiting.
+                // The error is temporary, so wait and retry. For example, the ledger may lack a
+                // quorum. In that case no other process can take the lock, so this process loses
+                // nothing by waiting.
                 note(context, format!("waiting  {}", failure.sentence()));
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
@@ -272,8 +277,8 @@ async fn end_signal(signals: &mut mpsc::Receiver<Signal>) -> u8 {
     }
 }
 
-/// Runs the command and keeps renewing the lease. If a renewal fails, the command gets SIGTERM
-/// early enough to exit before the lease expires.
+/// Runs the command and keeps renewing the lease. If the lease is not renewed in time, the command
+/// gets SIGTERM early enough to exit before the lease expires.
 async fn run_command(
     context: &Context,
     hold: &Hold,
@@ -287,8 +292,9 @@ async fn run_command(
         Process::start(hold, &held).map_err(|error| io("the command cannot be started", error))?;
     note(context, format!("held     {} (fence {})", hold.name, held.fence()));
     let mut lease = candidate.keep(held);
-    // Some programs exit on SIGHUP, while others reload their configuration. So this process treats
-    // a SIGHUP as a request to exit only if the command exits within `grace` after the signal.
+    // This process forwards SIGHUP to the command, which may either exit or just reload its
+    // configuration. If the command exits within `grace` after the signal, this process takes the
+    // SIGHUP as a request to exit too.
     let (mut signalled, mut hung_up) = (false, None::<Instant>);
     let mut stop = Stop::NotAsked;
     let status = loop {
@@ -319,8 +325,8 @@ async fn run_command(
                     signal => signalled |= ends(signal),
                 }
             }
-            // The lease's deadline has changed: a renewal extended it, or this machine was
-            // suspended and less time is left.
+            // The lease's deadline has changed. Either a renewal extended the lease, or part of the
+            // lease ran out while this machine was suspended.
             () = lease.changed() => {}
         }
     };
@@ -338,8 +344,8 @@ pub(crate) async fn show(context: &Context, name: &str, receipt: Option<&Path>) 
     if let Some(path) = receipt {
         write_proof(&client, &key, &read, path)?;
     }
-    // An idle ledger produces no block when a lease expires, so the state may still contain an
-    // expired lease. Check the expiry time against this machine's clock.
+    // The state changes only with a block, and an idle ledger produces no blocks. So the state may
+    // still contain a lease that has expired. Check the expiry time against this machine's clock.
     let Some(lease) = read.lease(0).filter(|lease| lease.expires.0 > wall_ms()) else {
         return Err(Failure::new(ErrorCode::NotFound)
             .what(format!("no process holds the lock {name:?}"))

@@ -39,7 +39,7 @@ pub(crate) struct Voters<'s> {
 impl<'s> Voters<'s> {
     /// Finds the largest group of replicas that vote in the same view. Replicas on different sides
     /// of a network partition cannot form a quorum together. So a group consists of one replica and
-    /// the voters that are connected to it. The callback `runs` takes the name of a member that did
+    /// the voters that are connected to it. The `runs` callback takes the name of a member that did
     /// not answer, and returns whether that member might still be running.
     pub(crate) fn count(answered: &[Answered<'s>], runs: impl Fn(&str) -> bool) -> Self {
         let mut views: BTreeMap<(u64, u64), BTreeSet<&str>> = BTreeMap::new();
@@ -60,8 +60,9 @@ impl<'s> Voters<'s> {
             let votes = usize::from(voting.contains(one.name));
             votes + others.filter(|peer| voting.contains(*peer) || heard.contains(*peer)).count()
         };
-        // If no voting replica answered, count the peers of the non-voting replicas instead. Those
-        // peers may be voting even though they did not answer.
+        // Normally, count only the connections that voting replicas report. If no voting replica
+        // answered, use the connections that non-voting replicas report. They may be connected to
+        // members that vote but did not answer this command.
         let groups = answered.iter().filter(|one| voting.is_empty() || voting.contains(one.name)).map(group);
         let present = groups.max().unwrap_or(0);
         Self { view, heard, present }
@@ -120,9 +121,9 @@ pub(crate) struct TwoResults<'n> {
 }
 
 impl<'n> TwoResults<'n> {
-    /// Looks in `statuses` for a block with two results. At least f + 1 replicas must report the
-    /// disagreement, so that f faulty replicas cannot invent it. If fewer than f + 1 replicas
-    /// answered, all of them must report the disagreement.
+    /// Looks in `statuses` for a block for which the members computed different results. At least
+    /// f + 1 replicas must report the disagreement, so that f faulty replicas cannot invent it. If
+    /// fewer than f + 1 replicas answered, all of them must report the disagreement.
     pub(crate) fn found<'s>(
         members: &'n Members,
         statuses: impl Iterator<Item = &'s v1::Status>,

@@ -1,4 +1,4 @@
-"""Following the ledger: a stream of every block in order, each checked."""
+"""Follows the ledger: streams all blocks in order, and verifies each one."""
 
 from __future__ import annotations
 
@@ -43,7 +43,8 @@ if TYPE_CHECKING:
 _SILENCE_LIMIT_S = 2.0
 # The pause before all gateways are asked again.
 _RETRY_DELAY_S = 0.2
-# If a stream ends sooner than this, the client assumes that the gateway has failed.
+# If a stream ends within this time after it was opened, the client assumes that the gateway has
+# failed.
 _SHORT_STREAM_S = 10.0
 # Errors for which retrying the same gateway is useless. For example, the gateway has pruned the
 # block, or the client's key has no right to read.
@@ -81,7 +82,10 @@ class Change:
 
 @dataclass(frozen=True)
 class Entry:
-    """An entry that a committed transaction appended to a topic, at the zero-based `place`."""
+    """An entry that a committed transaction appended to a topic.
+
+    `place` is the entry's zero-based position in the topic.
+    """
 
     topic: bytes
     place: int
@@ -93,9 +97,9 @@ class Entry:
 class Block:
     """A block whose transactions and results match its header.
 
-    If `signers` is empty, the block came without a certificate. In that case, a block from
-    `Client.block` is unproven. A block from the stream `Client.blocks` is always proven, because
-    the stream waits for a later block's certificate.
+    If `signers` is empty, the block came without a certificate. `Client.block` returns such a block
+    without proof that it belongs to the ledger. The stream `Client.blocks` instead holds the block
+    back until the certificate of a later block proves it.
     """
 
     header: Header
@@ -130,8 +134,8 @@ class Block:
     def changes(self) -> list[Change]:
         """The keys that this block set or deleted, in order.
 
-        If a transaction changes a key several times, only the last change counts. `expired` has the
-        keys that expired before this block.
+        If a transaction changes a key several times, only the last change counts. Keys that
+        expired are not in this list; see `expired`.
         """
         found: list[Change] = []
         for index, txid, operation, output in self._committed:
@@ -160,7 +164,8 @@ class _Expiries:
     def __init__(self) -> None:
         self._due: dict[bytes, int] = {}
         # A heap of expiry times. If a key's expiry time changes, the old entry stays in the heap.
-        # `follow` skips such an entry because its time differs from the one in `_due`.
+        # `follow` skips an old entry, which it recognises by comparing the entry's time with the
+        # key's current expiry time in `_due`.
         self._order: list[tuple[int, bytes]] = []
 
     def add(self, key: bytes, due_ms: int) -> None:
@@ -168,7 +173,9 @@ class _Expiries:
         heapq.heappush(self._order, (due_ms, key))
 
     def follow(self, block: Block) -> tuple[Change, ...]:
-        """Updates the expiry times from the next block. Returns the keys that expired just before that block."""
+        """Applies `block`, the next block of the stream, to the expiry times. Returns the keys that
+        expired between the previous block and `block`.
+        """
         time_ms, expired = block.header.time_ms, []
         while self._order and self._order[0][0] <= time_ms:
             due, key = heapq.heappop(self._order)
@@ -200,8 +207,9 @@ class Blocks:
         self._stream: Any = None
         self._reading: asyncio.Future[Any] | None = None
         self._gateway, self._opened, self._had_token = client.honest_first()[0], 0.0, False
-        # Keys that were set before the stream's first block can expire during the stream. `begin`
-        # fetches their expiry times. It skips that step if `_knows_expiries` is true.
+        # A key that was set before the stream's first block can expire during the stream. To report
+        # that expiry, the stream needs the key's expiry time. So `begin` fetches these times from
+        # the ledger, unless `_knows_expiries` is true.
         self._expiries, self._knows_expiries = _Expiries(), self._next == 1 or not follows_expiries
         self._asking: asyncio.Future[list[tuple[bytes, int]]] | None = None
         self._asking_until = 0.0
@@ -228,7 +236,8 @@ class Blocks:
             except (ProofError, LayoutError) as error:
                 self._gateway.invalid_answers += 1
                 why, is_removed = f"{self._gateway.address}: {error}", False
-            # `close` also drops the unproven blocks, since this gateway may have invented them.
+            # `close` also drops the blocks that no certificate has proven yet, since the failed
+            # gateway may have invented them.
             self.close()
             failed.append(self._gateway)
             others = [gateway for gateway in self._client.honest_first() if gateway not in failed]
@@ -250,7 +259,10 @@ class Blocks:
         return replace(block, expired=expired) if expired else block
 
     async def begin(self) -> None:
-        """Finds out which keys will expire. Gives up quickly, so that no gateway can hold up the stream."""
+        """Fetches the expiry times of the keys that were set before the stream's first block.
+
+        Gives up after a short wait, so that a slow gateway cannot hold up the stream.
+        """
         if self._knows_expiries:
             return
         if self._asking is None:
@@ -343,7 +355,8 @@ class Blocks:
 class Changes:
     """A stream of key changes, each with the height of its block. Use `async for`.
 
-    Like `Blocks`, it has no gaps or repetitions, and goes on after a `BlocksError`.
+    Like `Blocks`, this stream has no gaps or repetitions. After a `BlocksError`, the caller can
+    keep reading from it.
     """
 
     def __init__(self, client: Reading, prefix: bytes, start: int | None) -> None:

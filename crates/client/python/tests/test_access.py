@@ -1,4 +1,4 @@
-"""Only keys in the registry can read a private ledger."""
+"""Tests that only registered keys can read a private ledger."""
 
 from __future__ import annotations
 

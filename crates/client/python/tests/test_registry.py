@@ -1,4 +1,4 @@
-"""Clients and operators that change while the ledger runs."""
+"""Tests changes to the registered clients and operators of a running ledger."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Gateways that serve clients over TLS, which keeps the traffic private."""
+"""Tests the client against gateways that use TLS."""
 
 from __future__ import annotations
 

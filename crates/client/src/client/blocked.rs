@@ -1,10 +1,10 @@
 //! Detects when the ledger would refuse a session's next transaction number.
 //!
-//! The ledger refuses numbers that are far above an unused one. [`crate::submit`] notices if this
-//! client has left a number unused, but misses two other cases. First, another process that shares
-//! the session may have left a number unused. Second, the ledger may have removed the session after
-//! a long idle period. To detect these two cases, the client reads the session's state from the
-//! ledger from time to time.
+//! The ledger refuses a transaction number while a much lower number of the same session is still
+//! unused. [`crate::submit`] notices if this client has left a number unused, but it cannot see two
+//! other causes of a refusal. First, another process that shares the session may have left a number
+//! unused. Second, the ledger may have removed the session after a long idle period. To detect
+//! these two cases, the client reads the session's state from the ledger from time to time.
 
 use super::Client;
 use crate::read::{Freshness, read_keys};
@@ -35,9 +35,9 @@ impl Client {
         let (session, number) = (transaction.session, transaction.number);
         let lowest = self.submitter.lowest_in_flight(transaction.nonce());
         // In two cases there is no need to ask the ledger. First, the ledger always accepts the
-        // first `width` numbers of a session. Second, a transaction with a much lower number may
-        // still be in flight. The client then holds `transaction` back anyway, until the session's
-        // window has moved far enough.
+        // first `width` numbers of a session. Second, if a transaction of this client with a much
+        // lower number is still in flight, the client delays `transaction` anyway. It waits until
+        // the two numbers are less than `width` apart.
         if number.get() < width || number.above(lowest) >= width {
             return false;
         }

@@ -1,4 +1,5 @@
-//! A copy of the ledger's own leaves for admission control.
+//! Admission control keeps a copy of the ledger's *own leaves*. These are the state entries that
+//! the ledger itself maintains, as opposed to the application's entries.
 
 use crate::leaves::{Leaves, Lookup, change};
 use quorate_types::StateKey;
@@ -7,18 +8,18 @@ use std::sync::Arc;
 #[expect(clippy::disallowed_types, reason = "nothing iterates over this map")]
 type ByKey = std::collections::HashMap<Box<[u8]>, Arc<[u8]>>;
 
-/// The ledger's own leaves, such as sessions and clients. A lookup takes the same time regardless
-/// of the number of clients.
+/// The state entries that the ledger itself maintains, such as sessions and clients. A lookup takes
+/// the same time regardless of the number of clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct OwnLeaves {
     by_key: ByKey,
-    /// The leaves that schedule an idleness check for each session. Unlike the other leaves, they
-    /// must be sorted by time.
+    /// The leaves that say when the ledger will next check whether a session is idle. These leaves
+    /// must be sorted by time, so they cannot be in the hash map `by_key`.
     reviews: Leaves,
 }
 
 impl OwnLeaves {
-    /// Copies the entries of `leaves` that are in the ledger's own namespace.
+    /// Copies the ledger's own entries from `leaves`, and skips the application's entries.
     pub(super) fn of(leaves: &Leaves) -> Self {
         let mut own = Self::default();
         for (key, value) in leaves.iter().take_while(|(key, _)| StateKey::is_own(key)) {

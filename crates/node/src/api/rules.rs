@@ -1,5 +1,6 @@
-//! Declares that this node's program knows the next version of the ledger's rules. Members make
-//! such declarations before a *raise*, which upgrades the ledger to that version.
+//! Handles the API requests that prepare a *raise*. A raise upgrades the ledger to the next version
+//! of its rules. Before a raise, members sign a declaration that their program supports that
+//! version.
 
 use crate::api::service::Service;
 use crate::diagnostics::fatal::disk_failed;
@@ -31,9 +32,9 @@ impl Service {
         rules
     }
 
-    /// Signs a declaration that this program knows the next version of the rules named in `asked`.
-    /// Before signing, records that version in the data directory. Older programs then refuse to
-    /// open the directory.
+    /// Signs a declaration that this program supports the rules version that the request names.
+    /// That version must be the one after the active version. Before signing, this method records
+    /// the version in the data directory, so that older programs refuse to open the directory.
     pub(crate) fn declare_rules(
         &self,
         asked: v1::DeclareRulesRequest,

@@ -1,5 +1,5 @@
-//! The checkpoint thread: makes blocks durable and stores the states of local checkpoints while
-//! execution continues (K1).
+//! The checkpoint thread. It syncs blocks to disk and stores the state of each local checkpoint, so
+//! that execution can continue meanwhile (K1).
 
 use crate::diagnostics::fatal::disk_failed;
 use crate::pipeline::channel::{Receiver, Sender, bounded, lock, post};
@@ -19,8 +19,8 @@ enum Work {
     SyncPages,
     /// Make the blocks up to `seq` durable, and tell the core.
     Sync { seq: Seq },
-    /// Store `state`. `certificate` is the certificate of the local checkpoint. The thread ignores
-    /// the certificate if the local checkpoint is above the height of `state`.
+    /// Store `state` with a proof of it. `certificate` certifies the local checkpoint and may serve
+    /// as part of that proof. It is used only if that checkpoint has the same height as `state`.
     Store { state: StoredState, certificate: Option<BlockCertificate> },
     /// Replace the stored state with a fetched one, and answer as soon as the fetched state is
     /// durable.

@@ -1,11 +1,11 @@
-//! Learns from the client APIs of other nodes that an epoch has ended (G2, G4).
+//! Lets a node find out about membership changes by asking the client APIs of other nodes (G2, G4).
 //!
-//! Peers accept only the transport keys of their epoch's members. So a node with an outdated member
-//! set may be unable to connect: keys may have changed, or all the members that it knows may have
-//! left. A node's member set is outdated if the node missed a change, or lost the disk that
-//! recorded the change. The node then needs the handovers of the epochs that it missed. It fetches
-//! them from a *gateway*, which is any node with a client API. The gateway need not be trusted,
-//! because every handover can be verified.
+//! A node has an outdated member set if it missed a membership change, or lost the disk that
+//! recorded the change. Such a node may be unable to connect to any peer, because peers accept only
+//! the transport keys of their own epoch's members. Keys may have changed, or all the members that
+//! the node knows may have left. The node therefore fetches the handovers that it missed from a
+//! *gateway*, which is any node with a client API. The gateway need not be trusted, because every
+//! handover can be verified.
 
 use crate::config::FileConfig;
 use crate::error::NodeError;
@@ -30,7 +30,7 @@ use std::time::{Duration, Instant};
 const ASK_INTERVAL: Duration = Duration::from_secs(2);
 /// How often this node polls a gateway while the node is connected to a quorum. Polling is still
 /// needed, because the connected peers may already be in a later epoch. This node cannot verify
-/// their messages without the handover.
+/// their messages until it has fetched the handover to that epoch from a gateway.
 const CONNECTED_ASK_INTERVAL: Duration = Duration::from_secs(20);
 /// How long one gateway may take to answer.
 const GATEWAY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -57,8 +57,8 @@ fn gateways_of(config: &FileConfig, trust: &TrustRoot, seats: &MemberSet) -> Vec
     found
 }
 
-/// Loads the certificates for connecting to gateways over TLS. An unreadable file counts as
-/// missing. TLS connections to gateways then fail, and the log says why.
+/// Loads the certificates for connecting to gateways over TLS. Skips a file that cannot be read.
+/// The problem shows up later: TLS connections to gateways fail, and the node logs the reason.
 fn tls(config: &FileConfig) -> Tls {
     let read = |path: &PathBuf| std::fs::read(path).ok();
     Tls {
@@ -70,9 +70,9 @@ fn tls(config: &FileConfig) -> Tls {
     }
 }
 
-/// Checks whether gateways would refuse this node's client certificate, and returns the reason.
-/// Assumes that gateways have the same `api.tls-clients` as this node. Returns `None` if the
-/// certificate is acceptable or `api.tls-clients` is not set.
+/// Predicts whether gateways will refuse this node's TLS client certificate, and if so returns the
+/// reason. The prediction assumes that the gateways have the same `api.tls-clients` setting as this
+/// node. Returns `None` if the certificate is acceptable or `api.tls-clients` is not set.
 fn refusal(config: &FileConfig) -> Option<String> {
     let read = |path: &PathBuf| -> Option<Vec<CertificateDer<'static>>> {
         CertificateDer::pem_file_iter(path).ok()?.collect::<Result<_, _>>().ok()
@@ -86,8 +86,8 @@ fn refusal(config: &FileConfig) -> Option<String> {
     verifier.verify_client_cert(own, intermediates, UnixTime::now()).err().map(|error| error.to_string())
 }
 
-/// Asks `gateway` for the handovers that ended the last known epoch and any later epochs. Stores
-/// new handovers durably, and returns whether there were any.
+/// Asks `gateway` for all handovers, starting from the newest epoch that `trust` knows. Stores new
+/// handovers durably, and returns whether there were any.
 async fn ask(gateway: &str, tls: &Tls, trust: &TrustRoot, directory: &Path) -> Result<bool, String> {
     let (_, endpoint) = endpoint(gateway, tls).map_err(|error| error.to_string())?;
     let request = v1::GetHandoversRequest { from_epoch: trust.members().epoch().get() };
@@ -125,7 +125,7 @@ fn keep_valid(trust: &TrustRoot, handovers: &[Handover], directory: &Path) -> Re
 fn other_gateways(config: &FileConfig, shared: &Shared) -> Vec<String> {
     let seats = shared.seats();
     let mut gateways = gateways_of(config, &shared.trust, &seats);
-    // The node's own client API cannot tell it anything new.
+    // Leave out this node's own address, because a node learns nothing by asking itself.
     let own = seats.seats.get(shared.me.index()).map(|seat| seat.api.as_str());
     // But keep the node's own address if it is the only one. That address may still lead to other
     // nodes, for example if all members are behind one load balancer.
@@ -176,8 +176,8 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
             }
             Err(why) => {
                 failures += 1;
-                // Warn once all gateways have failed in a row. Do not warn again until a gateway
-                // has answered.
+                // Log a warning when all gateways have failed, one after the other. Do not warn
+                // again until a gateway has answered.
                 if failures == gateways.len() {
                     warn_of_silence(gateway, &why);
                 } else {
@@ -240,10 +240,11 @@ async fn ask_all(
     silent.filter(|_| !has_answer).map_or(Ok(false), Err)
 }
 
-/// Looks for a later epoch, and returns whether it found one. The node calls this if its keys
-/// belong to no member of the last known epoch. The node normally asks each gateway once. A node
-/// that is waiting to join keeps asking until a later epoch begins. `was_member` is true if this
-/// process ran as a member and was then removed. Such a node does not wait to join again.
+/// Asks the gateways whether a later epoch has begun, and returns `true` if so. A node calls this
+/// function when it is not a member of the newest epoch that it knows. A node that is waiting to
+/// join keeps asking until a later epoch begins. Any other node asks each gateway only once.
+/// `was_member` is true if this process ran as a member and was then removed. A removed node does
+/// not wait to join again.
 pub(crate) async fn catch_up(config: &FileConfig, keys: &Keys, was_member: bool) -> Result<bool, NodeError> {
     let directory = handovers_at(config)?;
     let Some(trust) = follow_stored(keys, &directory)? else { return Ok(false) };

@@ -1,5 +1,6 @@
-//! Converts data directories between formats. Formats 1 and 2 keep the state in a single file. A
-//! node migrates such a directory at startup, and `downgrade` converts it back to format 1.
+//! Converts data directories between formats. The old formats 1 and 2 keep the state in a single
+//! file. At startup, a node converts a directory in an old format to the current format.
+//! `downgrade` converts a directory back to format 1.
 
 use crate::config::FileConfig;
 use crate::error::NodeError;
@@ -20,7 +21,8 @@ use std::time::{Duration, Instant};
 const LOCK_WAIT: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// If `directory` still uses a state file, copies the file's contents into the store on `disk` and
+/// Migrates a data directory of the older format, which keeps the state in a single file. If
+/// `directory` has that format, copies the file's contents into the state store on `disk` and
 /// returns `true`. If the file is damaged, marks the store as damaged.
 pub(crate) fn import(
     directory: &DataDirectory,
@@ -66,10 +68,11 @@ pub(crate) fn import(
 /// The result of [`downgrade`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Downgrade {
-    /// The directory has format 1.
+    /// The data directory now has the older format 1.
     Done,
-    /// The directory is unchanged, because the member has declared support for newer rules.
-    /// Programs that use format 1 do not know those rules.
+    /// The downgrade was refused, and the directory is unchanged. The member has declared that it
+    /// supports a newer version of the ledger's rules. An older program that uses format 1 could
+    /// not follow that version.
     NewerRules(RulesMark),
 }
 

@@ -1,4 +1,4 @@
-//! Checks the names in `[peer] addresses`.
+//! Checks the member names in the `[peer] addresses` setting of the node's configuration.
 
 use crate::config::ConfigError;
 use quorate_proof::TrustRoot;
@@ -6,8 +6,8 @@ use quorate_types::Epoch;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks that each name in `addresses` belongs to a current or former member. An entry with any
-/// other name would have no effect. The check accepts former members, so that removing a member
-/// causes no warning.
+/// other name would have no effect. Former members are accepted so that an existing configuration
+/// stays valid after a member is removed.
 pub(crate) fn check(addresses: &BTreeMap<String, String>, trust: &TrustRoot) -> Result<(), ConfigError> {
     let epochs = std::iter::successors(Some(Epoch::ZERO), |epoch| Some(epoch.next()));
     let sets = epochs.map_while(|epoch| trust.members_of(epoch));
@@ -22,7 +22,8 @@ mod tests {
     use super::*;
     use quorate_proof::Receipt;
 
-    /// The trust roots of the first and of the third epoch of the test vectors.
+    /// Returns two trust roots for the ledger in the test vectors: one for its first epoch and one
+    /// for its third.
     fn third_epoch() -> (TrustRoot, TrustRoot) {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/vectors/receipts.json");
         let vectors: serde_json::Value =

@@ -1,9 +1,11 @@
-//! Compares the files of `docs/vectors` with what the code writes.
+//! Detects format changes by comparing the test vectors in `docs/vectors` with the code's current
+//! output.
 
 use serde_json::Value;
 use std::path::Path;
 
-/// Compares the file `name` with `vectors`. If `QUORATE_REWRITE` is set, rewrites the file first.
+/// Asserts that the file `docs/vectors/<name>` contains exactly `vectors`. If the environment
+/// variable `QUORATE_REWRITE` is set, first writes `vectors` to the file.
 pub(crate) fn compare(name: &str, vectors: &Value) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/vectors").join(name);
     let text = serde_json::to_string_pretty(vectors).unwrap() + "\n";

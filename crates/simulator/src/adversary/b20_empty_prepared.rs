@@ -8,7 +8,8 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(crate) struct EmptyPrepared;
 
-/// Returns a re-signed copy of `view_change` with its prepared certificates replaced by `prepared`.
+/// Copies `view_change`, replaces its prepared certificates with the list `prepared`, and signs the
+/// copy.
 pub(crate) fn with_prepared(
     liar: &Liar,
     view_change: &ViewChange,

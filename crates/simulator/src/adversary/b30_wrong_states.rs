@@ -1,6 +1,6 @@
-//! Behaviour 30: the replica sends wrong hashes, keys and values to peers that fetch a state. The
-//! data may be altered, incomplete, invented or repeated. It may also belong to a different height
-//! or a different part of the state.
+//! Behaviour 30: the replica sends wrong hashes, keys and values to peers during a state transfer.
+//! The data may be altered, incomplete, invented or repeated. It may also belong to a different
+//! height or a different part of the state.
 
 use super::{Held, Liar, at_once, flipped};
 use quorate_types::{Message, Seq, StateLeaves, StatePart, StateParts, StateSlice};
@@ -32,7 +32,7 @@ fn wrong_parts(mut state: StateParts, way: u64) -> Option<StateParts> {
             let part = state.parts.first().map(changed);
             state.parts.splice(..1.min(state.parts.len()), part);
         }
-        // A state root that no quorum has certified.
+        // Corrupt the state root, so that the header no longer matches its certificate.
         2 => state.header.state_root = flipped(state.header.state_root),
         3 => state.header.height = state.header.height.next(),
         4 => state.certificate.height = Seq::new(u64::MAX),
@@ -61,8 +61,8 @@ fn wrong_leaves(mut state: StateLeaves, way: u64) -> Option<StateLeaves> {
     Some(state)
 }
 
-/// Corrupts `slice`. If `proof_way` is 0 to 3, it selects how to corrupt the proof. Otherwise `way`
-/// selects how to corrupt the leaves.
+/// Corrupts `slice`. The values 0 to 3 of `proof_way` each select one way to corrupt the slice's
+/// proof. With any other value, the function corrupts the leaves instead, and `way` selects how.
 fn wrong_slice(mut slice: StateSlice, way: u64, proof_way: u64) -> Option<StateSlice> {
     match proof_way {
         0 => slice.from = flipped(slice.from),

@@ -7,8 +7,8 @@ use quorate_pbft::ReplicaStatus;
 use quorate_types::{BlockCertificate, Epoch, Members, ReplicaId, Seq};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The highest certified block. A client may have seen this block, so every up-to-date read must
-/// include it.
+/// Checks property X1. The checker tracks the highest certified block. A client may have seen that
+/// block, so every up-to-date read must include it.
 #[derive(Debug, Default)]
 pub(crate) struct ReadIndex {
     certified: Seq,
@@ -19,7 +19,8 @@ impl ReadIndex {
         self.certified = self.certified.max(certificate.height);
     }
 
-    /// Checks X1 against the statuses of all members, taken at the same moment.
+    /// Checks that a quorum read would see every certified block (property X1). `members` must hold
+    /// the statuses of all members, taken at the same moment.
     pub(crate) fn seen(
         &self,
         sets: &BTreeMap<Epoch, Members>,
@@ -29,10 +30,10 @@ impl ReadIndex {
     ) -> Result<(), Violation> {
         let correct = members.iter().filter(|status| !faulty.contains(&status.me));
         for status in correct.filter(|status| status.may_serve_read_index) {
-            // A replica that has executed the last block of its epoch must send no more READ-MARKs
-            // (signed reports of its height). Otherwise a quorum of former members could keep
-            // reporting that height while the next epoch adds blocks, and reads would be stale
-            // (F3).
+            // A READ-MARK is a replica's signed report of its height. A replica must stop sending
+            // READ-MARKs once it has executed the last block of its epoch. Otherwise a quorum of
+            // former members could keep reporting that old height while the next epoch adds blocks.
+            // Clients would then read stale data (F3).
             if end(status.epoch).is_some_and(|end| status.executed >= end) {
                 let what = format!(
                     "{} sends READ-MARKs in epoch {}, although it has executed the last block of this epoch",
@@ -47,9 +48,9 @@ impl ReadIndex {
                 correct.filter(|status| status.epoch == *epoch && status.may_serve_read_index);
             let mut marks: Vec<Seq> = may_serve_read_index.map(|status| status.executed).collect();
             marks.sort_unstable();
-            // Build the quorum with the lowest reports. It has all Byzantine replicas, which may
-            // report any low height. The correct replicas that have executed the fewest blocks
-            // complete the quorum.
+            // Check the worst case for a reader: the quorum that reports the lowest heights. That
+            // quorum contains all Byzantine replicas, which may report any height. Its other
+            // members are the correct replicas that have executed the fewest blocks.
             let liars = faulty.len().min(usize::from(set.quorums().faults()));
             let highest = marks.get(set.quorums().strong() - liars - 1);
             if let Some(highest) = highest.filter(|highest| **highest < self.certified) {

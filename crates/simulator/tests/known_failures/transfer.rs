@@ -8,8 +8,8 @@ use quorate_types::{Digest, Message, Seq};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A cluster in which three members have advanced without member 3 and have pruned all but a few
-/// blocks.
+/// Builds a cluster in which member 3 has fallen far behind. The other members have pruned the
+/// blocks that it lacks, so it needs a state transfer.
 fn gone_for_long() -> World {
     let mut world = World::new(4, small(), 7);
     for member in 0..4 {
@@ -59,8 +59,8 @@ fn t1_a_replica_that_was_away_for_long_continues_from_a_fetched_state() {
     assert!(world.cluster.checkers.violations.is_empty(), "{:?}", world.cluster.checkers.violations);
 }
 
-/// While a replica waits for a state transfer, it does not execute the blocks that its peers
-/// commit. The replica must still remove the requests in those blocks from its pool.
+/// A replica that catches up by state transfer skips blocks instead of executing them. It must
+/// still remove the requests of the skipped blocks from its request pool.
 #[test]
 fn m1_requests_in_skipped_slots_are_dropped() {
     let mut world = gone_for_long();
@@ -156,8 +156,8 @@ pub(crate) fn fresh_member() -> (usize, usize) {
             if kills < 5 && here > 18 * (kills + 1) {
                 kills += 1;
                 world.cluster.kill(id(3));
-                // In this step, the messages in flight to the killed replica are lost, as they are
-                // when a connection breaks.
+                // Run one step while the replica is down, so that the messages in flight to it are
+                // lost. A broken connection would lose them too.
                 world.step();
                 world.cluster.start(id(3));
                 let kept = world.cluster.transfer(id(3)).map_or(0, |(_, held, _)| held);

@@ -78,9 +78,9 @@ fn decoders_accept_only_the_honest_frame() {
     }
 }
 
-/// `malleated` adds the group order to a signature's scalar, and must change nothing else. Modulo
-/// the group order, the scalar stays the same. So a verifier can refuse the changed signature only
-/// for its encoding.
+/// Checks that `malleated` changes only the second half of an Ed25519 signature, the scalar. The
+/// function adds the group order to the scalar, which gives a non-canonical encoding of the same
+/// value. That encoding must be the only reason for a verifier to refuse the changed signature.
 #[test]
 fn a_malleated_signature_differs_in_its_scalar_alone() {
     let signature = commit(&members(), 1).signature;

@@ -12,8 +12,9 @@ use std::time::{Duration, Instant};
 /// The delay before a failed attempt to commit is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// Waits as [`ready`] does, and then raises the ledger to the newest rules that all replicas know.
-/// If a replica is down, the ledger keeps its rules, and this function still succeeds.
+/// Waits until the testnet commits a transaction (see [`ready`]). Then upgrades the ledger to the
+/// newest version of its rules that all replicas support. If a replica is down, the upgrade does
+/// not happen, but this function still succeeds.
 pub(crate) async fn ready_with_newest_rules(dir: &Path, limit: Duration) -> Result<Client> {
     let client = ready(dir, limit).await?;
     match raise_to_newest(&client, &operator_keys(dir)?).await {
@@ -37,8 +38,9 @@ pub(crate) async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
             .timeout(deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1)));
         match builder.connect().await {
             Ok(client) => match client.execute(&Operations::default()).await? {
-                // Applications other than `kv` may refuse the empty transaction. A refusal is
-                // recorded in a block, which still proves that the testnet can commit.
+                // The empty transaction may fail if the application is not `kv`. That is good
+                // enough: a failed transaction is also recorded in a block, which proves that the
+                // testnet can commit.
                 Outcome::Committed(_) | Outcome::Failed(_) => return Ok(client),
                 Outcome::Unknown { why: last, .. } => why = last,
                 other => why = other.code().map_or_else(String::new, |code| code.text().what.to_owned()),
@@ -53,8 +55,9 @@ pub(crate) async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
     }
 }
 
-/// Waits until every replica answers `client`. Waiting for a first commit is not enough, because a
-/// quorum can commit before the last replica has started. Fails at once if a replica is down.
+/// Waits until `client` gets an answer from every replica. Waiting for a first commit is not
+/// enough, because a quorum can commit before the last replica has started. Fails at once if a
+/// replica is down.
 pub(crate) async fn all_answer(dir: &Path, client: &Client, limit: Duration) -> Result {
     let deadline = Instant::now() + limit;
     loop {

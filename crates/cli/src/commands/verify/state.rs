@@ -10,12 +10,13 @@ use quorate_types::{Digest, Header, Seq};
 
 /// The result of reading a state file.
 pub(crate) struct FoundState {
-    /// A message that names the state's block, or explains why there is no state.
+    /// Text for the user. It gives the height of the stored state, or says why no state could be
+    /// read.
     pub(super) text: String,
     pub(super) summary: Option<Summary>,
 }
 
-/// A stored state without its keys and values.
+/// Describes a stored state. The summary does not include the state's keys and values.
 pub(super) struct Summary {
     pub(super) height: Seq,
     header_hash: Digest,

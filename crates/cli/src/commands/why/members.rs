@@ -50,9 +50,9 @@ impl Snapshot<'_> {
         }
     }
 
-    /// Reports that too many members have lost their stored votes. A member that lost its votes can
-    /// vote again only after a quorum admits its new data directory (L2). Returns `None` if the
-    /// remaining members still form a quorum.
+    /// Returns a finding if so many members have lost their stored votes that the other members
+    /// cannot form a quorum. The ledger is then stuck: a member that lost its votes can vote again
+    /// only after a quorum admits its new data directory (L2).
     pub(super) fn of_lost_votes(&self) -> Option<Finding> {
         let has_lost = |status: &&v1::Status| {
             status.state == "learner" && !status.why.starts_with(quorate_node::VOTES_FROM)
@@ -131,7 +131,8 @@ impl Snapshot<'_> {
         self.answered().flat_map(alarms).map(of_alarm).collect()
     }
 
-    /// Findings about client APIs whose certificate has expired or expires soon.
+    /// Reports each replica whose client API has a TLS certificate that has expired or expires
+    /// soon.
     pub(super) fn of_certificates(&self) -> Vec<Finding> {
         let of_status = |status: &v1::Status| {
             let warning = quorate_node::certificate_warning(status.certificate_expires_ms?, status.wall_ms)?;

@@ -174,8 +174,8 @@ fn a_suspicion_of_the_view_does_not_blame_the_primary() {
     assert!(finding.action.ends_with("once the number of suspicions is 2"), "{}", finding.action);
 }
 
-/// The text output says "batch", but the JSON output must call the phase `body`, because programs
-/// depend on that name.
+/// The phase in which a replica waits for a batch has two names. The text output calls it "batch".
+/// The JSON output must call it `body`, because programs depend on that name.
 #[test]
 fn text_for_people_says_batch() {
     let mut snapshot = healthy();
@@ -387,8 +387,8 @@ fn a_block_with_two_results_is_the_first_finding_and_names_the_versions() {
 }
 
 /// One of four replicas is down, and another computes different results. The remaining two agree,
-/// but are too few for a certificate. No replica reports the conflict, because a report needs more
-/// than one dissenting replica (K5).
+/// but are too few for a certificate. No replica reports the conflict, because a replica does so
+/// only if more than one replica dissents (K5).
 #[test]
 fn a_block_that_stays_uncertified_is_found_though_blocks_are_executed() {
     let stands = |executed: u64, by: &[u32]| {

@@ -2,8 +2,9 @@ use super::*;
 
 const NOW_MS: u64 = 1_800_000_000_000;
 
-/// Whether a client stops waiting once gateways have reported the times in `clocks`. The ledger has
-/// four members, and the client knows `gateways` of them.
+/// Whether a connecting client has enough answers to stop waiting for more. `clocks` holds the time
+/// reported by each gateway that has answered. `gateways` is the number of gateways that the client
+/// knows. The ledger has four members.
 fn enough(clocks: &[u64], gateways: usize) -> bool {
     is_enough(clocks.iter().copied(), gateways, &Quorums::new(4).unwrap(), NOW_MS)
 }

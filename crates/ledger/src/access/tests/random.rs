@@ -20,7 +20,7 @@ fn any_change() -> impl Strategy<Value = AccessChange> {
     ]
 }
 
-/// What an operator or client asks for.
+/// One random step of the test: a request by an operator or a client, or a wait.
 #[derive(Clone, Debug)]
 enum Asked {
     Propose(u8, Vec<AccessChange>),
@@ -47,7 +47,8 @@ proptest! {
         approvals in 1..4_u16,
         requests in proptest::collection::vec(any_request(), 1..60),
     ) {
-        // The first operator is a client too.
+        // Register the first operator's key as a client too, so that the test covers a key with
+        // both roles.
         let mut genesis = genesis();
         genesis.clients.push(named(10));
         let both = key(10);

@@ -1,7 +1,8 @@
 use super::*;
 use futures_util::stream;
 
-/// The trailers that an endless stream gets when its access token expires.
+/// Simulates a streaming response that ends because the access token expires. Returns the HTTP
+/// trailers of the response.
 async fn trailers(is_grpc: bool) -> Option<HeaderMap> {
     let endless = Body::from_stream(stream::pending::<Result<&[u8], std::io::Error>>());
     let body = end_after(endless, std::future::ready("the access token has expired"), is_grpc);

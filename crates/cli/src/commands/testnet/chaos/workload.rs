@@ -1,4 +1,4 @@
-//! The operations that the clients of a chaos run send.
+//! Generates the random operations that clients send during `quorate testnet chaos`.
 
 use quorate_client::Operation;
 

@@ -18,7 +18,7 @@ fn the_metrics_of_a_member_go_when_it_leaves() {
     assert!(!text.contains("dave"), "{text}");
     assert!(text.contains("quorate_consensus_evidence_total{peer=\"bob\"} 1\n"), "{text}");
     assert!(text.contains("quorate_consensus_evidence_total{peer=\"erin\"} 0\n"), "{text}");
-    // The counter must show the new epoch's count, although the previous epoch's count was higher.
+    // Message counts restart in a new epoch. So the counter must drop from 500 to 2.
     metrics.peer("bob", &received(2), None);
     let text = metrics.encode();
     let line = "quorate_peer_messages_total{peer=\"bob\",direction=\"received\"} 2\n";
