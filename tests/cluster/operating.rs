@@ -27,7 +27,7 @@ impl Blocks {
         Self(Mutex::new(pages.flat_map(pages::blocks).collect()))
     }
 
-    /// Removes and returns the block that begins with `begin`.
+    /// Removes and returns the shell block whose text starts with `begin`.
     fn take(&self, begin: &str) -> &'static str {
         let mut left = self.0.lock().unwrap();
         let at = left.iter().position(|block| block.starts_with(begin));
@@ -36,7 +36,7 @@ impl Blocks {
 }
 
 /// A node's configuration, merged from the TOML blocks of docs/set-up.md and docs/secure.md. If
-/// `words` is true, the configuration also names the keys' passphrase file.
+/// `words` is true, the configuration also sets `key-passphrase-file`.
 fn configuration(words: bool) -> String {
     let mut whole = toml::Table::new();
     for part in [pages::blocks_in(SET_UP, "toml"), pages::blocks_in(SECURE, "toml")].concat() {
@@ -65,8 +65,9 @@ fn copied(from: &Path, to: &Path, names: &[&str]) {
     }
 }
 
-/// A command that succeeds only if all four members vote. (`status` succeeds only if the ledger
-/// could survive one more failure. With four members, that requires all four.)
+/// A command that succeeds only if all four members vote. The reason: `quorate status` fails unless
+/// the ledger could survive one more failure, and a ledger of four members can do so only while all
+/// four vote.
 pub(crate) const ALL_VOTE: &str = "quorate -q status";
 
 /// Sets up four members with TLS, each on its own machine, as a single organisation would. Before
@@ -116,7 +117,8 @@ fn one_organisation(blocks: &Blocks) {
         blocks.take("quorate client add shop").replacen("qpk1...", "$(quorate key show shop.pem)", 1);
     alice.run(&rights.replacen("qpk1...", "$(quorate key show ann.pem)", 1));
 
-    // Carol's machine is lost. The new machine has a copy of her directory without the data.
+    // Carol's machine is lost. Her new machine gets a copy of her node's directory, but without the
+    // `data` subdirectory.
     drop(carol);
     alice.run("quorate kv put hello carol");
     let why = alice.until("quorate why | grep -A 3 'carol  down'");
@@ -172,8 +174,8 @@ fn one_organisation(blocks: &Blocks) {
 }
 
 /// Four organisations set up a private ledger. Each organisation has its own TLS certificate
-/// authority and encrypts its keys. Two of three operators raise the rules version and change a
-/// member.
+/// authority and encrypts its keys. Two of the three operators then upgrade the ledger's rules, and
+/// approve new keys for a member.
 fn four_organisations(blocks: &Blocks) {
     let place = Place::beside_others(132);
     let network = Network::new(&place);
@@ -216,7 +218,8 @@ fn four_organisations(blocks: &Blocks) {
     bob.until(ALL_VOTE);
     dave.run("quorate node status --dir dave");
 
-    // Two operators raise the rules version, each from their own machine.
+    // Two operators, each on their own machine, upgrade the ledger to the next version of its
+    // rules.
     let (approve, raise) = blocks.take("quorate rules approve --key first.pem").split_once('\n').unwrap();
     alice.run(approve);
     copied(&alice.home, &bob.home, &["first.txt"]);

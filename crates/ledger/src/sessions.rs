@@ -1,11 +1,12 @@
 //! Sessions provide at-most-once execution. If several transactions share a sender, session and
 //! number, at most one takes effect (C1).
 //!
-//! Each session has a leaf that tracks a window of transaction numbers. A second leaf, the
-//! *review*, schedules an idle check. The review's key begins with the time at which the check is
-//! due. The first block at or after that time runs the check. If the session has been idle for
-//! `evict-after`, the block evicts it. If not, the block reschedules the review for
-//! `last_activity + evict-after`. Transactions therefore never have to update the review.
+//! Each session has a leaf in the state tree, which records the used numbers within a sliding
+//! window of transaction numbers. A second leaf, the *review*, schedules a check of whether the
+//! session is idle. The review's key begins with the time at which the check is due. The first
+//! block at or after that time runs the check. If the session has been idle for `evict-after`, the
+//! block evicts it. If not, the block reschedules the review for `last_activity + evict-after`.
+//! Transactions therefore never have to update the review.
 //!
 //! A client cannot replay a transaction of an evicted session. `evict-after` is more than twice
 //! `max-validity`, so all executed transactions of an evicted session have expired.
@@ -21,8 +22,9 @@ use quorate_types::{
 };
 use std::collections::BTreeMap;
 
-/// Reads a session. Only [`Sessions`] writes these leaves, and a quorum certifies the state. So an
-/// invalid leaf indicates a bug. Such a leaf is treated as a session with no used numbers.
+/// Decodes a session's leaf. An invalid leaf is treated as a session with no used numbers. Only a
+/// bug can produce an invalid leaf, because nothing but [`Sessions`] writes these leaves, and a
+/// quorum certifies the state.
 fn read_session(leaf: &[u8]) -> SessionLeaf {
     SessionLeaf::from_bytes(leaf).unwrap_or_default()
 }
@@ -40,7 +42,7 @@ pub(crate) fn session_count(leaves: &impl Lookup, sender: PublicKey) -> u32 {
     leaves.leaf(&StateKey::SessionCount(sender)).map_or(0, read_count)
 }
 
-/// Whether any session is due for review at `time`.
+/// Whether a block at `time` would have to check some session for idleness.
 pub(crate) fn review_is_due(leaves: &Leaves, time: LedgerTime) -> bool {
     due_reviews(leaves, time).next().is_some()
 }
@@ -70,8 +72,8 @@ pub(crate) fn check_validity(
     }
 }
 
-/// Checks that `number` is unused and lies within the window of `session`. In a session that does
-/// not exist yet, all numbers are unused.
+/// Checks that a transaction number is unused, and lies within the range of numbers that `session`
+/// currently accepts. In a session that does not exist yet, all numbers are unused.
 pub(crate) fn check_number(
     session: Option<&SessionLeaf>,
     number: Number,
@@ -96,9 +98,10 @@ fn burst_again_at(leaves: &impl Lookup, sender: PublicKey) -> LedgerTime {
     LedgerTime(leaf.and_then(|leaf| leaf.try_into().ok()).map_or(0, u64::from_be_bytes))
 }
 
-/// Applies the rate limit to a new extra session, that is, one beyond `sessions-per-client`. A
-/// sender may open a burst of extra sessions at once, and then one per interval. Returns the new
-/// value of [`burst_again_at`].
+/// Applies the rate limit when a sender opens an *extra* session: a session beyond the limit
+/// `sessions-per-client`. A sender may open a burst of extra sessions at once, and then one per
+/// interval. Returns the time at which the sender may open a full burst again (the new value of
+/// [`burst_again_at`]).
 fn count_extra(
     burst_again_at: LedgerTime,
     time: LedgerTime,
@@ -110,10 +113,11 @@ fn count_extra(
     if soon { Err(VoidReason::TooManySessions) } else { Ok(begin.plus_millis(interval_ms)) }
 }
 
-/// Checks that `sender`, who has reached the limit on sessions, may open an extra one at `time`.
+/// Checks that `sender` may open another session at `time`, although it already has the maximum
+/// number. The rules may allow such extra sessions at a limited rate.
 ///
 /// # Errors
-/// If the rules allow no extra sessions, or the sender must wait.
+/// If the rules allow no extra sessions, or the sender would exceed that rate.
 pub(crate) fn check_extra(
     leaves: &impl Lookup,
     sender: PublicKey,
@@ -128,14 +132,15 @@ pub(crate) fn check_extra(
 #[derive(Debug)]
 pub(crate) struct Sessions {
     active: &'static RuleSet,
-    /// The new value of [`burst_again_at`] for each sender that opens extra sessions in this block.
+    /// The senders that exceed `sessions-per-client` in this block, each with the time at which it
+    /// regains its full allowance of extra sessions ([`burst_again_at`]).
     extra: BTreeMap<PublicKey, LedgerTime>,
     /// The new value of each session that the block uses or evicts. `None` if the block has evicted
     /// the session, or a transaction failed to open it.
     touched: BTreeMap<(PublicKey, SessionId), Option<SessionLeaf>>,
     counts: BTreeMap<PublicKey, u32>,
-    /// The keys of changed reviews. The flag is `true` for an added review and `false` for a
-    /// removed one.
+    /// The keys of the review leaves that the block adds (`true`) or removes (`false`). A review
+    /// leaf schedules a check of whether a session is idle.
     reviews: Vec<(Vec<u8>, bool)>,
 }
 
@@ -151,8 +156,9 @@ impl Sessions {
     }
 
     /// Evicts the sessions that have been idle for `evict-after` at the block's time. Each block
-    /// examines a limited number of sessions. Eviction still keeps up, because a block can examine
-    /// more sessions than it can open. Any remaining idle checks wait for the next block.
+    /// examines a limited number of sessions, so some idle checks may have to wait for the next
+    /// block. The backlog cannot grow without bound, because a block can examine more sessions than
+    /// it can open.
     pub(crate) fn evict_idle(&mut self, leaves: &Leaves, time: LedgerTime, parameters: &Parameters) {
         for (due, sender, id) in due_reviews(leaves, time).take(self.active.max_session_reviews) {
             self.reviews.push((StateKey::Review(due, sender, id).to_bytes(), false));
@@ -241,7 +247,7 @@ fn use_number(leaf: &mut SessionLeaf, number: Number) {
         return;
     }
     let offset = usize::try_from(number.above(leaf.low))
-        .expect("a number in the window must be less than 1,024 above its beginning");
+        .expect("a number must be less than 1,024 above the start of its window");
     let byte = offset / 8;
     if leaf.used.len() <= byte {
         leaf.used.resize(byte + 1, 0);

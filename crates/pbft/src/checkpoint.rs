@@ -16,8 +16,8 @@ use quorate_types::{
 };
 use std::collections::BTreeMap;
 
-/// The CHECKPOINT votes above the stable checkpoint. Beyond the window, the replica remembers only
-/// the highest checkpoint that each member has signed (K5).
+/// The CHECKPOINT votes above the stable checkpoint. For checkpoints beyond the window, the replica
+/// keeps no votes. It remembers only the highest height that each member has signed (K5).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Checkpoints {
     pub(crate) tallies: BTreeMap<Seq, Tally>,
@@ -42,7 +42,8 @@ pub(crate) fn agreeing(tally: &Tally, strong: usize) -> Option<(Digest, Vec<(Rep
 }
 
 impl<S: Signer> Replica<S> {
-    /// K1: the blocks up to `seq` are durable, so this replica may sign CHECKPOINT.
+    /// K1: handles the host's report that the blocks up to `seq` are durable. This replica may now
+    /// sign CHECKPOINTs up to that height.
     pub(crate) fn on_checkpoint_durable(&mut self, seq: Seq, out: &mut Outbox) -> Verdict {
         self.progress.make_durable(seq);
         self.send_due_checkpoints(out);
@@ -58,7 +59,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// K1: signs CHECKPOINT for `seq` and broadcasts it, if it is due.
+    /// K1: signs and broadcasts a CHECKPOINT for `seq`. Does nothing unless `seq` is a checkpoint
+    /// height above the stable checkpoint, and its block is durable and undisputed.
     fn send_checkpoint(&mut self, seq: Seq, out: &mut Outbox) {
         let every = self.config.parameters.checkpoint_every;
         let due = seq > self.progress.stable_checkpoint()
@@ -79,7 +81,7 @@ impl<S: Signer> Replica<S> {
         self.prove_checkpoint(seq, out);
     }
 
-    /// K2, K5: counts the CHECKPOINT of a member.
+    /// K2, K5: handles a member's CHECKPOINT, and counts it towards a quorum.
     pub(crate) fn on_checkpoint(&mut self, signed: &SignedStatement, out: &mut Outbox) -> Verdict {
         let Statement::Checkpoint { seq, header } = signed.statement else {
             return Verdict::Ignored(Ignored::Invalid);
@@ -113,7 +115,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// K5: starts to catch up once f + 1 members have signed checkpoints beyond this replica's
-    /// window. At least one of these members is correct.
+    /// window. At least one of these members is correct, so this replica really is behind.
     fn notice_being_behind(&mut self, out: &mut Outbox) {
         let end = self.window_end();
         let beyond = self.checkpoints.beyond.values().filter(|seq| **seq > end).count();
@@ -160,8 +162,8 @@ impl<S: Signer> Replica<S> {
     /// durably.
     pub(crate) fn adopt_checkpoint(&mut self, certificate: BlockCertificate, out: &mut Outbox) {
         let seq = certificate.height;
-        // A halted replica keeps its checkpoint and its data, so that the operator can examine
-        // them.
+        // A halted replica adopts no new checkpoint. It thus keeps its old data for the operator to
+        // examine.
         if seq <= self.progress.stable_checkpoint() || self.halted {
             return;
         }
@@ -185,9 +187,10 @@ impl<S: Signer> Replica<S> {
         self.window_moved = true;
     }
 
-    /// Forgets the votes in [settled](Self::settled) slots after the stable checkpoint has moved.
-    /// Without this cleanup, a replica that waits a long time for a state transfer would keep all
-    /// votes above its local checkpoint, in memory and in the log.
+    /// Forgets the votes in [settled](Self::settled) slots after the stable checkpoint has moved. A
+    /// replica normally forgets votes when its local checkpoint moves, but that checkpoint stands
+    /// still while the replica waits for a state transfer. Without this cleanup, votes would pile
+    /// up in memory and in the log during a long wait.
     pub(crate) fn forget_settled(&mut self, out: &mut Outbox) {
         if self.settled() > self.progress.local_checkpoint() {
             hit("votes are forgotten before a state is there");
@@ -206,15 +209,17 @@ impl<S: Signer> Replica<S> {
     }
 
     /// K2, K3: moves the local checkpoint once all blocks up to the new checkpoint are executed and
-    /// durable. Records the certificate before the replica forgets anything.
+    /// durable. Writes the checkpoint's certificate to the log first, and only then discards the
+    /// slots up to the checkpoint.
     pub(crate) fn update_local_checkpoint(&mut self, out: &mut Outbox) {
         let Some(proof) = self.next_local_checkpoint() else { return };
         let seq = proof.height();
         if seq < self.progress.stable_checkpoint() {
             hit("a checkpoint on the way of a transfer is stable");
         }
-        // The checkpoint that opens an epoch is the end of the previous epoch. It needs no separate
-        // log record, because the log's first record, the anchor, already describes that end.
+        // An epoch's opening checkpoint is the last block of the previous epoch. That checkpoint
+        // needs no log record of its own, because the log's first record (the anchor) already
+        // describes it.
         let certificate = match &proof {
             CheckpointProof::Checkpoint(certificate) => {
                 out.record(Record::LocalCheckpoint(certificate.clone()));
@@ -232,11 +237,11 @@ impl<S: Signer> Replica<S> {
     }
 
     /// The proof of the next local checkpoint, if this replica has reached one. Normally the next
-    /// local checkpoint is the stable checkpoint. During a catch-up, it may instead be a certified
-    /// block of this epoch below the stable checkpoint. Forgetting the slots up to such a block is
-    /// safe, because no member votes below the stable checkpoint. If the local checkpoint could
-    /// move only to the stable checkpoint, a long catch-up would keep all fetched blocks in memory
-    /// and in the log (T1).
+    /// local checkpoint is the stable checkpoint. During a catch-up, it may instead be a lower
+    /// block, provided that the block is certified and belongs to this epoch. Forgetting the slots
+    /// up to such a block is safe, because no member votes below the stable checkpoint. If the
+    /// local checkpoint could move only to the stable checkpoint, a long catch-up would keep all
+    /// fetched blocks in memory and in the log (T1).
     fn next_local_checkpoint(&self) -> Option<CheckpointProof> {
         if self.halted {
             return None;

@@ -22,7 +22,8 @@ fn size_of(new_view: &NewView) -> usize {
 }
 
 impl<S: Signer> Replica<S> {
-    /// V8, V9, T1: answers a FETCH, within the peer's budget (R1).
+    /// V8, V9, T1: answers a peer's FETCH, unless that peer has used up its budget of response
+    /// bytes (R1).
     pub(crate) fn on_fetch(&mut self, now: Now, from: ReplicaId, fetch: &Fetch, out: &mut Outbox) -> Verdict {
         let found = match fetch {
             Fetch::Batch { seq, digest } => {

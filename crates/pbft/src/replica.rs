@@ -26,8 +26,8 @@ use quorate_types::{
 };
 use std::collections::BTreeMap;
 
-/// The protocol state of one replica (S). It depends only on the arguments passed to
-/// [`Replica::start`] and [`Replica::handle`].
+/// The protocol state of one replica (section S of `docs/protocol.md`). This state depends only on
+/// the arguments passed to [`Replica::start`] and [`Replica::handle`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Replica<S> {
     pub(crate) config: Config,
@@ -38,9 +38,11 @@ pub struct Replica<S> {
     pub(crate) slots: BTreeMap<Seq, Slot>,
     /// Header hashes of the local checkpoint and of executed blocks above it (K4).
     pub(crate) headers: BTreeMap<Seq, Digest>,
-    /// The ledger time at which the executed state needs another block, if it needs one (K6).
+    /// The ledger time at which the next block is due even if no transaction arrives, for example
+    /// because a key expires then (K6). `None` if no block is due.
     pub(crate) obligation: Option<LedgerTime>,
-    /// The last slot of this epoch, once this replica knows it (G1). Commits above it are void.
+    /// The last slot of this epoch, once this replica knows it (G1). No later slot of this epoch is
+    /// executed, even if it is committed.
     pub(crate) closes: Option<Seq>,
     /// The next slot that this replica would propose as primary.
     pub(crate) next_proposal: Seq,
@@ -53,7 +55,8 @@ pub struct Replica<S> {
     pub(crate) timers: Timers,
     pub(crate) turnaround: Turnaround,
     pub(crate) left_behind: LeftBehind,
-    /// When an empty batch was last accepted (K6).
+    /// The time at which this replica last accepted an empty batch. A backup uses this time to
+    /// detect a primary that proposes empty batches too often (K6).
     pub(crate) last_empty: Option<Monotonic>,
     pub(crate) peers: Peers,
     pub(crate) handshake: StartupHandshake,
@@ -64,14 +67,16 @@ pub struct Replica<S> {
     /// This replica signs no headers up to this height, because it may have signed wrong headers
     /// for those blocks before it restarted (K4).
     pub(crate) disputed: Seq,
-    /// Whether this replica fetches certified blocks, or waits for a state (K5, T1).
+    /// True while this replica is catching up, either by fetching certified blocks or by waiting
+    /// for a state transfer (K5, T1).
     pub(crate) catching_up: bool,
     /// The height of the fetched state that the host is installing, if any. No slot is handed to
     /// execution during the installation (T3).
     pub(crate) installing: Option<Seq>,
     /// The slot that this replica must have executed before it answers linearizable reads (N9, F2).
-    /// Startup sets it to the highest of three slots: the highest slot with a certificate in the
-    /// log, the last slot of the previous epoch, and [`Self::given_up`].
+    /// At startup, it is set to the maximum of three values: the highest slot with a certificate in
+    /// the log, the last slot of the previous epoch, and the highest block that the replica may
+    /// have executed and then discarded ([`Self::given_up`]).
     pub(crate) read_index_floor: Seq,
     /// The current progress counters ([`Position`]), and when they last changed. If they stay
     /// unchanged for a long time while work is pending, this replica sends STATUS more often (R1).
@@ -192,7 +197,8 @@ impl<S: Signer> Replica<S> {
             CheckedMessage::Proposal { pre_prepare, batch } => {
                 self.on_proposal(now, from, pre_prepare, batch, out)
             }
-            // A replica restores its own statements from its log, never from a peer (D6).
+            // Ignore this replica's own vote if a peer sends it back. A replica restores its own
+            // statements only from its log (D6).
             CheckedMessage::Vote(signed) if signed.signer == self.me() => {
                 Verdict::Ignored(Ignored::Duplicate)
             }
@@ -211,7 +217,8 @@ impl<S: Signer> Replica<S> {
             CheckedMessage::Forward(transactions) => self.on_forward(now, from, transactions, out),
             CheckedMessage::Evidence(pair) => self.on_evidence(*pair, out),
             CheckedMessage::Notice(notice) => self.on_notice(now, from, notice, out),
-            // The host puts the parts of a state together and reports the complete state (T3).
+            // The core ignores the pieces of a state transfer. The host assembles them, and tells
+            // the core once the state is complete (T3).
             CheckedMessage::StateParts(_)
             | CheckedMessage::StateLeaves(_)
             | CheckedMessage::StateSlice(_) => Verdict::Ignored(Ignored::Unasked),
@@ -331,10 +338,10 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// X1: whether this replica may answer linearizable reads with READ-MARK, which names its last
-    /// executed block. The replica must first have executed every block that it ever attested,
-    /// including in earlier runs and earlier epochs. It must stop answering reads once it has
-    /// executed the last block of its epoch.
+    /// X1: whether this replica may take part in linearizable reads, by reporting its last executed
+    /// block in a READ-MARK. The replica must first have executed every block that it ever
+    /// attested, including in earlier runs and earlier epochs. It must stop answering reads once it
+    /// has executed the last block of its epoch.
     fn may_serve_read_index(&self) -> bool {
         let remembers =
             self.progress.executed() >= self.read_index_floor || mutant(Mutant::AttestAfterRestart);

@@ -26,7 +26,8 @@ impl Reproposals {
         self.proposals.iter().zip(1u64..).map(move |(digest, offset)| (first.plus(offset), *digest))
     }
 
-    /// The last re-proposed slot, or the checkpoint `min` if there is none.
+    /// The last re-proposed slot. If no slot is re-proposed, returns the height of the checkpoint
+    /// `self.min`.
     pub(crate) fn last(&self) -> Seq {
         self.min.height().plus(self.proposals.len() as u64)
     }
@@ -94,8 +95,8 @@ pub(crate) fn compute_reproposals(view_changes: &[Arc<ViewChange>]) -> Reproposa
     Reproposals { min, proposals }
 }
 
-/// V7: selects q VIEW-CHANGEs, this replica's own among them. This replica must hold every batch
-/// that the selected VIEW-CHANGEs require it to re-propose.
+/// V7: selects the q VIEW-CHANGEs for a NEW-VIEW, including this replica's own. This replica must
+/// hold every batch that the selected VIEW-CHANGEs require it to re-propose.
 ///
 /// A prepared certificate can name a batch that no member supplies, and waiting for that batch
 /// would stall the cluster. So this function drops any VIEW-CHANGE that names a missing batch, and
@@ -133,8 +134,9 @@ fn sorted(mut chosen: Vec<Arc<ViewChange>>) -> Vec<Arc<ViewChange>> {
 }
 
 /// V8: verifies the NEW-VIEW in `statement`. `signer` must be the primary of the view. The NEW-VIEW
-/// must name exactly q distinct senders, in order, and its proposals must follow from their
-/// VIEW-CHANGEs. `named` holds those VIEW-CHANGEs in the same order.
+/// must list the VIEW-CHANGEs of exactly q distinct members, sorted by member id. Its proposals
+/// must follow from those VIEW-CHANGEs. The caller passes the listed VIEW-CHANGEs in `named`, in
+/// the same order.
 pub(crate) fn verify_new_view(
     statement: &Statement,
     signer: ReplicaId,

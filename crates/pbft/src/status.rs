@@ -1,5 +1,5 @@
-//! The status that a replica reports about itself. It is used by the host's message prefilter, by
-//! `quorate status` and by the metrics.
+//! The status that a replica reports about itself. `quorate status` and the metrics display this
+//! status. The host also uses it to filter incoming messages before they reach the core.
 
 use quorate_types::{Epoch, ReplicaId, Seq, Suspicion, View};
 
@@ -12,13 +12,15 @@ pub struct ReplicaStatus {
     pub active: bool,
     pub primary: ReplicaId,
     pub phase: Phase,
-    /// The highest checkpoint with a certificate. Members vote in the slots of the window above it.
+    /// The highest checkpoint with a certificate. The window, in which members vote, begins above
+    /// this checkpoint.
     pub stable_checkpoint: Seq,
     /// The highest checkpoint whose state this replica can restore from its disk.
     pub local_checkpoint: Seq,
-    /// The highest slot that has a proposal or has been executed.
+    /// The highest slot for which this replica holds a proposal, or which it has executed.
     pub proposed: Seq,
-    /// The highest slot with a prepared certificate, or else the last executed one.
+    /// The highest slot for which this replica holds a prepared certificate, or which it has
+    /// executed.
     pub prepared: Seq,
     /// The slot up to which the replica has committed every slot.
     pub committed: Seq,
@@ -32,7 +34,8 @@ pub struct ReplicaStatus {
     /// How many requests are waiting for execution at this replica (C2).
     pub pool_requests: usize,
     pub pool_bytes: usize,
-    /// Whether requests wait for execution at this replica, or a proposal waits for its commit.
+    /// True if this replica has pending work: a request that is not executed yet, or a proposal
+    /// that is not committed yet.
     pub waiting: bool,
     pub suspicion: Option<Suspicion>,
     /// Whether another member suspects the primary of this view.
@@ -56,17 +59,20 @@ pub struct ReplicaStatus {
 /// What a replica is currently doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Phase {
-    /// Waits for answers to HELLO and sends no statement (D6).
+    /// The replica has just started. It waits for its peers to answer its HELLO, and sends no
+    /// statement in the meantime (D6).
     Starting,
     Normal,
     ViewChange,
-    /// Fetches certified blocks and executes them, or waits for a fetched state (T1).
+    /// The replica is behind. It is fetching and executing certified blocks, or is waiting for a
+    /// state transfer (T1).
     CatchingUp,
-    /// Follows the ledger without voting: its log has lost votes (L1), or the members have not
-    /// admitted its data directory to this epoch (L2).
+    /// The replica follows the ledger without voting. Either votes are missing from its log (L1),
+    /// or the members have not yet admitted its data directory, which they must do before it may
+    /// vote in this epoch (L2).
     Learner,
-    /// Has permanently stopped voting. There are three possible causes: a certificate contradicts
-    /// the replica's state (K4), a certificate contradicts a committed slot (N9), or the view
-    /// number has reached its maximum.
+    /// The replica has permanently stopped voting. There are three possible causes: a certificate
+    /// contradicts the replica's state (K4), a certificate contradicts a committed slot (N9), or
+    /// the view number has reached its maximum.
     Halted,
 }

@@ -1,5 +1,5 @@
-//! Computes the read index (X1). The state at that height contains every write acknowledged before
-//! the read began.
+//! Computes the read index (X1): a block height at which the state contains every write that was
+//! acknowledged before a client's read began.
 
 use crate::trust::TrustRoot;
 use quorate_crypto::{Claim, Ed25519Verifier, Rule, Verifier};
@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 /// nonce, so the member must have signed after the read began.
 pub type Nonce = [u8; 32];
 
-/// A member's signed statement that it has executed every block up to a height. A correct member
-/// never signs a mark whose height is below a block that it has already attested.
+/// A member's signed statement that it has executed every block up to a height. If a correct member
+/// has attested a block, every mark that it signs afterwards has at least that block's height.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadMark {
     /// The member's epoch.
@@ -34,7 +34,8 @@ impl ReadMark {
         writer.fixed(&ledger.0).u64(epoch.get()).fixed(nonce).u64(executed.get()).finish()
     }
 
-    /// Whether a member of the last known epoch signed the mark for `nonce`.
+    /// Whether this mark has a valid signature that covers `nonce`. The signer must be a member of
+    /// the latest epoch that `trust` knows.
     pub fn verify(&self, trust: &TrustRoot, nonce: &Nonce) -> bool {
         let members = trust.members();
         let Some(member) = members.get(self.member).filter(|_| self.epoch == members.epoch()) else {
@@ -66,9 +67,9 @@ impl ReadIndex {
         let valid = mark.verify(trust, &self.nonce);
         if valid {
             if mark.epoch != self.epoch {
-                // All marks of a quorum must come from one epoch. A quorum that mixed two epochs
-                // might contain no member that has executed the latest blocks. So discard the marks
-                // collected so far, and start again with this mark.
+                // This mark is from a different epoch than the marks collected so far, so discard
+                // those. A quorum that mixed two epochs might contain no member that has executed
+                // the latest blocks.
                 (self.epoch, self.marks) = (mark.epoch, BTreeMap::new());
             }
             self.marks.insert(mark.member, mark.executed);
@@ -76,7 +77,7 @@ impl ReadIndex {
         valid
     }
 
-    /// How many members have a mark in the collection.
+    /// The number of members whose valid mark has been added.
     pub fn count(&self) -> usize {
         self.marks.len()
     }
@@ -84,9 +85,10 @@ impl ReadIndex {
     /// The read index; `None` until a quorum has answered. The state at this height, or at a later
     /// one, contains every write that was acknowledged before the nonce was generated.
     ///
-    /// The highest mark of any quorum is a safe index. This function picks the quorum with the q
-    /// lowest marks, and returns that quorum's highest mark. So once q correct members have
-    /// answered, a faulty member cannot raise the index by reporting a huge height.
+    /// The highest height that the members of any one quorum report is a safe read index. This
+    /// function takes the q lowest reported heights, and returns the highest of them. So once q
+    /// correct members have answered, a faulty member cannot raise the index by reporting a huge
+    /// height.
     pub fn height(&self, trust: &TrustRoot) -> Option<Seq> {
         let members = trust.members();
         let mut marks: Vec<Seq> = self.marks.values().copied().collect();

@@ -51,8 +51,8 @@ impl Receipt {
     /// Reads a receipt file. This does not verify the receipt; [`Receipt::verify`] does.
     ///
     /// # Errors
-    /// If the text differs from what [`Receipt::to_json`] writes for this receipt. Only white space
-    /// and the order of fields may differ.
+    /// If the text is not a receipt in exactly the form that [`Receipt::to_json`] writes. Only
+    /// white space and the order of fields may differ.
     pub fn from_json(text: &str) -> Result<Self, ReceiptError> {
         from_text(text, Self::from_file, Self::to_json)
     }

@@ -30,8 +30,8 @@ use std::time::Duration;
 /// into an error.
 const MAX_DELIVERIES: usize = 100_000;
 
-/// Runs the commands of a scenario. Returns the scenario's text with the `>` lines that this run
-/// produced.
+/// Runs the commands of a scenario. Returns the scenario's text, in which each command is followed
+/// by its effects in this run, on lines that begin with `>`.
 ///
 /// # Errors
 /// If a command is invalid, or if a property is violated.
@@ -71,9 +71,11 @@ pub fn run(text: &str) -> Result<String, String> {
 
 struct Runner {
     cluster: Cluster,
-    /// Short names of digests, numbered by first appearance.
+    /// A short name for each digest. The names are numbered in the order in which the digests first
+    /// appear.
     names: BTreeMap<Digest, String>,
-    /// Lines already recorded, so that each statement appears once.
+    /// The lines that the output already contains. The runner uses this set to print each signed
+    /// statement only once.
     recorded: BTreeSet<String>,
     transactions: BTreeMap<TransactionId, String>,
     signed: BTreeMap<String, SignedTransaction>,
@@ -261,7 +263,8 @@ impl Runner {
     fn flood(&mut self, gateway: ReplicaId, client: usize, count: u64) -> String {
         for number in 0..count {
             let put = Operation::Put { key: b"k".to_vec(), value: number.to_be_bytes().to_vec() };
-            // Spread the transactions over several sessions, so that no session window limits them.
+            // A session accepts only a limited range of transaction numbers at a time. Spread the
+            // transactions over several sessions, so that none is refused for its number.
             let place = (number / 512, number % 512);
             let signed = self.cluster.transaction(client, place, 600_000, &Operations(vec![put]));
             let _ = self.cluster.submit(gateway, signed);
@@ -405,8 +408,8 @@ impl Runner {
         }
     }
 
-    /// The line that records a statement. `None` if the sender only forwards another member's
-    /// statement, or if the message has no statement.
+    /// Formats the signed statement in `message` as a line of the scenario's output. Returns `None`
+    /// if the message has no statement, or if the sender only forwards another member's statement.
     fn statement_line(&mut self, from: ReplicaId, message: &Message) -> Option<String> {
         let signed = match message {
             Message::Vote(signed) => signed,

@@ -22,7 +22,7 @@ fn least<S, T>(transactions: usize, mut setup: impl FnMut() -> S, run: impl Fn(S
     shortest.unwrap_or(Duration::ZERO).as_secs_f64() * 1e9 / transactions as f64
 }
 
-/// Prints a line for each function.
+/// Times each benchmarked function, and prints its cost in nanoseconds per transaction.
 pub(crate) fn print() {
     let line = |name: &str, nanoseconds: f64| println!("{name:<52} {nanoseconds:>8.0} ns a transaction");
     for keys in [1_000, 100_000] {

@@ -36,7 +36,8 @@ fn option(arguments: &mut Vec<String>, name: &str) -> Option<String> {
     arguments.drain(place..(place + 2).min(arguments.len())).nth(1)
 }
 
-/// Runs each row in its own process, so that peak memory is measured per row.
+/// Runs the model checker once for each `Row` (a set of bounds). Each run gets its own process, so
+/// that its peak memory can be measured separately.
 fn run_separately(rows: &[Row], seconds: u64, mutant: &str) -> ExitCode {
     let mut failed = false;
     let program = std::env::current_exe().expect("this program has a path");

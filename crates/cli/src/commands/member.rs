@@ -68,7 +68,8 @@ pub(crate) fn as_operator(context: &Context) -> Context {
     context
 }
 
-/// Submits a governance transaction. If the ledger refuses it, the failure says why.
+/// Submits a governance transaction. If the ledger refuses it, returns an error that includes the
+/// ledger's reason.
 async fn submit(context: &Context, client: &Client, call: &Governance) -> Result<ProvenOutcome> {
     let signed = client.sign_payload(governance::APP, call.to_payload())?;
     let submitted = submit_call(context, client.submit(signed)).await;
@@ -81,8 +82,8 @@ async fn submit(context: &Context, client: &Client, call: &Governance) -> Result
     })
 }
 
-/// Awaits `submitted`, the submission of a governance transaction. If the ledger refuses the
-/// transaction, the failure says why.
+/// Waits for the outcome of a submitted governance transaction. If the ledger refuses the
+/// transaction, returns an error that includes the ledger's reason.
 pub(crate) async fn submit_call(
     context: &Context,
     submitted: impl Future<Output = std::result::Result<Outcome, ClientError>>,

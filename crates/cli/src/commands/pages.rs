@@ -10,8 +10,9 @@ use quorate_types::ErrorCode;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-/// How long to wait for a lagging gateway to reach the height of the first page. The wait is needed
-/// because a later page can come from another gateway.
+/// The pages of one list can come from different gateways, and a gateway may not yet have reached
+/// the height at which the first page was read. This is how long a command waits for that gateway
+/// to catch up.
 const BEHIND_LIMIT: Duration = Duration::from_secs(5);
 /// The delay before a request is retried because the gateway was behind.
 const BEHIND_PAUSE: Duration = Duration::from_millis(50);
@@ -31,11 +32,11 @@ pub(crate) struct Pages<E, Q, A> {
     pub(crate) height: u64,
     /// The last entry that [`Pages::next`] has returned.
     pub(crate) last: Option<E>,
-    /// Whether the list has entries beyond the limit.
+    /// Whether the list has more entries than the user's limit allows the command to print.
     pub(crate) more: bool,
     /// The first response. `None` once [`Pages::next`] has consumed it.
     first: Option<ReadLocalResponse>,
-    /// How many more entries the limit allows.
+    /// How many more entries may be returned before the user's limit is reached.
     left: usize,
     has_ended: bool,
     query: Q,
@@ -82,9 +83,9 @@ where
         };
         let mut page = std::mem::take((self.entries)(&mut answer));
         // Older node versions do not report whether more entries exist, so an empty page marks the
-        // end of the list. Treat a repeated page as empty too. A page repeats if the list's only
-        // entry has an empty key: the next request then has an empty `after`, which the node takes
-        // to mean "start from the beginning".
+        // end of the list. If the node sends the same page twice, treat the second copy as an empty
+        // page. That happens if the list's only entry has an empty key. The client then asks for
+        // the entries after the empty key, which the node takes to mean "start from the beginning".
         if page.last() == self.last.as_ref() {
             page.clear();
         }
@@ -97,8 +98,9 @@ where
     }
 }
 
-/// Returns how many entries to request, at most `PAGE`. Asks for one entry more than the `left`
-/// entries still wanted. If the extra entry arrives, the list continues.
+/// Returns how many entries to request, at most `PAGE`. `left` is the number of entries that the
+/// user still wants. The request asks for one more, to find out whether the list continues beyond
+/// them.
 fn page_size(left: usize) -> u32 {
     u32::try_from(left.saturating_add(1).min(PAGE)).unwrap_or(u32::MAX)
 }
@@ -126,8 +128,8 @@ async fn not_before(
     }
 }
 
-/// Finishes the output of `list`, which is `None` for raw output. Tells the user how to get the
-/// remaining entries, as [`tell_rest`] does.
+/// Finishes printing a list. If entries remain, tells the user how to get them, as [`tell_rest`]
+/// does. `list` is `None` if the command prints raw output.
 pub(crate) fn end(context: &Context, list: Option<List<'_>>, option: &str, next: Option<(Value, String)>) {
     if let Some(list) = list {
         list.end(&json!({ "more": next.is_some(), "next": next.as_ref().map(|(value, _)| value) }));
@@ -138,7 +140,8 @@ pub(crate) fn end(context: &Context, list: Option<List<'_>>, option: &str, next:
 }
 
 /// Tells the user how to get the rest of a truncated list. The hint goes into `document` and into a
-/// note on stderr. To continue the list, the user passes `next` as the value of `option`.
+/// note on stderr. `option` is the command-line option that continues the list. `next` holds the
+/// value for that option, as JSON and as text, or is `None` if the list is complete.
 pub(crate) fn tell_rest(
     context: &Context,
     document: &mut Value,

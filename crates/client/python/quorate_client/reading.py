@@ -36,7 +36,8 @@ from .wire import certificate_from, handover_from, header_from, message, state_f
 
 # How long one gateway may take to answer.
 REQUEST_TIMEOUT_S = 2.0
-# How long a gateway may wait for a block that is new enough.
+# How long a gateway may delay a read while it waits for a block that is recent enough for that
+# read.
 _BLOCK_WAIT_S = 0.5
 # If a gateway has not answered a read after this time, the next one is asked too.
 _HEDGE_DELAY_S = 0.3
@@ -47,7 +48,7 @@ _Found = TypeVar("_Found")
 
 @dataclass(frozen=True)
 class _Read:
-    """Values from the state. Their proof was checked."""
+    """Values that were read from the ledger's state, and whose proof the client has verified."""
 
     state: ProvenState
     signers: tuple[int, ...]
@@ -59,7 +60,7 @@ def _now_ms() -> int:
 
 
 def _check_echo(request: Any, answer: Any) -> None:
-    """Checks that the answer echoes the request's timestamp. An answer that does not may be a replay."""
+    """Checks that the answer echoes the request's timestamp. Otherwise it may be a replay."""
     if answer.asked_ms != request.asked_ms:
         raise ProofError("it answers another request")
 
@@ -83,9 +84,9 @@ class Reading:
         await asyncio.gather(*(gateway.close() for gateway in self.gateways))
 
     async def disconnect(self) -> None:
-        """Closes all connections, and forgets the event loop.
+        """Closes all connections, and detaches the client from its event loop.
 
-        The next call opens the connections again, on its own event loop.
+        The client's next request opens the connections again, on that request's event loop.
         """
         for task in self._greeted:
             task.cancel()
@@ -104,13 +105,14 @@ class Reading:
 
     @property
     def trust(self) -> Trust:
-        """The genesis and the members of later epochs, which answers are checked against."""
+        """The trust root for verifying answers: the genesis, and the members of later epochs."""
         return self._trust
 
     def now(self) -> float:
         """The current Unix time in seconds.
 
-        The local clock is corrected only if at least a quorum of gateways reported their clocks.
+        The client corrects the local clock by the times that the gateways reported, but only if at
+        least a quorum of gateways reported a time.
         """
         return time.time() + (self._clock_ahead if self._clock_from_quorum else 0)
 
@@ -121,7 +123,7 @@ class Reading:
     async def _handshake(self) -> None:
         """Asks every gateway for its ledger, its epoch and its clock.
 
-        Goes on as soon as enough gateways have answered.
+        Stops waiting for slow gateways once enough others have answered.
         """
         found = await self._greet()
         right = {address: status for address, status in found.items() if not isinstance(status, str)}
@@ -242,7 +244,7 @@ class Reading:
             await asyncio.gather(*asked, return_exceptions=True)
 
     async def ask_local(self, gateway: Gateway, **query: Any) -> Any:
-        """Asks one node about its own state."""
+        """Sends a ReadLocal query to one node, which answers from its own copy of the ledger."""
         request = message("ReadLocalRequest")(**query, asked_ms=_now_ms())
         answer = await gateway.call("ReadLocal", request, REQUEST_TIMEOUT_S)
         _check_echo(request, answer)
@@ -251,8 +253,8 @@ class Reading:
     async def value(self, key: str | bytes, guarantee: Guarantee = "current") -> bytes | None:
         """The value of a key; `None` if the key is absent.
 
-        By default the read is linearizable and proven, as `get_current` is. `get_current`,
-        `get_proven` and `get_local` also say when the key was set.
+        By default the read is linearizable and proven, like a call to `get_current`. To also learn
+        when the key was set, use `get_current`, `get_proven` or `get_local`.
         """
         if guarantee == "current":
             return (await self.get_current(key)).value
@@ -283,7 +285,7 @@ class Reading:
         return await read_all(self, query, as_bytes(prefix, "the prefix"), await self._current_height())
 
     async def entries(self, topic: str | bytes, start: int = 0) -> list[Entry]:
-        """The entries of a topic from the index `start` on; empty if there are none.
+        """Returns a topic's entries, beginning at index `start`. The list may be empty.
 
         The list includes every entry that was acknowledged before this call. The entries are proven
         only if `start` is 0. Their `txid` is never proven. A node lacks old entries if it prunes
@@ -298,7 +300,7 @@ class Reading:
         return [] if leaf is None else await read_topic(self, name, start, leaf, read.state.header.height)
 
     async def get_local(self, key: str | bytes) -> LocalValue:
-        """The value of a key on the first node that answers.
+        """Reads a key from the first node that answers.
 
         The node may be behind, and it may lie.
         """
@@ -314,9 +316,9 @@ class Reading:
     async def get_proven(
         self, key: str | bytes, *, at_least: int = 0, max_age: float | None = None, wait: float = _BLOCK_WAIT_S
     ) -> ProvenValue:
-        """Reads a key at a certified block, which proves its value or its absence.
+        """Reads a key as of a certified block, with a proof of the key's value or of its absence.
 
-        Costs no transaction.
+        The read submits no transaction.
 
         The block's height is at least `at_least`. Its age, measured by the local clock, is at most
         `max_age` seconds. A gateway waits up to `wait` seconds for such a block. If there is none,
@@ -346,9 +348,9 @@ class Reading:
     async def get_current(self, key: str | bytes) -> ProvenValue:
         """Reads a key from a state that includes every write acknowledged to any client before this call.
 
-        The read is linearizable and proven, and costs no transaction. The client first asks a
+        The read is linearizable and proven, and submits no transaction. The client first asks a
         quorum of members which block they executed last. It must therefore know and reach a quorum
-        of gateways. Concurrent reads share this request.
+        of gateways. Concurrent reads share one round of these questions.
         """
         waited_for_all = self._wait_for_all
         async with self._with_quorum():
@@ -358,15 +360,15 @@ class Reading:
                 if waited_for_all:
                     raise
                 # No gateway has reached the read index, so a member may have lied about its height.
-                # From now on, wait for more than a quorum of answers. The client can then ignore
-                # the highest reported heights, and still have a quorum.
+                # From now on, collect the heights of more members than a quorum needs. The client
+                # can then ignore the highest ones, and still have a quorum.
                 self._wait_for_all = True
                 found = await self._get(key, await self._batcher.height(), 0, _BLOCK_WAIT_S)
         return replace(found, guarantee="current")
 
     @contextlib.asynccontextmanager
     async def _with_quorum(self) -> AsyncIterator[None]:
-        """Runs a read that needs the answers of a quorum, up to the client's timeout."""
+        """Wraps a read that needs a quorum of answers. Raises `ClientError` if it times out."""
         quorum = self._trust.members.quorum
         too_few = f"fewer than {quorum} members answered, so the read cannot be proven current"
         if len(self.gateways) < quorum:
@@ -378,8 +380,10 @@ class Reading:
             raise ClientError(too_few) from None
 
     async def _known_height(self) -> int:
-        """Returns the read index, so that the caller can refuse answers from older states. Returns
-        0 if the client knows too few gateways to ask a quorum.
+        """Returns the read index: a height that includes every write acknowledged so far. The
+        caller can then refuse answers from older states.
+
+        Returns 0 if the client knows too few gateways to ask a quorum.
         """
         return await self._current_height() if len(self.gateways) >= self._trust.members.quorum else 0
 
@@ -396,8 +400,8 @@ class Reading:
     async def names(self, keys: Iterable[bytes]) -> dict[bytes, str]:
         """Looks up the name under which the ledger registers each of the public `keys`.
 
-        The result includes replaced and removed keys, but not keys that never had a name. One
-        request is enough for 16 keys.
+        The result includes replaced and removed keys, but not keys that never had a name. The
+        client looks up at most 16 keys per request.
         """
         wanted, found = list(dict.fromkeys(keys)), dict[bytes, str]()
         for start in range(0, len(wanted), KEYS_AT_ONCE):
@@ -407,13 +411,13 @@ class Reading:
         return found
 
     async def _current_height(self) -> int:
-        """A height at which the state has every write acknowledged before this call."""
+        """Returns a height that includes every write that was acknowledged before this call."""
         async with self._with_quorum():
             return await self._batcher.height()
 
     async def _read_index(self) -> int:
-        """The read index: a height at which the state has every write acknowledged before this
-        call.
+        """Asks the members for the read index: a height that includes every write that was
+        acknowledged before this call.
         """
         while True:
             nonce, epoch, begun = secrets.token_bytes(32), self._trust.epoch, time.monotonic()
@@ -434,9 +438,9 @@ class Reading:
                         break
                     marks.update(mark for task in done if (mark := task.result()) is not None)
                 if self._trust.epoch == epoch and len(marks) >= quorum:
-                    # Any quorum of marks gives a safe read index: the highest mark in that quorum.
-                    # Choose the quorum with the lowest marks. Once a quorum of honest members has
-                    # answered, a liar can no longer inflate the index.
+                    # Each mark is the executed height that one member reports. The highest mark of
+                    # any quorum is a safe read index. Choose the quorum with the lowest marks: then
+                    # a liar cannot inflate the index once a quorum of honest members has answered.
                     return sorted(marks.values())[quorum - 1]
             finally:
                 for task in asked:
@@ -447,7 +451,7 @@ class Reading:
             await asyncio.sleep(_RETRY_DELAY_S)
 
     async def _mark(self, gateway: Gateway, nonce: bytes) -> tuple[int, int] | None:
-        """Asks a member how far it has executed; `None` if it gives no valid answer."""
+        """Asks a member for its last executed height. Returns `None` if no valid answer comes."""
         try:
             mark = await gateway.call("GetMark", message("GetMarkRequest")(nonce=nonce), REQUEST_TIMEOUT_S)
         except NoAnswer:
@@ -474,8 +478,9 @@ class Reading:
         return expiry
 
     async def _read(self, keys: list[bytes], at_least: int, not_before_ms: int, wait: float) -> _Read:
-        """Reads `keys` from the state of a block that is new enough. Takes the first answer with a
-        valid proof.
+        """Reads `keys` from a block's state, and returns the first answer with a valid proof.
+
+        `at_least` is the block's minimum height, and `not_before_ms` is its earliest allowed time.
         """
         request = message("ProveStateRequest")(
             keys=keys, at_least=at_least, not_before_ms=not_before_ms, wait_ms=int(wait * 1_000), asked_ms=_now_ms()
@@ -513,11 +518,11 @@ class Reading:
         return await self._first_valid(ask)
 
     def blocks(self, start: int = 1) -> Blocks:
-        """Streams every block from this height on.
+        """Streams every block, beginning at height `start`.
 
         The stream yields existing blocks immediately, and new blocks as they are committed.
-        `Block.expired` lists the keys that expired. The stream can miss a key that was set before
-        block `start` and expired before this call.
+        `Block.expired` lists the keys that expired. That list can lack a key if the key was set
+        before block `start` and had already expired when this method was called.
         """
         if not isinstance(start, SupportsIndex):
             raise InputError(f"the first height must be int, not {type(start).__name__}")
@@ -526,7 +531,7 @@ class Reading:
         return blocks
 
     def watch(self, prefix: str | bytes = b"", start: int | None = None) -> Changes:
-        """Streams every change of keys with this prefix, with the height of its block.
+        """Streams the changes to keys that begin with `prefix`, each with its block's height.
 
         The stream begins with the block at the height `start`; by default, with the next new block.
         Like `blocks`, the stream may miss the expiry of a key that was set before `start`.
@@ -557,7 +562,7 @@ class Reading:
         return have >= max(min(self._trust.members.faults + 1, len(others)), 1)
 
     async def checked_block(self, gateway: Gateway, answer: Any, height: int) -> Block:
-        """Checks a block that a gateway sent for this height; height 0 accepts any block."""
+        """Verifies a block from a gateway. The block must be at `height`, unless that is 0."""
         await self._learn(gateway, answer.header.epoch)
         header = header_from(answer.header)
         if header.ledger != self._trust.ledger or height not in (0, header.height):
@@ -580,7 +585,7 @@ class Reading:
             signers = self._trust.signers(certificate)
         return Block(header, tuple(found), tuple(signers))
 
-    # Aliases: the first release had these names.
+    # The names that these methods had in the first release remain as aliases.
     _barrier, _first_that_holds = _read_index, _first_valid
 
     @property

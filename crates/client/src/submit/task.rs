@@ -41,15 +41,15 @@ const WINDOW_RETRY_LIMIT: Duration = Duration::from_secs(2);
 /// How long the client avoids a gateway that is not ready.
 const NOT_READY_AVOIDANCE: Duration = Duration::from_millis(500);
 
-/// A request from a caller to the task.
+/// A request from a caller to the background task that submits transactions.
 pub(crate) enum Command {
     Submit {
         id: TransactionId,
         transaction: Arc<SignedTransaction>,
         reply: oneshot::Sender<Outcome>,
     },
-    /// The caller's deadline passed. The task replies with the last problem that the transaction
-    /// encountered.
+    /// The caller's deadline passed. The task replies with a description of the last problem that
+    /// it had in submitting the transaction.
     GiveUp {
         id: TransactionId,
         reply: oneshot::Sender<String>,
@@ -70,7 +70,8 @@ pub(crate) struct SubmitTask {
     preferred: usize,
     /// How many transactions were submitted so far.
     submitted: u64,
-    /// How many samples the client has sent (see [`SAMPLING_RATIO`]). `next_sample` is the earliest
+    /// How many samples the client has sent. A sample is a transaction that the client uses to
+    /// measure another gateway's latency (see [`SAMPLING_RATIO`]). `next_sample` is the earliest
     /// time for the next sample.
     samples: u64,
     next_sample: Instant,
@@ -233,8 +234,8 @@ impl SubmitTask {
     }
 
     /// Handles a refusal from gateway `index`. The gateway may be lying, so one refusal proves
-    /// nothing. The submission ends only if the client can verify the reason locally, or if enough
-    /// gateways refuse.
+    /// nothing. The client gives up on the transaction only if it can confirm the stated reason
+    /// itself, or if enough gateways refuse.
     fn on_refused(&mut self, index: usize, id: TransactionId, refused: &v1::Refused) {
         let Ok(code) = refused.code.parse::<ErrorCode>() else { return self.on_invalid_answer(index) };
         let Some(list) = self.submissions.get_mut(&id) else { return };

@@ -1,6 +1,6 @@
-//! Splits a state part into slices (T2). A slice is a subtree of the part. Each slice comes with
-//! sibling hashes, which form a Merkle proof against the part's hash. A replica fetches the slices
-//! of a part from left to right.
+//! A state is transferred in *parts*, which are subtrees of its Merkle tree. This module splits a
+//! part into smaller subtrees, called *slices* (T2). Each slice comes with the sibling hashes which
+//! prove that it belongs to the part. A replica fetches the slices of a part from left to right.
 
 use super::PartLeaves;
 use quorate_crypto::sha256;
@@ -17,7 +17,8 @@ fn with_prefix(bits: impl Iterator<Item = bool>) -> Digest {
     hash
 }
 
-/// The lowest key hash in part `index`. `depth` is the depth of the parts in the tree.
+/// The lowest key hash that can belong to part number `index` of the state. The parts are the
+/// subtrees whose roots lie `depth` levels below the root of the state tree.
 pub fn start_of(depth: usize, index: usize) -> Digest {
     with_prefix((0..depth).rev().map(|shift| index >> shift & 1 == 1))
 }

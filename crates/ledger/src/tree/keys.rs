@@ -1,6 +1,6 @@
 //! The B-tree, which keeps the keys in order. A full node splits, and an empty node is removed.
-//! Underfull nodes are never merged. The wasted space is still limited, because each node has at
-//! least one key.
+//! Underfull nodes are never merged. This wastes only a bounded amount of space per key, because
+//! every node holds at least one key.
 
 use super::node::{Bounded, Link, Node};
 use super::pages::Pages;
@@ -15,7 +15,7 @@ fn misplaced() -> io::Error {
     damaged("a page does not belong to the list of keys")
 }
 
-/// The root after `changes`, which must be sorted by key.
+/// Applies `changes` to the B-tree and returns its new root. The changes must be sorted by key.
 pub(super) fn changed(pages: &Pages, root: &Link, changes: &[Change<'_>]) -> io::Result<Link> {
     let mut level = changed_level(pages, root, changes)?;
     while level.len() > 1 {
@@ -43,8 +43,9 @@ fn changed_level(pages: &Pages, link: &Link, mut changes: &[Change<'_>]) -> io::
             continue;
         }
         let mut replaced = changed_level(pages, child, own)?.into_iter();
-        // The first new node inherits the old child's lower bound. `changed_level` returns a bound
-        // too, but that bound may be higher than some of the node's keys.
+        // One or more new nodes may replace the child. The first of them must keep the child's
+        // lower bound, because the bound that `changed_level` returns for it may be higher than
+        // some of its keys.
         level.extend(replaced.next().map(|(_, first)| (bound.clone(), first)));
         level.extend(replaced);
     }
@@ -62,7 +63,7 @@ fn branches(pages: &Pages, level: &[Bounded]) -> Vec<Bounded> {
     groups.map(|group| (group[0].0.clone(), Link::to(Node::Branch(group.into())))).collect()
 }
 
-/// The rows that replace `row` after `changes`.
+/// Applies `changes` to `row`, a leaf page of the B-tree. Returns the leaf pages that replace it.
 fn rows(pages: &Pages, row: &[u8], changes: &[Change<'_>]) -> Vec<Bounded> {
     let mut entries = Vec::with_capacity(changes.len() + row.len() / 16);
     let mut old = row::entries(row).peekable();
@@ -90,7 +91,8 @@ pub(super) struct Cursor {
     pages: Pages,
     prefix: Vec<u8>,
     from: Vec<u8>,
-    /// The branches above the current row, each with the index of its next child.
+    /// The B-tree's branch pages on the path from the root to `row`, the current leaf page. Each
+    /// branch comes with the index of the child to visit next.
     path: Vec<(Arc<[Bounded]>, usize)>,
     row: Arc<[u8]>,
     /// The offset of the next entry in `row`.
@@ -98,7 +100,7 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
-    /// A cursor over the keys that begin with `prefix` and are `from` or greater.
+    /// A cursor over the keys that begin with `prefix`. It skips keys that sort before `from`.
     pub(super) fn new(pages: &Pages, root: &Link, prefix: &[u8], from: &[u8]) -> Self {
         Self {
             pages: pages.clone(),

@@ -54,8 +54,8 @@ mod tests {
     use super::*;
     use crate::config::FileConfig;
 
-    /// The error for an unknown key lists all valid keys, so the test can compare that list with
-    /// `KEYS`.
+    /// Checks that `KEYS` matches the fields of `FileConfig`. To list those fields, the test parses
+    /// an unknown key: the resulting error message names all valid keys.
     #[test]
     fn all_keys_are_known() {
         let error =

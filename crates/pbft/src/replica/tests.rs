@@ -71,8 +71,8 @@ fn a_power_cut_at_all_members_loses_nothing() {
         cluster.crash(member);
     }
     for member in 0..4 {
-        // A host writes the log first and the blocks later, so a power cut can lose the last
-        // blocks. The log still has their batches.
+        // Simulate a power cut that loses the last blocks, while their batches survive in the log.
+        // This can happen because a host writes the log first and the blocks later.
         cluster.nodes[usize::from(member)].blocks.truncate(4);
         cluster.nodes[usize::from(member)].certificates.clear();
         cluster.start(member);
@@ -84,10 +84,10 @@ fn a_power_cut_at_all_members_loses_nothing() {
     cluster.assert_safe();
 }
 
-/// Two members have prepared and committed a request. Member 3 has received nothing about the
-/// request, and the primary is gone for good. The request must still be executed after a power cut.
-/// A client that already got its answer will not submit the request again, and may even send
-/// further requests that depend on it.
+/// Members 0 to 2 commit a request, while member 3 receives nothing about it. Then a power cut
+/// stops all members, and the primary (member 0) never returns. The other three must execute the
+/// request without the client's help. A client that already got its answer will not submit the
+/// request again, and may even send further requests that depend on it.
 #[test]
 fn v10_requests_prepared_before_a_power_cut_are_executed() {
     let mut cluster = Cluster::new(4);
@@ -115,7 +115,8 @@ fn v7_a_new_primary_records_fetched_batches_before_the_new_view() {
         to != id(1) && !matches!(message, Message::Vote(own) if own.statement.kind() == StatementKind::Commit)
     });
     cluster.crash(0);
-    // The new primary gets no relayed proposal, so it must fetch the batch.
+    // Drop every proposal that is sent to member 1, the new primary, so that it has to fetch the
+    // batch.
     for _ in 0..2_000 {
         if cluster.status(1).view == View::new(1) {
             break;
@@ -150,7 +151,7 @@ fn t1_a_replica_beyond_the_window_catches_up_by_blocks() {
     cluster.assert_safe();
 }
 
-/// A small random number generator. Each seed gives one schedule.
+/// A small random number generator. Its seed determines the order of events in a test run.
 struct Random(u64);
 
 impl Random {
@@ -304,7 +305,7 @@ fn v8_a_new_view_of_a_distant_view_does_not_displace_the_pending_one() {
 /// Sets up this scenario: member 3 holds a proposal from view 0 and is cut off during the view
 /// change. In view 1, the others commit the null batch in the same slot. Member 3 learns of the
 /// commit through the commit certificate. No member is faulty. Returns the commit certificate and
-/// two delayed PREPAREs for the view 0 proposal.
+/// two delayed PREPAREs for the proposal from view 0.
 fn decided_without_member_3(cluster: &mut Cluster) -> (Message, [Message; 2]) {
     cluster.request(0, transaction(1, 0));
     let to_3 = |_, to, message: &Message| to == id(3) && matches!(message, Message::Proposal(_));
@@ -436,14 +437,15 @@ fn a9_a_replica_takes_over_the_view_timeouts_of_the_ledger() {
         let _ = cluster.input(member, timeouts(3_000, 12_000));
         assert_eq!(cluster.status(member).view_timeout_ms, 3_000);
     }
-    // The view change must take over 2.5 s, which shows that the new timeouts apply. With the
-    // timeouts of the genesis, it would come within 2 s of the primary's crash.
+    // Check that the new timeouts apply: the view must not change during the first 2.5 s after the
+    // primary crashes. With the timeouts from the genesis, it would change within 2 s.
     cluster.crash(0);
     cluster.request(1, transaction(1, 0));
     let left = |cluster: &Cluster| cluster.status(1).view > View::ZERO;
     assert!(!cluster.run_until(Duration::from_millis(2_500), left));
     assert!(cluster.run_until(Duration::from_millis(2_500), left));
-    // A doubled timeout stays as it is, if the new range allows it.
+    // Double the view timeout to 6 s, then change its configured minimum and maximum. The replica
+    // must keep its current timeout, unless that lies outside the new limits.
     cluster.nodes[1].replica.as_mut().expect("it runs").double_timeout();
     for (range, expected) in [((1_000, 8_000), 6_000), ((1_000, 4_000), 4_000), ((5_000, 10_000), 5_000)] {
         let _ = cluster.input(1, timeouts(range.0, range.1));

@@ -55,7 +55,8 @@ fn t1_a_state_is_needed_once_an_honest_member_has_no_blocks_left() {
     assert!(!cluster.status(3).needs_state, "member 1 has removed no block");
     pruned(&mut cluster, 1, 7);
     assert!(cluster.status(3).needs_state);
-    // Member 1 is not catching up and has requested no blocks, so it ignores the answer.
+    // Member 1 is not catching up and has requested no blocks, so it must ignore a notice that a
+    // peer has pruned blocks.
     let _ = cluster.hand(0, 1, Message::Notice(Notice::Pruned { first: Seq::new(100) }));
     assert!(!cluster.status(1).needs_state);
 }
@@ -121,8 +122,8 @@ fn t3_a_state_at_the_stable_checkpoint_is_installed() {
 }
 
 /// The stable checkpoint advances while a state is being fetched. The fetched state must still
-/// become the local checkpoint once it is installed. With the old local checkpoint, the replica
-/// would have to keep its old log records until it had executed another certified block.
+/// become the local checkpoint once it is installed. Otherwise the replica would have to keep its
+/// old log records until it had executed another certified block.
 #[test]
 fn t3_a_state_below_the_stable_checkpoint_becomes_the_local_one() {
     let mut cluster = behind(12);
@@ -149,7 +150,8 @@ fn t3_an_unrequested_state_is_not_installed() {
     assert_eq!(cluster.executed(3), 0);
 }
 
-/// No slot is executed while a state is being installed, since the slot would change the old state.
+/// A replica must execute no slot while it installs a fetched state. It would otherwise apply the
+/// slot to the old state, which is about to be replaced.
 #[test]
 fn t3_blocks_wait_for_the_state_that_is_being_installed() {
     let mut cluster = behind(12);
@@ -162,7 +164,9 @@ fn t3_blocks_wait_for_the_state_that_is_being_installed() {
     assert_eq!(cluster.executed(3), 0, "blocks have come, but are not executed");
 }
 
-/// K4: conflicting certificates for one height prove that more than f members are faulty.
+/// K4: a replica must halt if the certified header of a fetched state differs from its stable
+/// checkpoint at the same height. Two conflicting certificates prove that more than f members are
+/// faulty.
 #[test]
 fn k4_a_state_that_contradicts_the_stable_checkpoint_halts() {
     let mut cluster = behind(12);
@@ -186,8 +190,9 @@ fn t4_an_installed_state_empties_the_request_pool() {
     assert_eq!(cluster.status(3).pool_requests, 0);
 }
 
-/// Nobody has the blocks that member 3 lacks, so it must wait for a state. Meanwhile it votes for
-/// new slots. Its own votes and the other members' ATTESTs must not pile up in memory.
+/// No peer has the blocks that member 3 lacks, so member 3 must wait for a state transfer.
+/// Meanwhile it votes for new slots. Its own votes and the other members' ATTESTs must not pile up
+/// in memory.
 #[test]
 fn k3_a_long_wait_for_a_state_keeps_no_old_votes() {
     let mut cluster = Cluster::new(4);
@@ -227,8 +232,9 @@ fn k3_a_long_wait_for_a_state_keeps_no_old_votes() {
     let window = usize::try_from(parameters().window).expect("small");
     let bounded = |(votes, records): &(usize, usize)| *votes <= 8 * window && *records <= 32 * window;
     assert!(kept.iter().all(bounded), "{kept:?}");
-    // Member 3 has dropped its old votes, but kept those that peers may return in answer to its
-    // HELLO. So after a restart, it must not conclude that its log has lost votes.
+    // Member 3 must still vote after a restart. Its peers answer its HELLO with votes that it
+    // signed earlier. If the cleanup had removed those votes from its log, member 3 would conclude
+    // that its log had lost votes, and would stop voting.
     cluster.crash(3);
     cluster.start(3);
     cluster.deliver_all();

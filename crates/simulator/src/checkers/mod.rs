@@ -66,7 +66,8 @@ pub struct Violation {
     pub what: String,
 }
 
-/// All checkers. The cluster reports its events to them.
+/// All of the simulator's checkers. The simulated cluster reports each event to them, and they look
+/// for violations of the protocol's guarantees.
 #[derive(Debug)]
 pub struct Checkers {
     members: Members,
@@ -182,8 +183,9 @@ impl Checkers {
         }
     }
 
-    /// Records a violation of S1 or S2. If more than `f` members are Byzantine, a fork is allowed,
-    /// but signed statements must then prove that more than `f` members are faulty (S19).
+    /// Records a fork, that is, a violation of property S1 or S2. If more than `f` members are
+    /// Byzantine, a fork is allowed, but signed statements must then prove that more than `f`
+    /// members are faulty (S19).
     fn note_agreement(&mut self, result: Result<(), Violation>) {
         let Err(violation) = result else { return };
         let offenders = self.offenders();
@@ -301,9 +303,9 @@ impl Checkers {
         self.amnesia.hello_answered(from, start, status, reply);
     }
 
-    /// Checks `message` against the HELLO replies that its sender has received. `start` holds the
-    /// sender's id and how many times the sender has started. A replica must stop signing once it
-    /// learns that its log has lost votes (S16).
+    /// Checks that the sender of `message` may sign (S16). A replica must stop signing once the
+    /// replies to its HELLO show that its log has lost votes. `start` holds the sender's id and how
+    /// many times the sender has started.
     pub(crate) fn remembers(&mut self, start: (ReplicaId, u64), message: &Message) {
         let checked = self.amnesia.sent(start, message, self.members.quorums().strong());
         self.note(checked);
@@ -317,7 +319,8 @@ impl Checkers {
         self.counted(from, message);
     }
 
-    /// Counts the COMMITs of all members, correct or faulty.
+    /// Passes a message to the NEW-VIEW checker, if the sender signed the message itself. That
+    /// checker counts the COMMITs of all members, correct or faulty.
     fn counted(&mut self, from: ReplicaId, message: &Message) {
         let Some(signed) = own_statement(from, message) else { return };
         let strong = self.members.quorums().strong();
@@ -374,8 +377,9 @@ impl Checkers {
         self.note(Err(Violation { property, what }));
     }
 
-    /// Checks an event that a member reports. A correct replica halts only after more than f
-    /// faults, or because of a defect in the code (N9, K4).
+    /// Checks an event that a member reports. It is a violation if a correct member reports that it
+    /// has halted. That can happen only if more than f members are faulty, or if the code has a
+    /// defect (N9, K4).
     pub(crate) fn reported(&mut self, member: ReplicaId, report: &Report) {
         let stops =
             matches!(report, Report::Contradiction { .. } | Report::Diverged { .. } | Report::ViewsExhausted);
@@ -384,7 +388,7 @@ impl Checkers {
             self.note(Err(Violation { property: "N9 no correct replica halts", what }));
         }
         // With at most f faulty members, a correct member never sees two different results for one
-        // block. A `TwoResults` report is then a violation.
+        // block. So within that limit, it is a violation if a correct member reports `TwoResults`.
         let fewest = self.sets.values().map(|members| members.quorums().weak()).min().unwrap_or_default();
         let alarm = matches!(report, Report::TwoResults(_));
         if alarm && !self.faulty.contains(&member) && self.faulty.len() < fewest {
@@ -404,7 +408,8 @@ impl Checkers {
         self.auditors.values().flat_map(|auditor| auditor.offenders()).copied().collect()
     }
 
-    /// Members that contradicted statements in their logs.
+    /// Members that contradicted one of their own logged statements. Replicas log every kind of
+    /// statement except ATTEST.
     pub fn against_log(&self) -> BTreeSet<ReplicaId> {
         self.auditors.values().flat_map(|auditor| auditor.against_log()).copied().collect()
     }

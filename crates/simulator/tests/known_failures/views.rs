@@ -13,8 +13,8 @@ fn local_checkpoint(world: &World) -> u64 {
     world.present().iter().map(|status| status.local_checkpoint.get()).max().unwrap_or(0)
 }
 
-/// The lowest view among the replicas in `world.present()`, or zero if any of them has no active
-/// view.
+/// The lowest view among the replicas in `world.present()`, or zero if any of them is still waiting
+/// for its view to begin.
 fn active_view(world: &World) -> u64 {
     let view = |status: &quorate_pbft::ReplicaStatus| if status.active { status.view.get() } else { 0 };
     world.present().iter().map(view).min().unwrap_or(0)
@@ -54,7 +54,7 @@ fn change_the_view_at_every_checkpoint(n: u16, changes: u64) {
 
 #[test]
 fn v2_to_v9_a_view_change_at_every_checkpoint_a_thousand_times() {
-    // A thousand view changes take minutes in a debug build.
+    // A debug build runs fewer view changes, because a thousand would take minutes.
     change_the_view_at_every_checkpoint(4, if cfg!(debug_assertions) { 200 } else { 1_050 });
 }
 
@@ -65,9 +65,9 @@ fn v2_to_v9_a_view_change_at_every_checkpoint_with_seven_members() {
 
 const SEEDS: u64 = 6;
 
-/// The other replicas start a view change while one replica is several windows behind. Because f
-/// members are down, neither a NEW-VIEW nor a commit is possible without the lagging replica.
-/// Messages arrive in random order.
+/// One replica lags several windows behind when the others start a view change. Because f members
+/// are down, neither a NEW-VIEW nor a commit is possible without the lagging replica. Messages
+/// arrive in random order.
 fn catch_up_during_a_view_change(n: u16) {
     let dead: Vec<ReplicaId> = (0..(n - 1) / 3).map(id).collect();
     let laggard = n - 1;
@@ -109,8 +109,8 @@ fn catch_up_during_a_view_change(n: u16) {
             world.unanswered() == 0 && world.agreed()
         });
         assert!(world.cluster.checkers.height() > height, "new blocks need the laggard's votes");
-        // The lagging replica must vote right away, because the next block needs all remaining
-        // members.
+        // Check that the replica that lagged now votes without delay. The other running members
+        // cannot form a quorum without it, so a quick answer proves that it voted.
         world.load(1);
         world.until("one more request is answered", Duration::from_secs(2), |world| world.unanswered() == 0);
     }

@@ -96,7 +96,7 @@ impl World {
         self.cluster.status(id(member)).unwrap_or_else(|| panic!("{member} is down"))
     }
 
-    /// The primary of the highest view among the members that `present` returns.
+    /// The primary of the highest view that any member in [`Self::present`] has reached.
     pub(crate) fn primary(&self) -> ReplicaId {
         self.present().iter().max_by_key(|status| status.view).expect("someone is present").primary
     }
@@ -203,21 +203,22 @@ impl World {
         number
     }
 
-    /// Submits the governance call `asked` on behalf of the operator. Returns the call's number.
+    /// Submits the governance call `asked` on behalf of the operator. Returns the number under
+    /// which the `World` tracks the transaction.
     pub(crate) fn governance_call(&mut self, gateway: ReplicaId, asked: &Governance) -> u64 {
         let transaction = self.cluster.governance_call(self.next_call(), asked);
         self.ask(gateway, transaction)
     }
 
-    /// The number that [`Self::ask`] will give to its next call. `ask` has its own counter. If
-    /// `ask` took its numbers from the counter for client transactions, each call would leave a gap
-    /// in a client's transaction numbers.
+    /// The number under which [`Self::ask`] will track its next transaction. These numbers have
+    /// their own counter. The counter for ordinary client transactions also numbers them within
+    /// their sessions, so sharing it would leave gaps in those sessions.
     pub(crate) fn next_call(&self) -> u64 {
         (1 << 40) + self.governance_calls + 1
     }
 
     /// Submits `transaction`, which may be of any kind, and retries until it has an outcome.
-    /// Returns the number of this call.
+    /// Returns the number under which the `World` tracks the transaction.
     pub(crate) fn ask(&mut self, gateway: ReplicaId, transaction: SignedTransaction) -> u64 {
         let number = self.next_call();
         self.governance_calls += 1;
@@ -235,7 +236,7 @@ impl World {
         }
     }
 
-    /// Proposes `changes` on behalf of the operator.
+    /// Submits the operator's proposal to change the ledger's clients or operators.
     pub(crate) fn change(&mut self, changes: Vec<AccessChange>) {
         self.operator_call(AccessRequest::Propose { changes }.to_payload());
     }
@@ -262,7 +263,8 @@ impl World {
         self.tokens.insert(token, (gateway, number));
     }
 
-    /// Keeps `count` transactions in flight, each at a random gateway.
+    /// Submits new transactions to random gateways until `count` transactions are waiting for an
+    /// outcome.
     pub(crate) fn load(&mut self, count: usize) {
         let gateways = self.gateways();
         while self.waiting.len() < count && !gateways.is_empty() {

@@ -1,4 +1,4 @@
-//! The folder of the state store.
+//! Access to the directory in which the state store keeps its files.
 
 use crate::disk::{Access, OpenFile, SharedDisk};
 use quorate_types::LedgerId;

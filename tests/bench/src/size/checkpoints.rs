@@ -27,8 +27,8 @@ impl Checkpoints {
         Ok(Self { count: syncs("count"), seconds: syncs("sum"), mib: written / MIB })
     }
 
-    /// The mean duration and the mean MiB written per checkpoint, between the readings `self` and
-    /// `later`.
+    /// The mean duration (in seconds) and the mean size (in MiB) of the checkpoints that were
+    /// stored between two measurements, `self` and `later`.
     pub(super) fn mean_until(&self, later: &Self) -> (f64, f64) {
         let count = later.count - self.count;
         ((later.seconds - self.seconds) / count, (later.mib - self.mib) / count)

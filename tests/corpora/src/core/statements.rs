@@ -7,7 +7,8 @@ use quorate_types::{
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The subject of a statement. A member signs at most one statement per subject.
+/// A statement's subject: its kind, view and slot. A member signs at most one statement per
+/// subject.
 type Subject = (StatementKind, Option<View>, Option<Seq>);
 
 pub(super) struct SentStatements {
@@ -29,8 +30,9 @@ impl SentStatements {
         Self { me, statements: BTreeMap::new(), view_changes: BTreeMap::new(), left: View::ZERO }
     }
 
-    /// Returns the signed `statement` if the member has sent it. Byzantine peers can replay the
-    /// member's statements but cannot forge new ones.
+    /// Returns the signed `statement` if the member has sent it. The simulated Byzantine peers get
+    /// the member's signatures this way, so they can replay its statements but cannot forge new
+    /// ones.
     pub(super) fn signed(&self, statement: &Statement) -> Option<SignedStatement> {
         self.statements.get(&subject(statement)).filter(|sent| sent.statement == *statement).cloned()
     }
@@ -43,16 +45,17 @@ impl SentStatements {
     /// Forgets the member's ATTESTs for blocks above `tip`, so that a different ATTEST after a
     /// restart does not count as a contradiction.
     ///
-    /// The member does not log its ATTESTs (table D). In a real ledger that is safe: a slot commits
-    /// only one batch, so a restarted member attests the same block again. In this fuzz target,
-    /// however, three members lie, and they can commit two batches in one slot. The member may then
-    /// attest a block with the first batch, and lose that block in a crash. After the restart, it
-    /// may attest a block with the second batch at the same height.
+    /// The member does not log its ATTESTs (see section D of `docs/protocol.md`). In a real ledger
+    /// that is safe: a slot commits only one batch, so a restarted member attests the same block
+    /// again. In this fuzz target, however, three members lie, and they can commit two batches in
+    /// one slot. The member may then attest a block with the first batch, and lose that block in a
+    /// crash. After the restart, it may attest a block with the second batch at the same height.
     pub(super) fn restarted(&mut self, tip: Seq) {
         self.statements.retain(|(kind, _, seq), _| *kind != StatementKind::Attest || *seq <= Some(tip));
     }
 
-    /// Records and checks a sent message.
+    /// Records the statement in a message that the member has sent, and checks that the member was
+    /// allowed to sign it.
     pub(super) fn check(&mut self, message: &Message) {
         match message {
             Message::Vote(signed) => self.vote(signed),
@@ -81,7 +84,7 @@ impl SentStatements {
         self.record(signed);
     }
 
-    /// A NEW-VIEW also contains a PRE-PREPARE for each slot that it re-proposes.
+    /// Records a NEW-VIEW, and also the PRE-PREPARE that it contains for each re-proposed slot.
     fn new_view(&mut self, new_view: &NewView) {
         self.record(&new_view.statement);
         let Statement::NewView { view, min, proposals, .. } = &new_view.statement.statement else { return };

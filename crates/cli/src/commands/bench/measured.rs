@@ -10,8 +10,8 @@ use std::time::Instant;
 
 /// The measurements of all clients together.
 pub(super) struct Measured {
-    /// Latencies in microseconds. In an open loop, latency is measured from the scheduled send
-    /// time, even if the transaction was sent late.
+    /// Latencies in microseconds. In an open-loop benchmark, which sends at a fixed rate, a latency
+    /// is measured from the scheduled send time, even if the transaction was sent late.
     pub(super) latencies: Mutex<Histogram<u64>>,
     pub(super) committed: AtomicU64,
     /// Number of transactions that did not commit, by reason.

@@ -21,7 +21,8 @@ pub(super) enum Commits {
     Blocked,
 }
 
-/// The answers of all members. A member's id is its index in `names` and `answers`.
+/// What each member answered to one round of queries from `quorate why`. A member's id is its index
+/// in `names` and `answers`.
 pub(super) struct Snapshot<'n> {
     pub(super) names: Vec<&'n str>,
     pub(super) quorum: usize,
@@ -36,8 +37,8 @@ pub(super) struct Snapshot<'n> {
     /// The lowest block that was executed but uncertified in both this snapshot and the previous
     /// one.
     pub(super) uncertified: Option<u64>,
-    /// Why each stopped replica of a local testnet is down, and how to fix it. Keyed by replica
-    /// name.
+    /// The stopped replicas of a local testnet, by name. Each entry holds the reason why the
+    /// replica is down, and advice on how to fix that.
     pub(super) stopped: BTreeMap<String, (String, String)>,
 }
 
@@ -59,8 +60,8 @@ impl<'n> Snapshot<'n> {
                 Err(why) => failed.push(format!("{endpoint}: {why}")),
             }
         }
-        // This command cannot tell which member runs a gateway that did not answer. So for each
-        // member without an answer, record the errors of all failed gateways.
+        // Only a gateway's answer reveals which member runs it, so an error cannot be matched to a
+        // member. Each member without an answer therefore gets the errors of all failed gateways.
         if all_asked {
             let why = failed.join("; ");
             for answer in answers.iter_mut().filter(|answer| answer.is_none()) {
@@ -98,8 +99,8 @@ impl<'n> Snapshot<'n> {
         self.waits(member).and_then(|waits| waits.status.as_ref()).map_or("", |status| &status.state)
     }
 
-    /// Counts the voting members that receive each other's messages. A member that did not answer
-    /// counts as voting if others receive messages from it.
+    /// Counts the members that vote and are in contact with each other. If a member did not answer
+    /// this command's query, it still counts as long as other members receive its messages.
     pub(super) fn voting(&self) -> usize {
         let answered = self.answered().filter_map(|(member, waits)| {
             let heard = (0..self.names.len()).filter(|other| self.hears(member, *other) == Some(true));
@@ -153,7 +154,7 @@ impl<'n> Snapshot<'n> {
         (0..self.names.len()).filter(move |other| self.hears(*other, member) == Some(true))
     }
 
-    /// Returns all members except those listed in the `but` argument.
+    /// Returns the indexes of all members, except for the given ones.
     pub(super) fn others(&self, but: &[usize]) -> Vec<usize> {
         (0..self.names.len()).filter(|member| !but.contains(member)).collect()
     }

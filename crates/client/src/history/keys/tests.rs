@@ -6,15 +6,17 @@ use quorate_types::{
 
 const KEY: &[u8] = b"price";
 
-/// A ledger with one key. It records the writes that a client must find.
+/// A model of a ledger with a single key. It records each write, so that tests can compare these
+/// writes with the history that a client reconstructs from the blocks.
 #[derive(Default)]
 struct Ledger {
     blocks: Vec<VerifiedBlock>,
-    /// Whether the key is set, and when it expires.
+    /// `None` if the key is not set. Otherwise holds the key's expiry time, if it has one.
     held: Option<Option<u64>>,
     /// The transaction that set the key's expiry time.
     expires_by: u8,
-    /// All writes so far: kind, height, index, and the first byte of the transaction's id.
+    /// All writes so far. Each has its kind, its block's height, its transaction's index in the
+    /// block, and the first byte of that transaction's id.
     writes: Vec<(WriteKind, u64, Option<u32>, u8)>,
 }
 
@@ -87,7 +89,7 @@ impl Ledger {
         OperationOutput::Done { existed }
     }
 
-    /// The writes that a client finds, newest first.
+    /// The writes to `KEY` that a client finds in these blocks, newest first.
     fn found(&self) -> Vec<(WriteKind, u64, Option<u32>, u8)> {
         let mut walk = Walk::default();
         let writes = self.blocks.iter().rev().flat_map(|block| walk.writes(Steps::of(block, KEY)));

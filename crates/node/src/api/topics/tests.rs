@@ -47,8 +47,8 @@ fn the_entries_of_one_transaction_are_read_together() {
     assert_eq!(reads.get(), 1);
 }
 
-/// Runs [`first_held`] for a replica that has only the entries in `held`. Returns the result and
-/// the number of look-ups.
+/// Runs [`first_held`] on a topic of `length` entries, of which the replica has only those in the
+/// range `held`. Returns the result and the number of look-ups.
 fn search(from: u64, length: u64, held: std::ops::Range<u64>) -> (Option<u64>, usize) {
     let mut looked = 0;
     let found = first_held(from, length, |index| {

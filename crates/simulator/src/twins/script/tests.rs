@@ -21,8 +21,9 @@ fn prepare(view: u64, byte: u8) -> Statement {
     Statement::Prepare { view: View::new(view), seq: Seq::new(1), digest: Digest([byte; 32]) }
 }
 
-/// Process 4 is the twin of member 0. Each of the two views has three partitions: for proposals,
-/// for PREPAREs and for COMMITs.
+/// A script for two views and five processes. Process 4 is the twin of member 0: a second replica
+/// with the same keys. In each view, the script partitions the network in three ways: one for
+/// proposals, one for PREPAREs and one for COMMITs.
 fn script() -> Script {
     let phases =
         |labels: [[u8; 5]; 3]| labels.iter().map(|labels| Partition::labelled(labels)).collect::<Vec<_>>();

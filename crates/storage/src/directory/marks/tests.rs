@@ -25,8 +25,9 @@ fn target(version: u32, until_ms: u64) -> RaiseTarget {
     RaiseTarget { application: raise::LEDGER.to_owned(), version, until: LedgerTime(until_ms) }
 }
 
-/// Programs that do not support marks can read only format 1. They refuse a directory of format 2
-/// and do not change it.
+/// While the ledger might switch to a newer version of its rules, older programs must not open the
+/// data directory. Format 2 keeps them out: they read only format 1, and leave a directory of
+/// format 2 untouched.
 #[test]
 fn a_directory_has_format_2_while_a_raise_may_happen() {
     let (_place, path) = made();
@@ -49,7 +50,8 @@ fn a_directory_stays_marked_for_the_rules_that_its_ledger_follows() {
     open().mark_as_of(LedgerTime(1), &followed).unwrap();
     let mut directory = open();
     assert_eq!(directory.marks(), [ledger_mark(2, None)]);
-    // The raise to version 3 expires without taking effect.
+    // A planned upgrade of the rules to version 3 expires without taking effect. Only the mark for
+    // version 2 must remain.
     directory.mark_for(&target(3, 70)).unwrap();
     directory.mark_as_of(LedgerTime(71), &followed).unwrap();
     assert_eq!(directory.marks(), [ledger_mark(2, None)]);

@@ -33,7 +33,7 @@ fn genesis() -> Genesis {
     genesis
 }
 
-/// A batch that ends the epoch by assigning a new data directory to a member.
+/// A batch that assigns a new data directory to a member. This membership change ends the epoch.
 fn change(genesis: &Genesis) -> Arc<HashedBatch> {
     let (vote, store, signature) = (genesis.members[0].vote, StoreId([7; 16]), Signature([0; 64]));
     let ready = Ready { vote, store, height: Seq::ZERO, signature };
@@ -153,8 +153,9 @@ fn g2_an_epoch_that_takes_over_the_state_begins_like_one_that_recovers_it() {
     }
 }
 
-/// If the node finds damaged files while opening the next epoch, it recovers from disk. If the disk
-/// itself fails, the process must exit instead.
+/// An error from opening the next epoch must distinguish a damaged file from a failed sync. The
+/// node handles a damaged file by running its recovery. After a failed sync it must exit instead,
+/// because the disk itself is failing.
 #[test]
 fn d3_an_epoch_does_not_begin_again_after_a_failed_sync() {
     let begin = |harm: fn(&SimulatedDisk, &SimulatedDisk)| {
@@ -180,7 +181,8 @@ fn d3_an_epoch_does_not_begin_again_after_a_failed_sync() {
     assert!(damaged.iter().all(RecoveryError::is_damage), "{damaged:?}");
 }
 
-/// A replica that lacked blocks has fetched the epoch's final state from its peers.
+/// A lagging replica fetches the epoch's final state from its peers instead of executing the last
+/// blocks. It must begin the next epoch with the same data, whether or not it restarts first.
 #[test]
 fn g2_a_fetched_state_is_taken_over_like_an_executed_one() {
     let mut ahead = Replica::after(LAST);
