@@ -7,7 +7,7 @@ use crate::verify_ledgers::{Verdict, execute_again, nothing_lost, nothing_twice,
 use quorate_client::{Receipt, TransactionResult};
 use std::path::Path;
 
-/// Checks the ledgers of the first `members` members, as [`verify_members`] does.
+/// Runs [`verify_members`] on the members with ids `0..members`.
 pub(crate) fn verify_all(net: &Path, members: usize, receipts: &[Receipt]) -> Verdict<usize> {
     let all: Vec<usize> = (0..members).collect();
     verify_members(net, &all, receipts)

@@ -39,10 +39,10 @@ fn c3_an_expired_transaction_is_proven_never_to_commit() {
     }
 }
 
-/// The client wants proof that its expired transaction will never commit. Only a later block can
-/// give that proof, but an idle ledger produces no blocks. So the client sends an empty transaction
-/// that reuses the expired transaction's number. Once that number is used, the expired transaction
-/// can never commit.
+/// The client wants proof that its expired transaction will never commit. A block with a time after
+/// the expiry would prove this, but an idle ledger produces no blocks. So the client sends an empty
+/// transaction with the same number in the same session. Once that number is used, the expired
+/// transaction can never commit.
 #[test]
 fn c3_on_an_idle_ledger_another_transaction_uses_the_number() {
     let place = Place::beside_others(69);

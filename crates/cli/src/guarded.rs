@@ -30,7 +30,8 @@ pub(crate) use tree::{children, reap_orphans};
 const SELF: &str = "/proc/self/exe";
 /// The delay between SIGTERM and SIGKILL for a command started by `kv watch` or `dev`.
 const GRACE: Duration = Duration::from_secs(5);
-/// The initial and the maximum delay before SIGKILL is resent.
+/// The guard repeats SIGKILL until all descendants are gone, and doubles the pause each time. These
+/// are the initial and the maximum pause.
 const KILL_PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_secs(1));
 /// How long a process may survive SIGKILL before it is reported to the user.
 const KILL_LIMIT: Duration = Duration::from_secs(2);
@@ -79,7 +80,7 @@ pub(crate) fn find_program(name: &str) -> Option<PathBuf> {
 }
 
 /// Whether `program` runs a command as another user, as `sudo` does. This process has no permission
-/// to end such a command.
+/// to kill such a command.
 pub(crate) fn changes_user(program: &str) -> bool {
     let data = find_program(program).and_then(|file| file.metadata().ok());
     let user = nix::unistd::geteuid().as_raw();
@@ -132,16 +133,17 @@ pub(crate) fn guard(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
 
 async fn watch_over(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
     // Find out whether the guard and its parent are in different process groups. `quorate lock`
-    // separates the groups unless it runs on a terminal.
+    // starts the guard in a new process group, except when it runs on a terminal.
     let own_group = i32::try_from(parent).is_ok_and(|pid| getpgid(Some(Pid::from_raw(pid))) != Ok(getpgrp()));
     set_child_subreaper(true).map_err(io)?;
     // Ask the kernel for a signal when the parent ends. SIGTERM is an arbitrary choice among the
     // signals that the guard catches: it only has to wake the loop below.
     set_pdeathsig(Signal::SIGTERM).map_err(io)?;
-    // The parent may ignore some signals, for example under `nohup`. A command in the parent's
-    // process group must ignore the same signals. The command inherits the ignored signals from the
-    // guard, but only if the guard has not installed handlers for them yet. So if the group is
-    // shared, start the command first and install the handlers afterwards.
+    // The parent may ignore some signals, for example under `nohup`. If the command shares the
+    // parent's process group, it receives the signals sent to that group, so it must ignore the
+    // same ones. The command inherits this setting through the guard, unless the guard has already
+    // installed handlers for those signals. So in a shared group, start the command first and
+    // install the handlers afterwards.
     let caught = own_group.then(catch_signals).transpose()?;
     let mut below = std::process::Command::new(SELF);
     below.arg("below").arg(std::process::id().to_string()).arg("--").args(command);
@@ -232,8 +234,8 @@ fn report(pid: Pid, why: &'static str) {
     });
 }
 
-/// Replaces the current process, a child of the guard, with `command`. The kernel kills the command
-/// when `parent` dies.
+/// Runs in a child of the guard process, and replaces that child with `command` (`exec`). The
+/// kernel kills the command when the process `parent` dies.
 pub(crate) fn below(parent: u32, command: &[String]) -> Result<u8> {
     die_with(parent)?;
     let Some((program, arguments)) = command.split_first() else { return Ok(127) };

@@ -10,15 +10,15 @@ use std::sync::OnceLock;
 /// The data directory of the node that this process runs.
 static DATA: OnceLock<PathBuf> = OnceLock::new();
 
-/// Sends panic reports to `data`, the data directory of the node. The default, the temporary
-/// directory, is a poor place for a node's reports: it may be deleted when a service or container
-/// stops.
+/// Makes the panic hook write its reports to the node's data directory `data`. By default, reports
+/// go to the temporary directory, which may be deleted when the node's service or container stops.
 pub(crate) fn report_to(data: &Path) {
     DATA.get_or_init(|| data.to_owned());
 }
 
 /// Installs a panic hook that writes a report to a file, prints the file's path to stderr, and
-/// exits with code 70. The hook ignores panics in applications, because the ledger catches them.
+/// exits with code 70. The hook ignores a panic in an application that runs on the ledger, because
+/// the ledger catches that panic.
 pub(crate) fn install_report() {
     std::panic::set_hook(Box::new(|panic| {
         if quorate_ledger::panics::keep_if_caught(panic) {
@@ -44,7 +44,8 @@ fn report(panic: &dyn Display, backtrace: &dyn Display, data: Option<&PathBuf>) 
     let written = std::fs::write(&path, &report);
     let text = ErrorCode::Internal.text();
     let what = format!("error[{}]: {}: {panic}", text.code, text.what);
-    // Put the error last, because users and `quorate why` look at the end of the log.
+    // Print the error message after the backtrace, because users and `quorate why` look at the end
+    // of the node's log.
     match written {
         Ok(()) => {
             let shown = if data.is_some() { report } else { String::new() };

@@ -1,9 +1,9 @@
 //! Client sessions. A session gives each transaction a number that no other transaction uses.
 //!
 //! A session can be kept in a file. The client then syncs each number to disk before using it. The
-//! client also stores each transaction beside the session file until the outcome is known. It can
-//! then submit the same bytes again. Several processes may share the file, since each process locks
-//! the file while taking a number.
+//! client also stores a copy of each signed transaction next to the session file until the outcome
+//! is known, so that it can resubmit exactly the same bytes. Several processes may share the file,
+//! since each process locks the file while taking a number.
 
 use quorate_types::{
     LedgerId, Number, PublicKey, SessionId, Signature, SignedTransaction, Transaction, TransactionId,
@@ -109,14 +109,15 @@ impl Session {
         Self(Kind::File { path: directory.join(name), ledger, sender, otherwise })
     }
 
-    /// The session in memory that replaces the file. `None` as long as the file can be used.
+    /// The in-memory session that took over when the session file failed. `None` as long as the
+    /// file works.
     fn replacement(&self) -> Option<&Self> {
         let Kind::File { otherwise: Some(otherwise), .. } = &self.0 else { return None };
         otherwise.memory.get().map(|memory| &**memory)
     }
 
-    /// Falls back from the file to an in-memory session. Only sessions created by
-    /// [`Session::in_usable_directory`] can fall back; all others return `error`.
+    /// Handles a failure of the session file. If [`Session::in_usable_directory`] created this
+    /// session, returns an in-memory session to use instead. Otherwise, returns `error`.
     fn replace(&self, error: SessionError) -> Result<&Self, SessionError> {
         let Kind::File { otherwise: Some(otherwise), .. } = &self.0 else { return Err(error) };
         Ok(otherwise.memory.get_or_init(|| {
@@ -233,7 +234,7 @@ impl Session {
     }
 
     /// Stores a transaction until its outcome is known. The transaction is durable when this method
-    /// returns. A session in memory stores nothing.
+    /// returns. If the session is kept only in memory, this method does nothing.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -250,7 +251,8 @@ impl Session {
         }
     }
 
-    /// The transactions stored beside the session's file; `None` for a session in memory.
+    /// The local copies of transactions whose outcome is not known yet. They are stored next to the
+    /// session file. Returns `None` if the session is kept only in memory.
     pub fn pending(&self) -> Option<PendingFile> {
         match &self.0 {
             Kind::Memory { .. } => None,
@@ -305,9 +307,11 @@ impl PendingFile {
         transaction_from_hex(text.trim())
     }
 
-    /// Deletes a transaction whose outcome is known.
+    /// Deletes the local copy of transaction `id`. Call this once the transaction's outcome is
+    /// known.
     pub fn forget(&self, id: &TransactionId) {
-        // If the file cannot be deleted, the transaction may be submitted again, which is safe.
+        // Ignore errors. A leftover file can at worst cause the transaction to be submitted again,
+        // and the ledger never executes a transaction twice.
         let _ = std::fs::remove_file(self.path(id));
     }
 }

@@ -86,8 +86,8 @@ pub fn decode<T: bincode::Decode<()>>(bytes: &[u8]) -> Result<T, DecodeError> {
 /// before it allocates the list. So a short message that claims a long list is refused at once.
 ///
 /// `bincode` needs the limit as a compile-time constant, so this function picks one of a few fixed
-/// limits. A short input gets 64 KiB. A longer input gets up to about 256 bytes of memory per
-/// encoded byte. A valid value needs only about 4 bytes of memory per encoded byte, so it always
+/// limits. The limit is 64 KiB for a short input, and at most about 256 times the input's length
+/// otherwise. A valid value needs only about 4 times its encoded length in memory, so it always
 /// fits.
 fn read_within_memory<T: bincode::Decode<()>>(
     bytes: &[u8],

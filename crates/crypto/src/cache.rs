@@ -1,5 +1,5 @@
 //! The cache of verified signatures (M3). It remembers only valid signatures. The key of each entry
-//! is a hash of the rule, the public key, the signature and the signed bytes.
+//! is a hash of the verification [`Rule`], the public key, the signature and the signed bytes.
 
 use crate::claim::{Claim, Rule, Verifier};
 use crate::digest::sha256_of;
@@ -30,8 +30,8 @@ impl Cache {
         Self { per_generation, generations: Mutex::default() }
     }
 
-    /// Verifies the claims that the cache does not know, and remembers the valid ones. Returns the
-    /// validity of each claim, in order.
+    /// Returns, for each claim in order, whether its signature is valid. Passes only the uncached
+    /// claims to `verifier`, and caches those that turn out valid.
     pub fn verify(&self, verifier: &dyn Verifier, claims: Vec<Claim>) -> Vec<bool> {
         if self.per_generation == 0 {
             return verifier.verify(&claims);
@@ -83,8 +83,8 @@ impl Generations {
 
     fn insert(&mut self, key: Digest, most: usize) {
         if self.young.len() >= most {
-            // Swap the tables to reuse their memory. If each generation began with a new table,
-            // growing those tables would fragment the heap.
+            // Reuse the old generation's hash set for the new young generation. Allocating and
+            // growing a fresh set each time would fragment the heap.
             std::mem::swap(&mut self.old, &mut self.young);
             self.young.clear();
         }

@@ -1,5 +1,5 @@
-//! Finds messages that cannot help the replica any more, so that the node need not verify their
-//! signatures.
+//! Recognizes incoming messages that the replica no longer needs, so that the node can drop them
+//! without verifying their signatures.
 
 use quorate_pbft::ReplicaStatus;
 use quorate_types::mutants::{Mutant, mutant};

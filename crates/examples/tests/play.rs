@@ -91,7 +91,8 @@ async fn tokens_cannot_be_spent_twice() {
     let thief = issuer.signing_as(bob, Session::random());
     let refused = thief.execute_payload("tokens", b"issue 5").await.unwrap();
     assert_eq!(answer(&refused), (false, "another client issues these tokens".into()));
-    // `verify --replay` executes the transactions again, which needs the same application.
+    // `verify --replay` executes the transactions again, so it succeeds only if it also runs the
+    // example application.
     net.run(&["--genesis", "net/genesis.toml", "verify", "net/node0", "--replay"]);
 }
 

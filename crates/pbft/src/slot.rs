@@ -6,7 +6,8 @@ use quorate_types::{CommitCertificate, Digest, Epoch, PreparedCertificate, Repli
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A PRE-PREPARE by the primary of `view`, whether this replica accepted it or not (N5).
+/// A PRE-PREPARE that the primary of `view` signed. The slot keeps it even if this replica did not
+/// accept the proposal (N5).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct PrePrepare {
     pub(crate) view: View,
@@ -29,7 +30,8 @@ pub(crate) enum Tallied {
     Counted,
     Known,
     Lower,
-    /// The member has voted for another digest in the same view.
+    /// The sender has already voted for another digest in the same view. The fields are the digest
+    /// and the signature of that earlier vote.
     Contradicts(Digest, Signature),
 }
 
@@ -43,7 +45,8 @@ pub(crate) struct Slot {
     pub(crate) recorded_batches: BTreeSet<Digest>,
     pub(crate) prepares: BTreeMap<ReplicaId, Vote>,
     pub(crate) commits: BTreeMap<ReplicaId, Vote>,
-    /// The prepared certificate of the highest view. The log holds it.
+    /// The prepared certificate from the highest view in which this replica prepared the slot. The
+    /// certificate is also in the log.
     pub(crate) prepared: Option<PreparedCertificate>,
     /// N7, N8: a commit certificate. Once the slot is committed, the log holds either this
     /// certificate or a prepared certificate for the committed batch.
@@ -66,8 +69,9 @@ impl Slot {
         self.pre_prepares.iter().find(|proposed| proposed.view == view && proposed.digest == *digest)
     }
 
-    /// N5: builds a prepared certificate for `view`, if possible. That takes the PRE-PREPARE, its
-    /// batch and PREPAREs from q−1 backups. `strong` is the quorum size q.
+    /// N5: builds a prepared certificate for `view`, if possible. The replica must hold the
+    /// PRE-PREPARE, the proposed batch, and matching PREPAREs from q−1 backups. `strong` is the
+    /// quorum size q.
     pub(crate) fn build_prepared_certificate(
         &self,
         (epoch, view, seq): (Epoch, View, Seq),
@@ -114,8 +118,9 @@ impl Slot {
         self.prepared.as_ref().map(|certificate| certificate.digest)
     }
 
-    /// V9: the digest of a batch that this replica must fetch. The replica needs a batch that it
-    /// lacks if the batch is committed, was proposed in `view`, or has a quorum of votes.
+    /// V9: the digest of a batch that this replica needs but does not hold, and must therefore
+    /// fetch. A batch is needed if it is committed, was proposed in `view`, or has a quorum of
+    /// votes.
     pub(crate) fn missing_batch(&self, view: View, strong: usize) -> Option<Digest> {
         let lacking = |digest: Digest| (!self.holds_batch(&digest)).then_some(digest);
         let certified = self.commit_certificate.as_ref().map(|certificate| certificate.digest);

@@ -26,9 +26,9 @@ pub struct Proposal {
 /// PREPARE signatures from q−1 distinct backups.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct PreparedCertificate {
-    /// The epoch of all signatures.
+    /// The epoch in which the PRE-PREPARE and the PREPAREs were signed.
     pub epoch: Epoch,
-    /// The view of all signatures.
+    /// The view in which the PRE-PREPARE and the PREPAREs were signed.
     pub view: View,
     /// The prepared slot.
     pub seq: Seq,
@@ -44,9 +44,9 @@ pub struct PreparedCertificate {
 /// members.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct CommitCertificate {
-    /// The epoch of all signatures.
+    /// The epoch in which the COMMITs were signed.
     pub epoch: Epoch,
-    /// The view of all signatures.
+    /// The view in which the COMMITs were signed.
     pub view: View,
     /// The committed slot.
     pub seq: Seq,
@@ -64,8 +64,8 @@ pub enum CheckpointProof {
     Genesis,
     /// A quorum has signed a CHECKPOINT for the block (K2).
     Checkpoint(BlockCertificate),
-    /// The checkpoint is the previous epoch's last block, and the field is that block's height. The
-    /// proof omits the block's certificate, because every member of the current epoch already
+    /// The checkpoint is the last block of the previous epoch. The value is that block's height.
+    /// The proof omits the block's certificate, because every member of the current epoch already
     /// received it in the handover (G2).
     Opening(Seq),
 }
@@ -76,11 +76,11 @@ pub enum CheckpointProof {
 pub struct ViewChange {
     /// The signed statement, which contains the hashes of the other two fields.
     pub statement: SignedStatement,
-    /// C: the proof of the stable checkpoint.
+    /// The proof of the sender's stable checkpoint (the set C in PBFT).
     pub checkpoint_proof: CheckpointProof,
-    /// P: the sender's prepared certificates for slots above the stable checkpoint, one per slot
-    /// and sorted by slot. If a slot was prepared in several views, the list has the certificate of
-    /// the highest view.
+    /// The sender's prepared certificates for slots above the stable checkpoint (the set P in
+    /// PBFT), one per slot and sorted by slot. If a slot was prepared in several views, the list
+    /// has the certificate of the highest view.
     pub prepared: Vec<PreparedCertificate>,
 }
 
@@ -103,7 +103,7 @@ pub struct NewView {
 pub struct StateParts {
     /// The header of the block.
     pub header: Header,
-    /// The certificate for `header` itself, not for a later block.
+    /// A quorum's signatures on `header`. The certificate of a later block is not enough.
     pub certificate: BlockCertificate,
     /// All subtrees of the state tree at one depth, in order. The number of subtrees is a power of
     /// two. Their hashes combine into the state root in `header`.
@@ -122,7 +122,8 @@ pub struct StateLeaves {
 }
 
 impl StateLeaves {
-    /// The bit of `index` that marks an answer as [`StateLeaves::too_large`].
+    /// Set in `index` to say that the requested part is too large to send in one message. See
+    /// [`StateLeaves::too_large`].
     const TOO_LARGE: u32 = 1 << 31;
 
     /// Creates a reply saying that part `index` is too large for one network frame. The receiver
@@ -139,7 +140,8 @@ impl StateLeaves {
     }
 }
 
-/// A subtree within one state part, with a Merkle proof that it belongs to that part (T2).
+/// A piece of the state for a state transfer (T2). The state tree is divided into parts. A slice is
+/// a subtree of one part, with a Merkle proof that the subtree belongs to that part.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct StateSlice {
     /// The height of the last block applied to the state.
@@ -179,7 +181,7 @@ pub enum Message {
     Batch(Arc<Batch>),
     /// A block with its certificate (T1).
     Block(Arc<CertifiedBlock>),
-    /// Transactions from the sender's request pool (C2).
+    /// Client transactions that a replica forwards from its request pool (C2).
     Forward(Vec<SignedTransaction>),
     /// Two contradictory statements from the same signer. They prove to every receiver that the
     /// signer is faulty (V1).
@@ -223,7 +225,8 @@ impl Message {
             }
             Self::Vote(signed) => visit(&signed.signature),
             Self::StateParts(state) => of_members(&state.certificate.signatures, &mut visit),
-            // A HELLO-REPLY has signatures too, but so few that the estimate can ignore them.
+            // One notice, HELLO-REPLY, does contain signatures. Skip them: they are too few to
+            // affect the estimated cost of verification.
             Self::Notice(_) | Self::StateLeaves(_) | Self::StateSlice(_) => {}
         }
     }
@@ -283,10 +286,12 @@ fn write_signatures(writer: &mut Writer, signatures: &[(ReplicaId, Signature)]) 
 }
 
 impl CheckpointProof {
-    /// The domain tag for H(C), the hash of this proof in a VIEW-CHANGE (V2).
+    /// The domain separation tag for hashing this proof. A VIEW-CHANGE contains the hash, which
+    /// clause V2 calls H(C).
     pub const TAG: &'static str = "quorate/base-proof/v1";
 
-    /// The encoding of this proof. A VIEW-CHANGE contains the hash of these bytes as H(C).
+    /// The encoding of this proof. A VIEW-CHANGE contains the hash of these bytes, which clause V2
+    /// calls H(C).
     pub fn hashed_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::tagged(Self::TAG);
         match self {
@@ -319,12 +324,14 @@ impl CheckpointProof {
 }
 
 impl ViewChange {
-    /// The domain tag for H(P), the hash of the prepared certificates in a VIEW-CHANGE (V2).
+    /// The domain separation tag for hashing the prepared certificates of a VIEW-CHANGE. Clause V2
+    /// calls this hash H(P).
     pub const PREPARED_TAG: &'static str = "quorate/prepared-set/v1";
-    /// The domain tag for the digest that identifies a VIEW-CHANGE in a NEW-VIEW.
+    /// The domain separation tag for the digest that identifies a VIEW-CHANGE in a NEW-VIEW.
     pub const DIGEST_TAG: &'static str = "quorate/view-change-digest/v1";
 
-    /// The encoding of `prepared`. A VIEW-CHANGE contains the hash of these bytes as H(P).
+    /// The encoding of `prepared`. A VIEW-CHANGE contains the hash of these bytes, which clause V2
+    /// calls H(P).
     pub fn prepared_bytes(prepared: &[PreparedCertificate]) -> Vec<u8> {
         let mut writer = Writer::tagged(Self::PREPARED_TAG);
         writer.count(prepared.len());
@@ -335,7 +342,8 @@ impl ViewChange {
     }
 
     /// The bytes that are hashed to identify this VIEW-CHANGE in a NEW-VIEW. The bytes include the
-    /// signed statement, which contains the hashes of `checkpoint_proof` and `prepared`.
+    /// signed statement. `checkpoint_proof` and `prepared` are left out, because the statement
+    /// already contains their hashes.
     pub fn digest_bytes(&self, ledger: &LedgerId) -> Vec<u8> {
         Writer::tagged(Self::DIGEST_TAG)
             .u16(self.statement.signer.get())

@@ -1,6 +1,7 @@
 //! Records of the write-ahead log. After a restart, a replica needs these records before it may
-//! vote again (D). "Table D" is the table in section D of `docs/protocol.md`. A note such as (table
-//! D: COMMIT) names the message for which that table requires the record.
+//! vote again (D). The table in section D of `docs/protocol.md` lists the records that each message
+//! requires. Below, a note such as (table D: COMMIT) means that the replica must log the record in
+//! order to send a COMMIT.
 
 use crate::header::{BlockCertificate, CertifiedBlock};
 use crate::ids::{Epoch, Seq, View};

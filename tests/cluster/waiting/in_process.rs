@@ -215,9 +215,10 @@ async fn a_node_starts_with_an_address_for_a_member_that_has_yet_to_join() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peers_notice_that_two_nodes_use_the_keys_of_one_member() {
     let mut cluster = Cluster::new(3).await;
-    // Start copies of node0 and node3. The members must notice both copies. Node0 dials all other
-    // members, and so does its copy. Node3 is the harder case, because it normally only accepts
-    // connections. No member dials its copy, since the members know only the original's address.
+    // Start a second node with the keys of node0, and another with the keys of node3. The members
+    // must notice both copies. The copy of node0 is easy to notice, because node0 dials all other
+    // members. The copy of node3 is harder to notice: node3 normally waits to be dialled, and the
+    // members know only the original's address.
     for member in [0, 3] {
         let mut copy = cluster.config(member);
         copy.node.dir = cluster.directory.path().join(format!("copy{member}"));

@@ -62,7 +62,8 @@ pub(crate) async fn with_sender(client: &Client, failure: Failure) -> Failure {
         .fix(format!("see what the key may do: quorate client show {}", public_key_to_text(&sender)))
 }
 
-/// Writes the proof of `outcome` to `path`, then fails unless `outcome` is `Committed`.
+/// Writes the proof of `outcome` to `path`, whatever the outcome is. Returns a failure if the
+/// transaction did not commit, or if the proof could not be written.
 pub(crate) fn settled(path: Option<&Path>, outcome: Outcome) -> Result<ProvenOutcome> {
     let saved = save_proof(path, &outcome);
     match (committed(outcome), saved) {

@@ -93,9 +93,9 @@ impl Client {
         self.submit_until(transaction, deadline_after(timeout), false).await
     }
 
-    /// Submits a signed transaction. `replaceable` means that the caller can sign the payload again
-    /// with a different number. If the ledger would refuse the number of a replaceable transaction,
-    /// the client does not send the transaction.
+    /// Submits a signed transaction. Set `replaceable` if the caller can sign the payload again
+    /// with a different number. The client then does not send a transaction whose number the ledger
+    /// would refuse.
     async fn submit_until(
         &self,
         transaction: SignedTransaction,
@@ -125,8 +125,9 @@ impl Client {
             pending.forget(&id);
         }
         if outcome.code() == Some(ErrorCode::NumberOutsideWindow) {
-            // A number that was taken but never used blocks the session: the ledger refuses numbers
-            // that are far above it. Later transactions need a new session.
+            // The ledger refuses numbers that are far above the session's lowest unused number. So
+            // if the client skips a number, the ledger eventually refuses all further transactions
+            // of the session. Start a new session for them.
             tracing::info!(txid = %id, "an unused number blocks the session: the client begins a new session");
             self.session.renew(transaction.transaction.session)?;
         }
@@ -184,17 +185,17 @@ impl Client {
     /// executed and never will be.
     ///
     /// # Errors
-    /// If no gateway has a block whose time is after the transaction's `valid_until`, the
-    /// transaction's number was used, or no gateway sends a valid answer.
+    /// Fails if the transaction's number has been used, or if no gateway sends a valid answer. Also
+    /// fails if no gateway has a block whose time is after the transaction's `valid_until`.
     pub async fn expiry(&self, signed: &SignedTransaction) -> Result<Expiry, ClientError> {
         read_expiry(&self.pool, signed).await
     }
 
     /// Cancels the transaction numbered `number` in `session`, by submitting an empty transaction
     /// with the same number (C3). Once the empty transaction is executed, the original one can
-    /// never be executed. If the original was executed first, this method returns its receipt as
-    /// [`Outcome::Superseded`]. [`Outcome::committed`] therefore succeeds only if the cancellation
-    /// worked.
+    /// never be executed. If the original was executed first, this method returns
+    /// [`Outcome::Superseded`] with the original's receipt. [`Outcome::committed`] therefore
+    /// succeeds only if the cancellation worked.
     ///
     /// # Errors
     /// If the client has no key, or the task that submits its transactions has ended.
@@ -203,8 +204,8 @@ impl Client {
     }
 
     /// Asks for the outcome of a transaction that was submitted earlier, possibly by another
-    /// client. If a gateway does not know the outcome yet, it waits for at most `wait`. Any number
-    /// of these calls may wait at the same time.
+    /// client. If the outcome is not known yet, waits for it for at most `wait`. Any number of
+    /// calls to this method may wait at the same time.
     ///
     /// # Errors
     /// If no gateway answers, or no answer verifies.
@@ -236,9 +237,10 @@ impl Client {
         last
     }
 
-    /// Polls `gateway` until it knows the outcome or `wait` has passed. Only a limited number of
-    /// calls may wait at one gateway. Each request therefore holds a permit from
-    /// [`Gateway::waiting_place`], and releases it after a short time.
+    /// Polls `gateway` for the outcome of transaction `id`, for at most `wait`. Only a limited
+    /// number of calls may wait at one gateway, so each poll needs a permit from
+    /// [`Gateway::waiting_place`]. A poll releases its permit after a short time, so that other
+    /// calls get their turn.
     async fn ask_outcome(
         &self,
         gateway: &Gateway,
@@ -285,8 +287,9 @@ impl Client {
         self.pool.trust.learn(&mut gateway.api(), epoch_of(&answer)).await;
         let bad = |why| ClientError::BadAnswer { endpoint: endpoint.clone(), why };
         match answer.result {
-            // The client might have no copy of the transaction to compare with the receipt. So also
-            // verify the sender's signature on the transaction in the receipt.
+            // The client may know only the transaction's id, so it has no signed copy to compare
+            // with the receipt. Given `None`, `outcome_of` verifies the sender's signature in the
+            // receipt instead.
             Some(v1::outcome::Result::Receipt(receipt)) => outcome_of(receipt, &self.pool.trust, id, None)
                 .inspect_err(|_| gateway.record_invalid_answer())
                 .map_err(bad),

@@ -1,4 +1,5 @@
-//! The first request to every gateway. It asks for the gateway's ledger, epoch and clock.
+//! The handshake: when a client connects, it asks every gateway for its ledger id, its epoch and
+//! its current time.
 
 use super::auth::Api;
 use super::clock::{CLOCK_TOLERANCE_MS, Clock, ledger_time, wall_ms};
@@ -57,13 +58,15 @@ impl Handshake {
 /// Maps each gateway's index to its answer.
 type Answers = BTreeMap<usize, Result<v1::Status, String>>;
 
-/// The status in an answer, if the gateway serves `ledger`.
+/// Returns the status that a gateway sent, or `None` if the request failed or the gateway serves a
+/// ledger other than `ledger`.
 fn of(ledger: LedgerId, answer: &Result<v1::Status, String>) -> Option<&v1::Status> {
     answer.as_ref().ok().filter(|status| status.ledger_id == ledger.0)
 }
 
-/// Asks all gateways at the same time. Once enough gateways have answered, the rest get only a
-/// short grace period. An offline machine therefore does not hold up the client.
+/// Asks all gateways for their status at the same time. Once enough have answered (see
+/// [`is_enough`]), waits only briefly for the others, so that an offline gateway does not hold up
+/// the client.
 async fn ask(gateways: &[Gateway], trust: &TrustRoot) -> Answers {
     let mut asked: FuturesUnordered<_> = gateways
         .iter()
@@ -121,10 +124,10 @@ fn no_gateway(gateways: &[Gateway], answers: Answers, trust: &TrustRoot) -> Clie
     }
 }
 
-/// Chooses the gateway to ask first. The primary is best, because any other gateway must forward
-/// transactions to it. But the primary must be ready, which means in the state `normal`. The second
-/// choice is the first ready gateway in `of_ledger`. If none is ready, picks the first gateway. A
-/// gateway may lie about the primary, but a wrong choice only makes the client slower.
+/// Chooses the gateway to ask first. Prefers the primary, because any other gateway must forward
+/// transactions to it. If the primary is not ready (its state is not `normal`), picks the first
+/// ready gateway in `of_ledger`. If no gateway is ready, picks the first one. A gateway may lie
+/// about the primary, but a wrong choice only makes the client slower.
 fn preferred(of_ledger: &[(usize, &v1::Status)]) -> usize {
     let statuses = of_ledger.iter().map(|(_, status)| *status);
     let newest = statuses.filter(|status| status.active).max_by_key(|status| status.view);

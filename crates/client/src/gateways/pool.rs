@@ -139,8 +139,8 @@ impl Pool {
         }
     }
 
-    /// Asks all gateways at the same time. The answers are in the order of the gateways, and are
-    /// not checked.
+    /// Asks all gateways at the same time. Returns their answers in the order of the gateway list,
+    /// without verifying them.
     pub(crate) async fn ask_all<T, F>(&self, ask: impl Fn(Api) -> F) -> Vec<(String, Result<T, String>)>
     where
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
@@ -169,7 +169,7 @@ impl Pool {
     }
 }
 
-/// Whether the caller learns more from `error` than from `last`.
+/// Whether the new `error` should replace the earlier error `last` as the one to report.
 fn is_more_useful(error: &ClientError, last: &ClientError) -> bool {
     match (error, last) {
         // Never replace `TooOld` with a later error. Callers handle `TooOld` specially, for example

@@ -1,6 +1,6 @@
 //! Tracks expiring keys. No transaction removes an expired key, so a watch must work out in which
-//! block the key disappears. The watch reads the expiry time from the transaction that set it. It
-//! then compares the expiry time with the time of each later block.
+//! block the key disappears. The watch takes a key's expiry time from the transaction that set the
+//! expiry, and compares it with the time of each later block.
 
 use super::block::{Change, VerifiedBlock};
 use quorate_types::{LedgerTime, Operation, OperationOutput, TransactionId};
@@ -15,7 +15,8 @@ impl Change {
         Self { key, value: None, id: TransactionId([0; 32]), index: Self::EXPIRED }
     }
 
-    /// Whether the key expired. If `false`, a transaction set or deleted it.
+    /// Returns `true` if this change is the key's expiry, and `false` if a transaction set or
+    /// deleted the key.
     pub fn is_expiry(&self) -> bool {
         self.index == Self::EXPIRED
     }

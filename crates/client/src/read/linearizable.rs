@@ -43,9 +43,10 @@ pub(crate) struct ReadBatcher {
     waiting: Mutex<Vec<Waiting>>,
     /// The caller that holds this lock runs the round for all waiting reads.
     round: tokio::sync::Mutex<()>,
-    /// Set when no gateway has reached the read index, which suggests that a member lied about its
-    /// height. Later rounds then wait for more than a quorum of answers. The client can then ignore
-    /// the highest reported heights, and still have a quorum.
+    /// Set after a read failed because no gateway had executed blocks up to the read index. Such a
+    /// failure suggests that a member reported a height that is too high. Later rounds wait for
+    /// more than a quorum of reports, so that the client can discard the highest ones and still
+    /// have a quorum.
     wait_for_all: AtomicBool,
 }
 
@@ -59,7 +60,8 @@ impl ReadBatcher {
         }
     }
 
-    /// Reads `keys` in a round that begins after this call.
+    /// Reads `keys` linearizably. The read joins the next round, because a round that is already
+    /// running might miss a write that finished just before this call.
     pub(crate) async fn read(&self, keys: &[StateKey<'_>]) -> Answer {
         let mut answer = self.enqueue(keys);
         loop {
@@ -119,7 +121,8 @@ impl ReadBatcher {
     }
 }
 
-/// Groups reads into as few requests as possible, without splitting a read.
+/// Packs the reads, in order, into requests of up to `MAX_KEYS` keys. All keys of one read go into
+/// the same request.
 fn group(waiting: Vec<Waiting>) -> Vec<Vec<Waiting>> {
     let mut requests: Vec<Vec<Waiting>> = Vec::new();
     let mut keys_left = 0;
@@ -139,8 +142,9 @@ fn group(waiting: Vec<Waiting>) -> Vec<Vec<Waiting>> {
 
 /// Asks the members for the read index (X1). The state at that height includes every write
 /// acknowledged before this call. If `wait_for_all` is true, keeps collecting answers after a
-/// quorum has answered. The extra answers let the client ignore the highest reported heights. So
-/// once all correct members have answered, a liar cannot inflate the result.
+/// quorum has answered. A faulty member could report a height that is far too high. With more
+/// answers than a quorum, the client can discard the highest ones. Once all correct members have
+/// answered, a faulty member can no longer inflate the read index.
 pub(crate) async fn read_index(pool: &Pool, wait_for_all: bool) -> u64 {
     loop {
         let mut nonce = Nonce::default();

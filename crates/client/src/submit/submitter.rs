@@ -28,8 +28,9 @@ impl Submitter {
         }
     }
 
-    /// Records that the client has signed a transaction with `nonce`. If the caller never sends the
-    /// transaction, this record lets the client detect the gap in the session's numbers.
+    /// Records that the client has signed a transaction with `nonce`. The caller might never send
+    /// that transaction, which would leave its number unused in the session. The record lets the
+    /// client detect such a gap.
     pub(crate) fn take(&self, nonce: TransactionNonce) {
         self.window.take(nonce);
     }
@@ -46,11 +47,12 @@ impl Submitter {
     }
 
     /// Sends a transaction, repeatedly if necessary, until its outcome is proven, gateways refuse
-    /// it, or the deadline passes. `window` is the width of a session's window.
+    /// it, or the deadline passes. `window` is how many numbers the ledger accepts in a session,
+    /// counted from the lowest unused one.
     ///
-    /// `replaceable` means that the caller can sign the same operations again, with another number.
-    /// If the ledger would refuse the number of a replaceable transaction, this function sends
-    /// nothing. It returns an outcome for which [`Outcome::is_unsent`] is true.
+    /// Set `replaceable` if the caller can sign the same operations again with another number. This
+    /// function then does not send a transaction whose number the ledger would refuse. Instead, it
+    /// returns an outcome for which [`Outcome::is_unsent`] is true.
     pub(crate) async fn submit(
         &self,
         id: TransactionId,
@@ -60,9 +62,9 @@ impl Submitter {
     ) -> Result<Outcome, ClientError> {
         let entry = self.window.enter(&transaction.transaction);
         let outcome = async {
-            // Wait for room in the session's window before acquiring an `in_flight` permit. All
-            // sessions share the permits, so holding one during the wait would delay other
-            // sessions.
+            // Wait until the transaction's number is less than `window` above the session's lowest
+            // number in flight. Only then acquire an `in_flight` permit. All sessions share the
+            // permits, so holding one during the wait would delay other sessions.
             entry.fits(window).await;
             if replaceable && self.window.is_blocked(transaction.transaction.nonce(), window) {
                 return Ok(Outcome::unsent(id));

@@ -1,9 +1,9 @@
 //! Blind puts: puts that do not read the value that they replace.
 //!
-//! The output of a put says whether its key existed, and nothing else depends on the old value. The
-//! tree finds the old value anyway when it applies the block. So a put first reports "did not
-//! exist", and the machine corrects the output before it hashes the results. A blind put thus walks
-//! the tree once instead of twice.
+//! A put needs the old value only to report whether its key existed. Looking that up would cost an
+//! extra walk through the state tree, which finds the old value anyway when it applies the block's
+//! writes. So a blind put skips the lookup, and provisionally reports "did not exist". The state
+//! machine corrects this output after the writes are applied, and before it hashes the results.
 
 use quorate_types::operation::StoredValue;
 use quorate_types::{LedgerTime, TransactionResult};
@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 /// output.
 pub(crate) type BlindPut = (Vec<u8>, usize);
 
-/// The blind puts of a block. Only the first change of a key in a block can be blind.
+/// The puts in one block that did not read the value that they replaced. Each key has at most one,
+/// because a put can be blind only if the block has not changed its key yet.
 #[derive(Debug, Default)]
 pub(crate) struct BlindPuts {
     /// For each key: the index of the transaction that wrote it, and the offset of the put's
@@ -31,8 +32,9 @@ impl BlindPuts {
         self.flags.is_empty()
     }
 
-    /// Corrects the flag `existed` in `results` if `key` had a blind put. `old` is the key's value
-    /// before the block, and `time` is the block's time.
+    /// If a blind put wrote `key`, corrects that put's `existed` flag in `results`. `old` is the
+    /// key's value before the block, and `time` is the block's time. A value that has expired by
+    /// then counts as absent.
     pub(crate) fn correct(
         &self,
         results: &mut [TransactionResult],

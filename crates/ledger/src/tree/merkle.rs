@@ -20,13 +20,13 @@ pub(super) const MAX_DEPTH: usize = 256;
 /// The encoding overhead of each leaf in a message.
 const LEAF_ENCODING_BYTES: u64 = 16;
 
-/// How many paths the tree prefetches at once. The limit is low enough that all prefetched forks
-/// fit into the processor's cache.
+/// How many paths the tree prefetches at once. The limit is low enough that all inner nodes on
+/// these paths fit into the processor's cache.
 const PREFETCH_PATHS: usize = 48;
-/// A subtree with fewer leaves gains nothing from prefetching.
+/// The tree prefetches only in subtrees with at least this many leaves. Smaller ones gain nothing.
 const MIN_LEAVES_TO_PREFETCH: u64 = 1_024;
 
-/// Receives the key and the old value of each leaf that a change replaces or removes.
+/// A callback for each leaf that is overwritten or removed. It receives the key and the old value.
 pub(super) type Replaced<'a> = &'a mut dyn FnMut(&[u8], &[u8]);
 
 /// A key with its new value, or with `None` if the key is removed.
@@ -62,7 +62,8 @@ fn hash_of(depth: usize, leaves: &[Leaf<'_>]) -> Digest {
         [] => EMPTY,
         [(key_hash, (_, value))] => leaf_hash(key_hash, &sha256(value)),
         // Several leaves can reach this depth together only if they have the same key hash. That
-        // happens only in a forged row. Return a wrong hash, so that the row fails verification.
+        // happens only if the stored data was forged. Return a wrong hash, so that verification
+        // fails.
         _ if depth >= MAX_DEPTH => EMPTY,
         _ => {
             let [left, right] = split(depth, leaves);
@@ -83,7 +84,8 @@ fn misplaced() -> io::Error {
     damaged("a page does not match its position in the Merkle tree")
 }
 
-/// The value of `key`, whose hash is `wanted`. `node` is on the key's path, at `depth`.
+/// Looks up the value of `key`, starting from `node`, which lies at `depth` on the key's path.
+/// `wanted` is the hash of `key`.
 fn find(
     pages: &Pages,
     mut node: &Node,
@@ -153,8 +155,9 @@ impl Subtree {
                 }
                 (self.leaves, self.bytes) = (left.leaves + right.leaves, left.bytes + right.bytes);
                 if !fits_row(&pages.sizes, self.leaves, self.bytes) {
-                    // The children will not be merged into one row, so their rows can be written
-                    // now.
+                    // This subtree is too large for one row (a buffer of leaves), so it keeps its
+                    // two children. They will not change again in this call, so they can be written
+                    // to disk now.
                     pages.write_early(&mut left.link)?;
                     pages.write_early(&mut right.link)?;
                     self.hash = node_hash(&left.hash, &right.hash);
@@ -270,8 +273,9 @@ impl Subtree {
         from: &Digest,
         max_bytes: u64,
     ) -> io::Result<Option<(Vec<Digest>, Vec<super::Leaf>)>> {
-        // A slice is a subtree whose range of key hashes starts exactly at `from`. Such a subtree
-        // lies at depth `begins` or deeper, where all remaining bits of `from` are zero.
+        // The slice must be a subtree whose lowest possible key hash is exactly `from`. That hash
+        // is the path to the subtree, padded with zeros. So the path must include every set bit of
+        // `from`, and `begins` is the length of the shortest path that does.
         let begins = (0..MAX_DEPTH).rfind(|at| bit(from, *at)).map_or(0, |at| at + 1);
         let (mut subtree, mut siblings) = (self.clone(), Vec::new());
         let fits = |subtree: &Self| subtree.bytes + LEAF_ENCODING_BYTES * subtree.leaves <= max_bytes;
@@ -288,7 +292,8 @@ impl Subtree {
         Ok(Some((siblings.split_off(depth), leaves)))
     }
 
-    /// Computes every hash and size again, and passes each key and value to `see`.
+    /// Checks the subtree by recomputing every stored hash and size. Calls `see` with each key and
+    /// its value.
     pub(super) fn verify(
         &self,
         pages: &Pages,

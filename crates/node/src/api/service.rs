@@ -1,7 +1,7 @@
 //! The gRPC service: a short entry point for each method, and the helpers that the methods share.
 //!
-//! Clients need not trust this node's answers to writes and proven reads, since these answers carry
-//! signatures of members.
+//! The answer to a write, or to a read with a proof, carries signatures of the members. A client
+//! can verify such an answer itself, so it need not trust this node.
 
 use crate::api::certificate::RenewedTls;
 use crate::api::members::Readiness;
@@ -26,7 +26,8 @@ pub(crate) struct Service {
     pub(crate) verify: VerifyQueue,
     pub(crate) core: Sender<CoreInput>,
     pub(crate) state_server: Sender<StateInput>,
-    /// Signs READY and READ-MARK for clients.
+    /// Signs two statements that clients ask for: READY (this node follows the ledger) and
+    /// READ-MARK (the height of its last executed block).
     pub(crate) readiness: Arc<Readiness>,
     /// Limits the number of block subscriptions. Each subscription holds one permit.
     pub(crate) subscriptions: Arc<Semaphore>,
@@ -47,10 +48,11 @@ pub(crate) fn with_blocks<R>(
 }
 
 impl Service {
-    /// Unwraps `result`, which comes from a read of the state or the index. An error normally ends
-    /// the process. The exception is an error after this run has ended, for example at the end of
-    /// an epoch. The next run may already have truncated the files, so the read can fail on a
-    /// healthy disk. In that case, only the client's call fails.
+    /// Unwraps the result of reading the state or the index. An error normally means a broken disk,
+    /// and ends the process. But the node sometimes restarts its replica within the process, for
+    /// example at the end of an epoch. The restarted replica may truncate files that an older
+    /// `Service` still reads, so a read can fail on a healthy disk. If this service's replica has
+    /// stopped, an error therefore fails only the client's call.
     pub(crate) fn or_stop<T>(&self, result: std::io::Result<T>) -> Result<T, Status> {
         if result.is_err() && self.shared.has_ended() {
             return Err(stopping(Closed));

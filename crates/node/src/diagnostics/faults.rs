@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Flips one bit in the in-memory value of a key.
+/// An injected fault that flips one bit in the in-memory value of the given key.
 pub(crate) struct Corruption(Option<String>);
 
 impl Corruption {

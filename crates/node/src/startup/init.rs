@@ -1,5 +1,6 @@
 //! Creates data directories for new members, and replacements for lost data directories. A node
-//! never creates its data directory at startup, because that would hide the loss of a disk (D5).
+//! never creates its data directory at startup. Otherwise, a node that had lost its disk would
+//! start as if it were new, and could contradict the votes that it had forgotten (D5).
 
 use crate::config::FileConfig;
 use crate::error::NodeError;
@@ -19,22 +20,24 @@ pub fn init(config: &FileConfig) -> Result<StoreId, NodeError> {
     Ok(DataDirectory::init(&config.node.dir, &member.name(), &member.identity())?)
 }
 
-/// Creates a data directory in place of a lost one (L2), or for a future member (G3). The node
-/// follows the ledger, and may vote as soon as the member set lists the new directory's id.
+/// Creates a data directory for a node that lost its old one (L2), or that will join as a member
+/// (G3). The node starts as a learner. It may vote once the members have admitted the new
+/// directory, by listing its id in the member set.
 ///
 /// # Errors
 /// Fails in the same cases as [`init`].
 pub fn init_recovered(config: &FileConfig) -> Result<StoreId, NodeError> {
-    // The genesis may not list these keys, because they may belong to a member of a later epoch.
-    // The node then takes its name from the key directory.
+    // A member that joins in a later epoch is not in the genesis. If the genesis does not list the
+    // node's keys, name the node after its key directory.
     let keys = Keys::load(config)?;
     let name = keys.seat(keys.trust().clone()).map_or_else(|_| keys.directory_name(), |member| member.name());
     Ok(DataDirectory::recover(&config.node.dir, &name, &keys.identities()[0])?)
 }
 
-/// Creates a data directory from a backup, which the caller has verified. The node then follows the
-/// ledger from the last block in the backup, and may vote as soon as the member set lists the new
-/// directory's id (L2). If an error occurs, no new directory remains.
+/// Creates a data directory from a backup, which the caller has verified. The node starts as a
+/// learner, from the last block in the backup. It may vote once the members have admitted the new
+/// directory, by listing its id in the member set (L2). If an error occurs, no new directory
+/// remains.
 ///
 /// Returns the new directory's id, and the height of its last block.
 ///
@@ -53,8 +56,9 @@ pub fn init_from_backup(config: &FileConfig, backup: &Path) -> Result<(StoreId, 
     })
 }
 
-/// Marks a restored directory with the versions of the rules that its state follows. Programs that
-/// do not know these versions then refuse to open the directory.
+/// Reads from a restored state which versions of the ledger's and the application's rules are in
+/// force, and records them in the data directory. A release that is too old for these versions then
+/// refuses to open the directory.
 fn mark_restored(draft: &Path, identity: &Identity, application: &str) -> Result<(), NodeError> {
     let state = open_state(draft, identity.ledger).map_err(NodeError::Disk)?;
     if let OpenedState::Open(state) = state

@@ -1,6 +1,6 @@
-//! Byzantine replicas. Each runs the honest engine, the same code as a correct replica, and so
-//! takes part in the whole protocol. A behaviour is one way to misbehave. A behaviour can replace,
-//! delay or re-sign the engine's messages, and can send additional messages.
+//! Byzantine replicas. Each one runs the same code as a correct replica, called its *honest
+//! engine*, and so takes part in the whole protocol. Its misbehaviour comes from *behaviours*,
+//! which replace, delay or re-sign the engine's messages, or send additional messages.
 //!
 //! Each behaviour has a number and its own file, which begins with a description. Behaviour 30 has
 //! two files. Some behaviours are implemented outside this module; docs/assurance.md lists them. If
@@ -77,8 +77,8 @@ pub(crate) trait Behaviour: std::fmt::Debug + Send {
         bytes
     }
 
-    /// Messages that the replica sends in addition to those of its honest engine. The simulator
-    /// calls this method every few milliseconds.
+    /// Returns extra messages to send, which a correct replica would not send. The simulator calls
+    /// this method every few milliseconds.
     fn unsolicited(&mut self, _liar: &mut Liar) -> Vec<(ReplicaId, Message)> {
         Vec::new()
     }
@@ -86,7 +86,8 @@ pub(crate) trait Behaviour: std::fmt::Debug + Send {
 
 type Make = fn() -> Box<dyn Behaviour>;
 
-/// Every behaviour with its number. Number 0 makes small random changes to messages.
+/// Every behaviour with its number. Behaviour 0 is a fuzzer: it makes small random changes to
+/// messages.
 pub(crate) const BEHAVIOURS: [(u16, Make); 41] = [
     (1, || Box::new(b01_equivocal_proposal::EquivocalProposal)),
     (2, || Box::new(b02_prepare_as_primary::PrepareAsPrimary)),
@@ -131,14 +132,14 @@ pub(crate) const BEHAVIOURS: [(u16, Make); 41] = [
     (0, || Box::new(mutation::Mutation)),
 ];
 
-/// The numbers of all behaviours.
+/// The numbers that identify the Byzantine behaviours which the simulator implements.
 pub fn numbers() -> impl Iterator<Item = u16> {
     BEHAVIOURS.iter().map(|(number, _)| *number)
 }
 
-/// A table for behaviour 48. A primary with that behaviour makes an honest and an altered proposal
-/// for each slot. The table maps the honest digest to the altered digest. Replicas collude by
-/// sharing one table.
+/// The table through which Byzantine replicas collude to fork the ledger (behaviour 48). Their
+/// primary makes two proposals for each slot, an honest one and an altered one. The table maps the
+/// digest of the honest proposal to the digest of the altered one.
 #[derive(Clone, Debug, Default)]
 pub struct Agreed(Arc<Mutex<BTreeMap<Digest, Digest>>>);
 
@@ -148,8 +149,8 @@ impl Agreed {
     }
 }
 
-/// The vote key of a Byzantine replica. The simulator uses a test key, and `quorate-byz` uses a
-/// real key.
+/// The vote key of a Byzantine replica. The simulator uses a test key, and the Byzantine node
+/// program `quorate-byz` uses a real key.
 pub type Key = Box<dyn Signer + Send>;
 
 /// What a Byzantine replica knows, and its keys.
@@ -163,11 +164,14 @@ pub(crate) struct Liar {
     pub(crate) random: Random,
     /// The current time in microseconds.
     pub(crate) now: u64,
-    /// The digest table that all colluding replicas share (behaviour 48).
+    /// Maps the digest of each honest proposal to the digest of its altered copy. Replicas that
+    /// collude to fork the ledger (behaviour 48) share this table.
     pub(crate) agreed: Agreed,
-    /// The most recent messages from the replica's honest engine.
+    /// The most recent messages from the replica's honest engine, that is, the messages that a
+    /// correct replica would have sent.
     pub(crate) recent: VecDeque<Message>,
-    /// Recent requests from unauthorized senders. The replica's honest engine refused them.
+    /// Recent transactions that the replica's honest engine refused because their senders are not
+    /// authorized.
     pub(crate) dropped: VecDeque<SignedTransaction>,
 }
 
@@ -187,7 +191,8 @@ impl Liar {
         self.sign_with(&self.key, ledger, statement)
     }
 
-    /// Signs a statement with the previous key, if there was one.
+    /// Signs a statement with the vote key that the replica had before its last key change. Returns
+    /// `None` if its key has never changed.
     pub(crate) fn sign_as_before(&self, statement: Statement) -> Option<SignedStatement> {
         self.former_key.as_ref().map(|key| self.sign_with(key, *self.members.ledger(), statement))
     }
@@ -274,7 +279,7 @@ pub(crate) fn at_once(message: Message) -> Vec<Held> {
 pub struct Adversary {
     liar: Liar,
     behaviours: Vec<(u16, Box<dyn Behaviour>)>,
-    /// How often each behaviour changed a message.
+    /// For each behaviour, by number: how many times it changed a message.
     pub changes: BTreeMap<u16, u64>,
 }
 
@@ -358,7 +363,7 @@ impl Adversary {
         bytes
     }
 
-    /// Messages that the replica sends in addition to those of its honest engine. Call this method
+    /// Returns extra messages to send, which a correct replica would not send. Call this method
     /// every few milliseconds. `now` is in microseconds.
     pub fn unsolicited(&mut self, now: u64) -> Vec<(ReplicaId, Message)> {
         self.liar.now = now;

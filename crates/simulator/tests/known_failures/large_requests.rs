@@ -13,8 +13,8 @@ fn submit(world: &mut World, count: u64) -> u64 {
     world.cluster.submit_together(id(2), signed)
 }
 
-/// Only sixteen of the 250 KB transactions fit into a sender's 4 MiB pool quota, so the gateway
-/// must refuse the rest as busy.
+/// One sender may fill at most 4 MiB of the request pool. At 250 KB each, only 16 transactions fit.
+/// The test submits 18, so the gateway must refuse the last two with `Busy`.
 #[test]
 fn c5_each_request_beyond_the_quota_of_its_sender_gets_busy() {
     let mut world = World::new(4, small(), 1);

@@ -19,7 +19,8 @@ fn flipped() -> World {
     world
 }
 
-/// The cluster from `flipped`, after member 3 has noticed that its results differ and has halted.
+/// Returns a cluster whose member 3 has halted, because corrupted memory (see [`flipped`]) made its
+/// results differ from those of its peers.
 fn failing_memory() -> World {
     let mut world = flipped();
     for _ in 0..400 {
@@ -33,9 +34,10 @@ fn failing_memory() -> World {
     world
 }
 
-/// K4: only the faulty replica stops, and it never contradicts its earlier statements. After a
-/// restart, the replica sets its wrong blocks aside and executes those slots again. The replica
-/// then votes again, and counts towards a quorum.
+/// K4: a replica computes wrong blocks because its memory is corrupted. Only that replica may stop,
+/// and it must never contradict its earlier statements. After a restart, it must set the wrong
+/// blocks aside and execute their slots again. The replica then votes again, and counts towards a
+/// quorum.
 #[test]
 fn k4_a_member_whose_memory_failed_is_alone_and_comes_back() {
     let mut world = failing_memory();
@@ -81,7 +83,7 @@ fn k4_a_result_that_changed_after_a_restart_is_not_attested() {
 
 pub(crate) fn a_changed_result_is_not_attested() {
     let mut world = flipped();
-    // ATTESTs and CHECKPOINTs are lost, so no block gets a certificate.
+    // Drop all ATTESTs and CHECKPOINTs, so that no block gets a certificate.
     let untold = |in_flight: &InFlight| match in_flight.message() {
         Message::Vote(vote) => {
             !matches!(vote.statement.kind(), StatementKind::Attest | StatementKind::Checkpoint)
@@ -100,7 +102,8 @@ pub(crate) fn a_changed_result_is_not_attested() {
     assert!(world.cluster.disputed(id(3)).is_some(), "the replica has set its wrong blocks aside");
     for _ in 0..50 {
         world.load(6);
-        // Every step checks that the replica does not attest the re-executed block a second time.
+        // The replica attested this block before its restart. After every step, the simulator
+        // checks that the replica has not attested a different result for it.
         world.step_with(&mut |in_flight| untold(in_flight));
     }
     assert!(world.status(3).executed > before, "the replica has executed that block again");

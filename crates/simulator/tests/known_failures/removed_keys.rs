@@ -41,8 +41,9 @@ fn removal() -> AccessChange {
     AccessChange::RemoveClient(mallory().public_key())
 }
 
-/// The primary includes a removed client's transactions in every block. The checkers verify that
-/// these transactions have no effect. The test also checks that no view change occurs.
+/// A Byzantine primary keeps proposing transactions from a removed client. These transactions must
+/// have no effect, which the simulator's invariant checkers verify. They must not cause a view
+/// change either.
 #[test]
 fn a2_a_lying_primary_cannot_write_for_a_removed_client() {
     let mut world = with_mallory(8);
@@ -60,9 +61,9 @@ fn a2_a_lying_primary_cannot_write_for_a_removed_client() {
     assert_eq!(world.status(1).view, View::ZERO);
 }
 
-/// Two gateways execute a client's removal while that client's requests are still in their pools.
-/// The requests reach the primary after the removal, so the primary never proposes them. The
-/// gateways must not suspect the primary for leaving the requests out.
+/// The operator removes a client while two gateways still hold requests from that client in their
+/// request pools. The requests reach the primary after the removal, so the primary never proposes
+/// them. The gateways must not start a view change because of these unproposed requests.
 #[test]
 fn a2_requests_of_a_removed_client_change_no_view() {
     removals_change_no_view();
@@ -116,9 +117,9 @@ fn a2_a_new_view_cannot_write_for_a_removed_client() {
     assert_eq!(world.status(1).view.get(), 1);
 }
 
-/// On an idle ledger, a replaced key expires after an hour. The ledger then produces a block, so
-/// that the state records the expiry. A lying primary that backdates later blocks cannot make the
-/// key valid again.
+/// A client replaces its key, and the old key stays valid for one more hour. When the hour is over,
+/// even an idle ledger must produce a block, so that the state records the expiry. A Byzantine
+/// primary that backdates later blocks then cannot make the old key valid again.
 #[test]
 fn a7_a_replaced_key_ends_on_an_idle_ledger() {
     replaced_keys_end();
@@ -194,7 +195,8 @@ pub(crate) fn a_removed_client_has_no_key_left() {
     let replaced = world.ask(id(1), signed);
     world.until("the key is replaced", Duration::from_secs(2), |world| !world.waits_for(replaced));
     world.change(vec![removal()]);
-    // A lying primary proposes the transactions that all other gateways refuse.
+    // Make the primary Byzantine, so that it proposes transactions signed with the two revoked
+    // keys. A correct replica would refuse them.
     world.cluster.corrupt(id(0), &[58]);
     for number in 0..20 {
         for key in [mallory(), thief.clone()] {

@@ -1,4 +1,5 @@
-//! Migrates the ledgers that release 244d9de wrote (tests/ledgers).
+//! Tests the migration of data directories in format 1. The samples in `tests/ledgers` were written
+//! by release 244d9de.
 
 use super::*;
 use crate::index::{IndexEntry, Record};
@@ -12,14 +13,14 @@ const NAMES: [&str; 3] = ["whole", "pruned", "panicked"];
 
 type Files = Vec<(String, Vec<u8>)>;
 
-/// The files of each ledger's first node.
+/// For each archived ledger in `NAMES`, the files in the data directory of its node 0.
 static UNPACKED: LazyLock<[Files; 3]> = LazyLock::new(|| NAMES.map(unpack));
 
 fn unpack(name: &str) -> Files {
     let (place, data) = (tempfile::tempdir().unwrap(), format!("{name}/node0/data"));
     let archive = format!("{}/../../tests/ledgers/format-1/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
-    // Unpack in this process. A `tar` child process would briefly inherit the file locks of other
-    // tests.
+    // Use the `tar` crate instead of the `tar` program. A child process would briefly inherit the
+    // file locks of concurrent tests, and so keep those locks held after the tests release them.
     let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(std::fs::File::open(archive).unwrap()));
     for mut entry in archive.entries().unwrap().map(Result::unwrap) {
         if entry.path().unwrap().starts_with(&data) {
@@ -98,7 +99,7 @@ impl Old {
         StateStore::open(Arc::new(disk), self.ledger, TreeSizes::TINY).unwrap()
     }
 
-    /// Imports the state, cuts the power, and checks the store.
+    /// Imports the old state into a store on `disk`, simulates a power cut, and checks the store.
     fn migrates_to(&self, disk: &SimulatedDisk) -> StateStore {
         self.import(disk.clone()).unwrap();
         let store = self.store(after_cut(disk, CUTS[0]));
@@ -133,7 +134,8 @@ impl Old {
         }
     }
 
-    /// The index records in the state file, except those of removed blocks.
+    /// Reads the records of the index from the old state file. Skips records that refer to pruned
+    /// blocks.
     fn records(&self) -> Vec<Record> {
         let (file, mut records) = (FileReader::open(&self.file()).unwrap(), Vec::new());
         let first = self.entries.first().map_or(Seq::ZERO, |entry| entry.height);
@@ -189,7 +191,7 @@ fn d4_a_damaged_file_is_reported_as_damage() {
     let whole = std::fs::read(old.file()).unwrap();
     let mut flipped = whole.clone();
     flipped.iter_mut().skip(4_200).step_by(4_096).for_each(|byte| *byte ^= 1);
-    // This file is a valid database, but lacks a key.
+    // Rewrite the state file as a valid database from which one key of the state is missing.
     let file = StateFile::open(&old.file()).unwrap();
     let mut draft = file.begin_replacing().unwrap();
     draft.add(old.leaves.split_off(1)).unwrap();

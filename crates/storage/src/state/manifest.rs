@@ -24,7 +24,7 @@ pub(super) struct Manifest {
     pub(super) page_files: Vec<u64>,
     /// The address after the last page of the state.
     pub(super) end: u64,
-    /// The files of the index, oldest first.
+    /// The files that hold the index of transactions and topic entries, oldest first.
     pub(super) runs: Vec<RunInfo>,
 }
 

@@ -11,15 +11,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 pub(super) const SUFFIX: &str = ".pages";
 /// How many bytes of pages the log buffers before it writes them.
 const WRITE_BYTES: usize = 256 << 10;
-/// Limits the number of open files. A new page file begins only when the current file holds at
-/// least `1 / FILES_PER_LOG` of the bytes in all page files.
+/// The log starts a new page file only when the current file holds at least `1 / FILES_PER_LOG` of
+/// the bytes in all page files. A large log therefore has large files, which limits the number of
+/// open files.
 const FILES_PER_LOG: u64 = 24;
 
 pub(super) fn name_of(start: u64) -> String {
     format!("{start:016x}{SUFFIX}")
 }
 
-/// Consecutive files, each with its first address.
+/// Consecutive page files, each with the address of its first page.
 #[derive(Clone, Default)]
 struct Files(Vec<(u64, Arc<dyn OpenFile>)>);
 
@@ -53,11 +54,12 @@ struct Tail {
     end: u64,
     /// The pages below this address are durable or are being synced.
     synced: u64,
-    /// The last pages, which are not in the file yet.
+    /// The newest pages, which have not been written to a file yet.
     unwritten: Vec<u8>,
 }
 
-/// The execution thread appends pages. The checkpoint thread syncs and removes files, and holds no
+/// The files that hold the pages of the state tree. Two threads share them: the execution thread
+/// appends pages, and the checkpoint thread syncs and removes files. The checkpoint thread holds no
 /// lock while it waits for the disk.
 pub(super) struct PageFiles {
     folder: Arc<Folder>,
@@ -66,7 +68,8 @@ pub(super) struct PageFiles {
 }
 
 impl PageFiles {
-    /// Opens the files that begin at `starts`. New pages follow at `end`.
+    /// Opens the existing page files. `starts` holds the address of each file's first page, and
+    /// `end` is the address at which the next page will be written.
     pub(super) fn open(
         folder: &Arc<Folder>,
         (starts, end): (&[u64], u64),

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 pub(crate) const LEDGER: LedgerId = LedgerId([7; 32]);
-/// Three kinds of power cut, which keep none, all or half of the unsynced changes.
+/// Three kinds of power cut, which keep none, all or half of the bytes of each unsynced change.
 pub(crate) const CUTS: [fn(usize) -> usize; 3] = [|_| 0, |all| all, |all| all / 2];
 const KEYS: u8 = 24;
 const COMMITS: u8 = 16;
@@ -55,8 +55,8 @@ pub(crate) fn files_on(disk: &SimulatedDisk) -> Vec<(String, Vec<u8>)> {
     disk.list().unwrap().iter().map(|name| (name.clone(), disk.read(name).unwrap())).collect()
 }
 
-/// Block 1 sets all keys. Half of them never change again, so the first page file stays in use
-/// until compaction moves these keys.
+/// The writes of the test block at `height`. Block 1 writes all keys, and later blocks leave half
+/// of the keys alone. Those keys keep the first page file in use until compaction moves them.
 fn changes(height: u8) -> Changes {
     let keys = (0..KEYS).filter(|key| height == 1 || (*key < KEYS / 2 && key % 3 == height % 3));
     keys.map(|key| (vec![b'k', key], (key % 5 != height % 5).then(|| vec![height; 30].into()))).collect()
@@ -97,8 +97,8 @@ fn filled(commits: u8) -> (SimulatedDisk, StateStore) {
     (disk, store)
 }
 
-/// Reads all the data in `store`, and returns whether every read succeeded. Continues after a read
-/// reports damage. Panics on any other error, or if a read returns wrong data.
+/// Reads all the data in `store`, and returns whether every read succeeded. A read may fail only by
+/// reporting damaged data. Panics if a read returns any other error, or wrong data.
 fn is_whole(store: &StateStore) -> bool {
     let (height, tree) = (height_of(store), tree_of(store));
     let model = expected(height);
@@ -124,7 +124,8 @@ fn finds_damage(disk: &SimulatedDisk) -> bool {
     !open(disk).inspect_err(|error| assert!(is_damage(error), "{error}")).is_ok_and(|store| is_whole(&store))
 }
 
-/// Checks that the store's height is in `heights`, and that its next commit is durable.
+/// Opens the store on `disk`, and checks that its state is complete and at one of `heights`. Then
+/// commits one more block, and checks that this block survives a power cut.
 fn goes_on(disk: &SimulatedDisk, heights: &[u8]) {
     let store = open(disk).unwrap();
     let height = height_of(&store);
@@ -137,7 +138,8 @@ fn goes_on(disk: &SimulatedDisk, heights: &[u8]) {
     assert!(height_of(&again) == height + 1 && is_whole(&again));
 }
 
-/// Runs [`goes_on`] after each kind of power cut, and after a process kill.
+/// Checks that the store recovers (see [`goes_on`]) from each kind of power cut, and from a killed
+/// process.
 fn survives(disk: &SimulatedDisk, heights: &[u8]) {
     for cut in CUTS {
         goes_on(&after_cut(disk, cut), heights);
@@ -178,8 +180,8 @@ fn d4_lying_syncs_cause_no_wrong_answer() {
         let (disk, store) = filled(commits);
         disk.lie_about_syncs();
         (0..3).for_each(|_| advance(&store).unwrap());
-        // Each power cut affects only the unsynced change number `lost`, and undoes all or half of
-        // that change.
+        // Simulate power cuts that each undo all or half of one unsynced change, and keep the other
+        // changes. `lost` is the index of the affected change.
         for (lost, cut) in (0..20).flat_map(|lost| [(lost, CUTS[0]), (lost, CUTS[2])]) {
             let (disk, mut numbers) = (disk.fork(), 0..);
             disk.crash(|all| if numbers.next() == Some(lost) { cut(all) } else { all });
@@ -199,8 +201,8 @@ fn d4_a_flipped_bit_or_a_lost_file_causes_no_wrong_answer() {
             disk.flip(&name, offset, bit);
             found += usize::from(finds_damage(&disk));
         }
-        // The store must notice every flipped bit, except in page files. Page files contain unused
-        // bytes, where a flip does no harm.
+        // The store must notice every flipped bit. In a page file it need only notice some, because
+        // a page file contains unused bytes, where a flip does no harm.
         assert!(found == bytes.len() || (found > 0 && name.ends_with(page_files::SUFFIX)), "{name}: {found}");
         let mut disk = disk.fork();
         disk.truncate(&name, bytes.len() as u64 - 1).unwrap();

@@ -16,7 +16,9 @@ fn q2_strong_quorum_is_the_smallest_safe_one_for_every_n_and_f() {
     }
 }
 
-/// Q3: w ≤ u ≤ n − f. The members outside a blocking set are exactly one short of a quorum.
+/// Q3: a blocking set is the smallest set of members that can prevent a quorum by not voting.
+/// Checks that the other members are exactly one short of a quorum, and that the set's size lies
+/// between f + 1 and n − f.
 #[test]
 fn q3_weak_and_blocking_sets() {
     for n in 1..=100u16 {
