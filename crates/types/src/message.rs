@@ -286,12 +286,12 @@ fn write_signatures(writer: &mut Writer, signatures: &[(ReplicaId, Signature)]) 
 }
 
 impl CheckpointProof {
-    /// The domain separation tag for hashing this proof. A VIEW-CHANGE contains the hash, which
-    /// clause V2 calls H(C).
+    /// The domain separation tag for hashing this proof. A VIEW-CHANGE contains the hash (V2),
+    /// which `docs/formats.md` calls H(C).
     pub const TAG: &'static str = "quorate/base-proof/v1";
 
-    /// The encoding of this proof. A VIEW-CHANGE contains the hash of these bytes, which clause V2
-    /// calls H(C).
+    /// The encoding of this proof. A VIEW-CHANGE contains the hash of these bytes, which
+    /// `docs/formats.md` calls H(C).
     pub fn hashed_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::tagged(Self::TAG);
         match self {
@@ -324,14 +324,14 @@ impl CheckpointProof {
 }
 
 impl ViewChange {
-    /// The domain separation tag for hashing the prepared certificates of a VIEW-CHANGE. Clause V2
-    /// calls this hash H(P).
+    /// The domain separation tag for hashing the prepared certificates of a VIEW-CHANGE (V2).
+    /// `docs/formats.md` calls this hash H(P).
     pub const PREPARED_TAG: &'static str = "quorate/prepared-set/v1";
     /// The domain separation tag for the digest that identifies a VIEW-CHANGE in a NEW-VIEW.
     pub const DIGEST_TAG: &'static str = "quorate/view-change-digest/v1";
 
-    /// The encoding of `prepared`. A VIEW-CHANGE contains the hash of these bytes, which clause V2
-    /// calls H(P).
+    /// The encoding of `prepared`. A VIEW-CHANGE contains the hash of these bytes, which
+    /// `docs/formats.md` calls H(P).
     pub fn prepared_bytes(prepared: &[PreparedCertificate]) -> Vec<u8> {
         let mut writer = Writer::tagged(Self::PREPARED_TAG);
         writer.count(prepared.len());
