@@ -30,7 +30,8 @@ type Damage = fn(&Path, usize);
 
 /// How many leading bytes of `bytes` form complete frames. `file` is the number in the file's name
 /// (docs/formats.md). Log files are preallocated and reused, so a file may end with stale frames
-/// from its earlier use. Stale frames do not count: their checksums cover another file number.
+/// from its earlier use. A frame's checksum includes the file number, so stale frames fail the
+/// check and are not counted.
 fn framed(bytes: &[u8], ledger: LedgerId, file: u64) -> usize {
     let mut end = 0;
     while let Some(head) = bytes.get(end..end + 12) {
@@ -136,7 +137,8 @@ fn fate(net: &Net<'_>) -> Fate {
             Some("normal") => {
                 let stable = status["nodes"][0]["stable"].as_u64().unwrap();
                 let from = *voting_from.get_or_insert(stable);
-                // Two checkpoints later, the replica is certain to have stored a new state.
+                // Let the replica run for two more checkpoints before stopping it, so that it has
+                // certainly written a new state to disk.
                 if stable > from + 2 * CHECKPOINT_EVERY {
                     stop(&mut nodes.0[0]);
                     return Fate::Votes;
@@ -161,9 +163,9 @@ fn every_damaged_file_is_repaired_or_named() {
     net.succeed(&["testnet", "kill", "2"]);
     let (data, image) = (net.dir().join("node2/data"), net.place.path("image"));
     copy(&data, &image);
-    // Start with the files that the replica cannot repair, and damage the repairable files last.
-    // After a repair, the replica casts new votes. Restoring the original image would erase those
-    // votes, so the test takes a new image after each repair.
+    // The test damages one file at a time, and restores the data directory from `image` between
+    // cases. The files that the replica cannot repair come first. After a repair, the replica casts
+    // new votes, which the old `image` lacks. The test therefore updates `image` after each repair.
     let files: [(&str, &dyn Fn() -> PathBuf); 6] = [
         ("META.toml", &|| data.join("META.toml")),
         ("a handover", &|| newest(&data.join("handovers"))),
@@ -173,9 +175,10 @@ fn every_damaged_file_is_repaired_or_named() {
         ("the state without all blocks", &|| data.join("state/checkpoint")),
     ];
     let ledger = trust(&net.dir()).ledger();
-    // If the kill interrupted a compaction of the log, the image still has the old log beside the
-    // new one. In that case the replica can fall back on the old log, which is complete. So the
-    // replica may resume voting, whatever the damage to the new log.
+    // `image` is a copy of the killed replica's data directory. If the replica was killed while
+    // compacting its log, the copy has the old log beside the new one. In that case the replica can
+    // fall back on the old log, which is complete. So the replica may resume voting, whatever the
+    // damage to the new log.
     let mut between_two_logs = numbered(&image.join("wal")).len() > 1;
     let mut results = Vec::new();
     for (name, file) in files {
@@ -187,8 +190,8 @@ fn every_damaged_file_is_repaired_or_named() {
             let fate = fate(&net);
             results.push(format!("{name} {what}: {fate:?}"));
             match (name, &fate) {
-                // Without META.toml, the handover or the log, the replica cannot know its earlier
-                // votes, so it does not vote.
+                // If META.toml, the handover or the log is damaged, the replica cannot know its
+                // earlier votes, so it must not vote.
                 ("META.toml", Fate::Refused(9 | 74, error)) => {
                     assert!(error.contains("node2/data"), "{error}")
                 }
@@ -199,9 +202,9 @@ fn every_damaged_file_is_repaired_or_named() {
                     assert!(error.contains("segment") || error.contains("the log"), "{error}");
                 }
                 ("the log", Fate::Follows) => {}
-                // To the replica, a truncated log looks as if a crash had interrupted the last
-                // write. So the replica starts. The peers then tell the replica about votes that it
-                // has lost (D6). If a stable checkpoint covers all lost votes, the loss is
+                // The replica cannot tell a truncated log from a crash during the last write, so it
+                // starts normally. Its peers then report that it has sent votes that are missing
+                // from its log (D6). If a stable checkpoint covers all lost votes, the loss is
                 // harmless, and the replica votes again.
                 ("the log", Fate::Votes)
                     if old_log_left || what == "cut in half" || what.contains("middle") =>

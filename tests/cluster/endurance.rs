@@ -25,8 +25,8 @@ pub(crate) fn kill_all(net: &Net<'_>) {
     }
 }
 
-/// Ends the load, waits until all replicas are at the same block, stops them and checks their
-/// ledgers.
+/// Stops the clients, and waits until all replicas are at the same block. Then stops the replicas
+/// and checks their ledgers.
 pub(crate) fn stop_and_verify(net: &Net<'_>, load: Load) {
     let receipts = load.stop();
     until("all replicas have the same blocks", || all_equal(net));

@@ -18,9 +18,9 @@ pub struct Tls {
     /// The client's own certificate and private key, in PEM. The client shows the certificate to
     /// nodes that ask for one.
     pub identity: Option<Vec<u8>>,
-    /// The certificate chain of a local node. The client accepts the node's certificate for every
-    /// host. The client also accepts other nodes' certificates if an authority in this chain issued
-    /// them.
+    /// A pinned certificate chain, taken from a node on this machine. The client accepts that
+    /// node's certificate without checking the host name. The client also accepts another node's
+    /// certificate if a CA in this chain issued it.
     pub known: Option<Vec<u8>>,
 }
 
@@ -30,7 +30,7 @@ pub enum EndpointError {
     #[error("{0:?} is not an address of the form HOST:PORT, http://HOST:PORT or https://HOST:PORT")]
     Malformed(String),
     #[error(
-        "no certificate is trusted for {0}: name a file of trusted certificates; if a public CA issued the node's certificate, name the system's CA file"
+        "no certificate is trusted for {0}: give a file of trusted certificates; if a public CA issued the node's certificate, give the system's CA file"
     )]
     NothingTrusted(String),
     #[error("cannot set up TLS to {0}: {1}")]
@@ -53,7 +53,8 @@ pub fn endpoint(address: &str, tls: &Tls) -> Result<(String, Endpoint), Endpoint
         return Err(malformed());
     }
     let endpoint = Endpoint::from_shared(url.clone()).map_err(|_| malformed())?;
-    // Refuse an impossible port, such as 72380. tonic would ignore it and connect to port 80.
+    // Refuse an impossible port, such as 72380. Otherwise, the `tonic` library would ignore the
+    // port and connect to port 80.
     let authority = endpoint.uri().authority().ok_or_else(malformed)?;
     if has_port(authority.as_str()) && authority.port_u16().is_none() {
         return Err(malformed());

@@ -49,8 +49,8 @@ pub struct Client {
     /// How long a call waits for the outcome of a transaction, or for the answers of a quorum.
     timeout: Duration,
     /// The overall time limit for a read that needs no quorum. Only [`Client::with_timeout`] sets
-    /// this limit. `None` means that the read as a whole has no limit. Each request to a gateway
-    /// still has its own.
+    /// this limit. `None` means that the read as a whole has no limit. Even then, each single
+    /// request to a gateway has a time limit.
     read_timeout: Option<Duration>,
     /// How long a transaction stays valid after it is signed.
     valid_for: Duration,
@@ -162,8 +162,9 @@ impl Client {
     pub fn sign_payload(&self, app: &str, payload: Vec<u8>) -> Result<SignedTransaction, ClientError> {
         let key = self.key.as_ref().ok_or(ClientError::NoKey)?;
         check_application(app)?;
-        // Check the size before taking a transaction number. A number that is taken but never used
-        // would block the session: the ledger refuses numbers that are far above an unused one.
+        // Check the size before taking a transaction number. Otherwise, an oversized transaction
+        // would leave a gap in the session's numbers. A gap eventually blocks the session, because
+        // the ledger refuses numbers far beyond the lowest unused one.
         let most = self.trust().genesis().parameters.max_transaction_bytes;
         let draft = self.transaction(app, payload, (SessionId::ZERO, Number::ZERO), key);
         if !draft.within_limits(most) {

@@ -4,7 +4,7 @@
 use crate::digest::{MAX_SHORT_BYTES, sha256, sha256_of, sha256_short};
 use quorate_types::{Digest, layout::Writer};
 
-/// The domain tag of a root.
+/// The domain separation tag for the hash of a Merkle root.
 const TAG: &str = "quorate/merkle/v1";
 
 fn leaf_hash(leaf: &[u8]) -> Digest {

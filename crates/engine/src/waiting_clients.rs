@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How many client API calls may wait for an outcome at once. Each call is identified by a token.
 const MAX_WAITING: usize = 65_536;
 
-/// The tokens of the clients that wait for each transaction.
+/// Tracks which clients are waiting for the outcome of which transaction. A `u64` token identifies
+/// each waiting client.
 #[derive(Debug, Default)]
 pub(crate) struct WaitingClients {
     by_id: BTreeMap<TransactionId, BTreeSet<u64>>,
@@ -58,19 +59,20 @@ impl WaitingClients {
         tokens
     }
 
-    /// The ids of the awaited transactions whose nonce is `number`.
+    /// Finds the transactions that clients are waiting for and that have the given nonce.
     pub(crate) fn waiting_for_nonce(&self, number: &TransactionNonce) -> Vec<TransactionId> {
         self.by_nonce.get(number).into_iter().flatten().copied().collect()
     }
 
-    /// The nonce and id of each awaited transaction from `sender`.
+    /// Finds the transactions that clients are waiting for and that `sender` signed. Returns the
+    /// nonce and id of each.
     pub(crate) fn waiting_for_sender(&self, sender: &PublicKey) -> Vec<(TransactionNonce, TransactionId)> {
         let first = TransactionNonce { sender: *sender, session: SessionId::new(0), number: Number::new(0) };
         let own = self.by_nonce.range(first..).take_while(|(nonce, _)| nonce.sender == *sender);
         own.flat_map(|(nonce, ids)| ids.iter().map(|id| (*nonce, *id))).collect()
     }
 
-    /// Removes and returns all tokens.
+    /// Removes all waiting clients, and returns the tokens that identify them.
     pub(crate) fn take_all(&mut self) -> Vec<u64> {
         std::mem::take(self).by_token.into_keys().collect()
     }

@@ -20,8 +20,8 @@ pub(crate) async fn dial(endpoint: Endpoint, shared: Arc<Shared>, peer: ReplicaI
     let mut closing = shared.closing.subscribe();
     while !*closing.borrow() {
         let start = Instant::now();
-        // A pending lookup or handshake would keep the socket open, so cancel the attempt when the
-        // endpoint closes.
+        // Cancel the connection attempt when the endpoint closes. Otherwise, a pending DNS lookup
+        // or handshake would keep the socket open.
         let connected = tokio::select! {
             connected = connect(&endpoint, &shared, peer) => connected,
             _ = closing.wait_for(|closing| *closing) => break,
@@ -110,8 +110,8 @@ pub(crate) async fn connect(
 }
 
 /// Sorts the addresses that a host name resolves to. Addresses of the same IP version as the node's
-/// own socket come first. An IPv4 socket cannot reach IPv6 addresses, and an IPv6 socket may be
-/// unable to reach IPv4 addresses.
+/// own socket come first. They are the most likely to work: an IPv4 socket cannot reach IPv6
+/// addresses, and an IPv6 socket may be unable to reach IPv4 addresses.
 fn in_order(found: impl Iterator<Item = SocketAddr>, own: SocketAddr) -> Vec<SocketAddr> {
     let mut addresses: Vec<SocketAddr> = Vec::new();
     for address in found {

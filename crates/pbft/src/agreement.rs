@@ -137,9 +137,9 @@ impl<S: Signer> Replica<S> {
     }
 
     /// The highest slot other than `seq` that has a proposal. The caller uses it to tell whether
-    /// `seq` is the newest proposal. A backup suspects the primary over an old timestamp only if
-    /// that timestamp is on the newest proposal (N2). An earlier proposal may look old merely
-    /// because it had to be retransmitted.
+    /// `seq` is the newest proposal. This matters when a proposal's timestamp is too old: a backup
+    /// then suspects the primary only if the proposal is the newest (N2). An earlier proposal may
+    /// have an old timestamp merely because it was retransmitted.
     fn highest_other_proposal(&self, seq: Seq) -> Seq {
         let others =
             self.slots.iter().rev().find(|(other, slot)| **other != seq && !slot.pre_prepares.is_empty());
@@ -176,9 +176,10 @@ impl<S: Signer> Replica<S> {
         self.send_vote(Statement::Prepare { view: self.view.number(), seq, digest }, out);
     }
 
-    /// K6: suspects a primary whose empty batches arrive less than half a tick (`tick_ms`) apart. A
-    /// correct primary proposes at most one empty batch per tick. The threshold is only half a tick
-    /// because network delays can bring two such batches closer together.
+    /// K6: suspects a primary that proposes empty batches too often. A correct primary proposes at
+    /// most one per tick (`tick_ms`). The replica suspects the primary if two arrive less than half
+    /// a tick apart. The threshold is only half a tick because network delays can bring two such
+    /// batches closer together.
     fn note_empty_batch(&mut self, now: Now, batch: &HashedBatch, out: &mut Outbox) {
         if !batch.batch().transactions.is_empty() {
             return;
@@ -190,8 +191,8 @@ impl<S: Signer> Replica<S> {
         self.last_empty = Some(now.monotonic);
     }
 
-    /// Records the accepted proposal and its batch in the log (table D, rows PRE-PREPARE and
-    /// PREPARE).
+    /// Writes the accepted proposal and its batch to the log. Section D of `docs/protocol.md`
+    /// requires these records for a PRE-PREPARE and for a PREPARE.
     pub(crate) fn record_proposal(
         &mut self,
         seq: Seq,
@@ -209,8 +210,9 @@ impl<S: Signer> Replica<S> {
         out.record_in_time(Record::Proposal(Proposal { pre_prepare, batch: batch.batch().clone() }));
     }
 
-    /// Signs a PREPARE or COMMIT and counts it. A COMMIT is sent once it is durable. A PREPARE is
-    /// sent as soon as a durable reservation covers it (D7).
+    /// Signs a PREPARE or COMMIT, counts it as this replica's vote, and broadcasts it. A COMMIT
+    /// waits until it is synced to the log. A PREPARE need not wait, if the log already holds a
+    /// synced reservation for its slot (D7).
     pub(crate) fn send_vote(&mut self, statement: Statement, out: &mut Outbox) {
         let signed = self.safety.sign(statement, out);
         self.count_vote(&signed);
@@ -311,8 +313,9 @@ impl<S: Signer> Replica<S> {
         if !known {
             let Some(certificate) = slot.build_prepared_certificate(key, primary, strong) else { return };
             if self.committed_another(seq, &certificate.digest) {
-                // N9: the certificate names a batch other than the committed one. If the slot was
-                // committed in this view or an earlier one, more than f members are faulty.
+                // N9: a quorum has prepared one batch, but a different batch is committed in this
+                // slot. If the commit dates from this view or an earlier one, the conflict proves
+                // that more than f members are faulty, so the replica halts.
                 if self.view_of_commit(seq).is_some_and(|committed| committed <= view) {
                     self.halt(crate::Report::Contradiction { seq }, out);
                 }
@@ -328,7 +331,8 @@ impl<S: Signer> Replica<S> {
         self.send_commit(seq, out);
     }
 
-    /// N6: sends COMMIT for a prepared slot of an active view, once for each (view, slot).
+    /// N6: sends COMMIT for slot `seq` if the slot is prepared and no view change is in progress.
+    /// Sends at most one COMMIT for the slot in each view.
     fn send_commit(&mut self, seq: Seq, out: &mut Outbox) {
         if (!self.view.is_active() && !mutant(Mutant::VoteAfterViewChange)) || !self.can_vote() {
             return;
@@ -340,8 +344,8 @@ impl<S: Signer> Replica<S> {
             return;
         }
         let (view, digest) = (certificate.view, certificate.digest);
-        // N9: send no COMMIT for the prepared batch if this slot has committed a different batch.
-        // The two batches can differ if the slot was committed in a later view.
+        // N9: a later view may have committed a different batch in this slot. In that case, send no
+        // COMMIT for the prepared batch.
         if self.committed_another(seq, &digest) {
             return;
         }
@@ -406,9 +410,10 @@ impl<S: Signer> Replica<S> {
     /// PREPARE before the vote is durable. The replica extends the reservation well before the
     /// reserved slots are used up.
     ///
-    /// A restart may lose those votes, so the replica must then abstain in all reserved slots. It
-    /// therefore reserves only a few slots at a time, rather than the whole window. In a one-member
-    /// cluster it reserves none, since no peer is waiting for its votes.
+    /// After a restart, the replica may have forgotten votes that it sent in the reserved slots, so
+    /// it must abstain in all of them. To keep that abstention short, it reserves only a few slots
+    /// at a time, rather than the whole window. In a one-member cluster it reserves none, since no
+    /// peer is waiting for its votes.
     pub(crate) fn reserve(&mut self, out: &mut Outbox) {
         const RESERVED_SLOTS: u64 = 32;
         if !self.view.is_active() || !self.can_vote() {
@@ -420,9 +425,9 @@ impl<S: Signer> Replica<S> {
             self.safety.reserve(end.min(next.plus(RESERVED_SLOTS)), out);
         }
         match self.view.suspicion() {
-            // This replica is abstaining. If another member abstains too, this view may not get
-            // enough PREPAREs. The replica therefore suspects the view immediately instead of
-            // waiting for a timer.
+            // After a restart, this replica must abstain in the slots that it had reserved. If
+            // another member abstains too, those slots may never get enough PREPAREs in this view.
+            // So the replica suspects the view at once, instead of waiting for a timeout.
             None if self.is_abstaining() => self.suspect(Suspicion::Abstention, out),
             Some(Suspicion::Abstention) if !self.is_abstaining() => self.withdraw_suspicion(out),
             _ => {}

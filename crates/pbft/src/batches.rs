@@ -1,4 +1,5 @@
-//! How a replica keeps and records batches, and fetches missing ones by their digest (V9, table D).
+//! How a replica handles batches: it keeps them in memory, writes them to its log, and fetches
+//! missing batches by their digest. See clause V9 and section D of `docs/protocol.md`.
 
 use crate::outbox::Outbox;
 use crate::replica::Replica;
@@ -15,8 +16,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Records a batch, unless the log has it already. The batch must be durable before this
-    /// replica sends COMMIT for it (table D).
+    /// Writes a batch to the log, unless the log has it already. The batch must be durable before
+    /// this replica sends COMMIT for it (`docs/protocol.md`, section D).
     pub(crate) fn record_batch(&mut self, seq: Seq, digest: Digest, out: &mut Outbox) {
         let Some(slot) = self.slots.get_mut(&seq) else { return };
         if let Some(batch) = slot.batches.get(&digest)
@@ -48,9 +49,9 @@ impl<S: Signer> Replica<S> {
         }
         for seq in wanting {
             self.hold_batch(seq, batch.clone());
-            // `hold_batch` drops the batch if the slot is outside the window. The batch must then
-            // stay marked as missing. Clearing the mark would make `try_new_view` fetch the batch
-            // again and again without pause.
+            // Mark the batch as found only if `hold_batch` kept it, which it does not for a slot
+            // outside the window. If a dropped batch were marked as found, `try_new_view` would
+            // miss it and request it again at once, in an endless loop.
             if self.slots.get(&seq).is_some_and(|slot| slot.batches.contains_key(&digest)) {
                 self.view.found_batch(seq);
             }
@@ -62,7 +63,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V9: if this replica lacks the batch that slot `seq` needs, asks all members for the batch.
-    /// Does not ask again until this replica has sent its next STATUS.
+    /// To limit the rate of requests, the replica does not ask again until it has sent its next
+    /// STATUS.
     pub(crate) fn fetch_missing_batch(&mut self, seq: Seq, out: &mut Outbox) {
         let (view, strong) = (self.view.number(), self.quorums().strong());
         let Some(digest) = self.slots.get(&seq).and_then(|slot| slot.missing_batch(view, strong)) else {

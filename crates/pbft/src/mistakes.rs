@@ -26,8 +26,8 @@ impl<S: Signer> Replica<S> {
         out.broadcast(Message::ViewChange(view_change));
     }
 
-    /// Injected bugs m23, m24 and m52: on a NEW-VIEW, the replica executes slots again, rolls
-    /// execution back, or resets the timeout.
+    /// Three injected bugs (m23, m24 and m52) in the handling of a NEW-VIEW. The replica wrongly
+    /// executes slots a second time, undoes executed slots, or resets its view timeout.
     pub(crate) fn misread_new_view(&mut self, reproposals: &Reproposals, out: &mut Outbox) {
         let executed = self.progress.executed();
         if mutant(Mutant::NewViewResetsTimeout) {

@@ -14,8 +14,8 @@ fn must_pass(seed: u64) -> quorate_simulator::Report {
 }
 
 /// Each of these seeds once found a bug that is now fixed. A comment beside a seed describes that
-/// old bug, not the current behaviour. A change to the simulator can change the faults that a seed
-/// injects, so the seed may no longer test for its bug.
+/// old bug, not the current behaviour. These seeds are only weak regression tests: after a change
+/// to the simulator, a seed may inject different faults and no longer exercise the old bug.
 #[test]
 fn seeds_with_past_defects_pass() {
     let seeds = [
@@ -89,9 +89,10 @@ fn some_seeds_pass_and_have_enough_faults() {
     assert!(share(|report| !report.lies.is_empty()) >= 12, "liars");
 }
 
-/// A seed has the same trace on every machine and in every build. The trace is a hash of all sent
-/// messages and their times. `tests/traces/seeds.txt` has the traces of the first 1,000 seeds.
-/// After changing the code's behaviour, regenerate the file:
+/// Checks that simulations are deterministic. The trace of a simulation is a hash of all sent
+/// messages and their times. A given seed must produce the same trace on every machine and in every
+/// build. `tests/traces/seeds.txt` has the traces of the first 1,000 seeds. After changing the
+/// code's behaviour, regenerate the file:
 /// `quorate-sim --from 0 --count 1000 --traces tests/traces/seeds.txt`.
 #[test]
 fn the_first_seeds_keep_their_traces() {

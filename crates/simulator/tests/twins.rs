@@ -47,8 +47,9 @@ fn one_scenario_has_one_trace() {
     }
 }
 
-/// Two of the four members are twinned. Each half of the cluster contains one correct member plus
-/// one copy of each twinned member. Both halves therefore have a quorum.
+/// A scenario in which two of the four members are twinned: each runs as two copies with the same
+/// key. The network is split in half. Each half contains one correct member and one copy of each
+/// twinned member, so both halves have a quorum of three.
 fn halves() -> Scenario {
     let half = Partition::labelled(&[0, 0, 0, 1, 1, 1]);
     Scenario {
@@ -63,7 +64,8 @@ fn halves() -> Scenario {
 fn more_than_f_twins_fork_the_ledger_and_are_convicted() {
     let mut forks = 0;
     for seed in 0..5 {
-        // After a fork, S19 requires proof that at least f + 1 members are faulty.
+        // If the ledger forks, the signed statements must prove that at least f + 1 members are
+        // faulty (property S19 in `docs/assurance.md`).
         let report = must_pass(&halves(), seed);
         forks += usize::from(report.disagreements > 0);
         assert!(report.disagreements == 0 || report.convicted >= 2, "{report:?}");
@@ -78,7 +80,8 @@ mod mutants {
     use std::panic::catch_unwind;
 
     /// Runs up to `most` scenarios until one detects `mutant`. Returns how many ran and which
-    /// property failed. The unmodified code must pass the same scenario.
+    /// property failed. A failure counts as a detection only if the same scenario passes with the
+    /// mutant switched off.
     fn scenarios_to_kill(mutant: Mutant, most: u64) -> Option<(u64, &'static str)> {
         let walk = Walk::default();
         (0..most).find_map(|place| {

@@ -21,12 +21,14 @@ pub use entries::{IndexEntry, index_entries, number_key, stored_entries};
 pub(crate) use run::RunInfo;
 
 pub(crate) const SUFFIX: &str = ".index";
-/// The maximum number of records in a merged run. The limit keeps each merge short.
+/// The maximum number of records in a run (a sorted index file) that results from a merge. The
+/// limit keeps each merge short.
 const MAX_MERGED: usize = 4 << 20;
-/// How many runs of equal size merge into one.
+/// The index merges its sorted files (runs) once it has this many of similar size.
 const FAN_IN: usize = 4;
 
-/// A truncated hash. It is long enough that a sender cannot find collisions by brute force.
+/// A lookup key of the index: a truncated SHA-256 hash. It is long enough that a malicious client
+/// cannot find collisions by brute force.
 pub(crate) type Key = [u8; 24];
 /// The location of an operation: block height, transaction index and operation index.
 pub type Place = (Seq, u32, u32);
@@ -54,13 +56,14 @@ struct Contents {
     recent: HashMap<Key, Place>,
     /// The runs, oldest first.
     runs: Arc<Vec<Arc<Run>>>,
-    /// Merged or dropped runs. The state store's manifest lists the runs in use. The manifest on
-    /// disk may still list these runs, so their files must stay until a new manifest is durable.
+    /// The runs (sorted index files) that are no longer in use, because they were merged or
+    /// dropped. The state store's manifest on disk may still refer to these files, so they must not
+    /// be deleted until a new manifest is durable.
     replaced: Vec<RunInfo>,
-    /// The number of the newest file.
+    /// The file number of the newest run.
     last_number: u64,
-    /// The position in `runs` where the last topic lookup succeeded. Clients read entries in order,
-    /// so the next lookup tries that run first.
+    /// The position in `runs` where the last topic lookup succeeded. The next lookup tries that run
+    /// first, because clients usually read a topic's entries in order.
     topic_run: usize,
 }
 
@@ -86,8 +89,8 @@ impl Index {
         self.contents.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds the transactions of `block`. Their records become durable when the store commits a
-    /// state that includes `block`.
+    /// Indexes the transactions of `block`, at first only in memory. The records become durable
+    /// when the state store saves the state after `block`, or a later state.
     pub fn add_block(&self, block: &ExecutedBlock) {
         self.add_entries(&index_entries(block.header.height, block.transactions()));
     }
@@ -108,13 +111,15 @@ impl Index {
         self.lock().recent.extend(records);
     }
 
-    /// The block height and index of transaction `id`, if it has committed or failed. May return
-    /// `None` if the block has been pruned.
+    /// Finds transaction `id`, if it has committed or failed. Returns the height of its block and
+    /// its position in that block. May return `None` if the block has been pruned.
     pub fn transaction(&self, id: &TransactionId) -> io::Result<Option<(Seq, u32)>> {
         Ok(self.find(&key_of_id(&id.0), false)?.map(|(height, index, _)| (height, index)))
     }
 
-    /// The height and index of the last transaction that used `number`, which is a [`number_key`].
+    /// Finds the last transaction with a given sender, session and transaction number.
+    /// [`number_key`] encodes these three as `number`. Returns the height of the transaction's
+    /// block and its position in that block.
     pub fn number(&self, number: &[u8]) -> io::Result<Option<(Seq, u32)>> {
         Ok(self.find(&key_of_number(number), false)?.map(|(height, index, _)| (height, index)))
     }
@@ -146,9 +151,10 @@ impl Index {
         Ok(None)
     }
 
-    /// Writes the records up to `height` as a run, and drops records below `first_block`. Returns
-    /// the runs that the state store must list in its next manifest. The run files are synced, but
-    /// the caller must still sync the directory.
+    /// Writes the in-memory records of all blocks up to `height` to a new sorted file (a run).
+    /// Drops the records of pruned blocks, which are those below `first_block`. Returns the runs
+    /// that the state store must list in its next manifest. The run files are synced, but the
+    /// caller must still sync the directory.
     pub(crate) fn write(&self, height: Seq, first_block: Seq) -> io::Result<Vec<RunInfo>> {
         let (mut new, runs, number) = {
             let contents = &mut *self.lock();
@@ -178,8 +184,8 @@ impl Index {
         Ok(infos)
     }
 
-    /// Removes the files of merged and dropped runs. The caller must first make the new manifest
-    /// durable.
+    /// Deletes the files of runs that were merged or dropped. The state store's old manifest still
+    /// lists these files, so the caller must first make the new manifest durable.
     pub(crate) fn remove_replaced(&self) -> io::Result<()> {
         let replaced = std::mem::take(&mut self.lock().replaced);
         replaced.iter().try_for_each(|run| self.folder.disk.by_name().remove(&run.name()))

@@ -3,7 +3,7 @@
 //!
 //! Until a power cut, all writes are visible to every process, whether or not they were synced. A
 //! power cut can undo unsynced directory operations, and all or part of each unsynced write. If a
-//! sync fails, the disk treats the pending writes as clean: later syncs succeed without making them
+//! sync fails, the disk gives up on the pending writes: later syncs succeed without making them
 //! durable. The affected bytes become durable only if they are written again. Linux behaves the
 //! same way: it reports each failure once, and then treats the unwritten pages as clean.
 
@@ -22,7 +22,7 @@ struct Content {
     pending: Vec<Change>,
 }
 
-/// A change to a file that is not durable yet, so a power cut can undo it.
+/// An unsynced write or truncation, which a power cut can undo.
 #[derive(Clone, Debug)]
 enum Change {
     Write {
@@ -31,9 +31,9 @@ enum Change {
         /// Whether a sync of this write has failed. If so, later syncs skip the write.
         clean: bool,
     },
-    /// The file was truncated to this length. Unlike a write, a truncation is not affected by a
-    /// failed sync, because file systems record truncations in their journal. The next successful
-    /// sync makes the truncation durable.
+    /// The file was truncated to this length. The next successful sync makes the truncation
+    /// durable, even if an earlier sync failed. Truncations differ from writes in this respect,
+    /// because file systems record them in their journal.
     Truncate(usize),
 }
 
@@ -49,8 +49,8 @@ impl Change {
         }
     }
 
-    /// Returns the pieces of this change that lie outside `start..end`, a range that a later change
-    /// overwrites.
+    /// Cuts the byte range `start..end` out of this write, and returns the remaining pieces. Used
+    /// when a later change overwrites that range. Returns a truncation unchanged.
     fn without(self, start: usize, end: usize) -> Vec<Self> {
         let Self::Write { offset, bytes, clean } = self else { return vec![self] };
         let piece = |from: usize, to: usize| {
@@ -82,14 +82,15 @@ impl Content {
         self.pending = clean;
     }
 
-    /// Syncs the file, and returns the `durable` and `current` buffers. Simulated damage must
-    /// change both buffers, so that all later reads see it.
+    /// Syncs the file, and returns both copies of its bytes so that the caller can corrupt them.
+    /// The caller must change both copies: reads use `current`, and a power cut restores `durable`.
     fn at_rest(&mut self) -> [&mut Vec<u8>; 2] {
         self.sync();
         [&mut self.durable, &mut self.current]
     }
 
-    /// Marks all pending writes as clean, as the operating system does after a failed sync.
+    /// Simulates a failed sync. The operating system then marks the unwritten pages as clean, so
+    /// later syncs skip them. This method marks all pending writes in the same way.
     fn fail_sync(&mut self) {
         for change in &mut self.pending {
             if let Change::Write { clean, .. } = change {
@@ -104,17 +105,19 @@ struct Files {
     contents: BTreeMap<u64, Content>,
     names: BTreeMap<String, u64>,
     durable_names: BTreeMap<String, u64>,
-    /// A snapshot of the directory after each unsynced directory operation.
+    /// One copy of `names` for each change to the directory since its last sync. A power cut can
+    /// return the directory to any of these copies.
     unsynced_names: Vec<BTreeMap<String, u64>>,
-    /// The content id of each open file. The disk keeps the content even after the file is removed.
+    /// The open files, as keys into `contents`. As on Unix, an open file keeps its content even
+    /// after its name is removed.
     open: Vec<u64>,
     next: u64,
     operations: u64,
     fail_at: Option<u64>,
     fail_syncs: bool,
-    /// Syncs return an error and do nothing.
+    /// If set, syncs return an error and do nothing.
     omit_syncs: bool,
-    /// Syncs succeed and do nothing.
+    /// If set, syncs report success but make nothing durable.
     lie: bool,
     capacity: Option<usize>,
     syncs: u64,
@@ -135,11 +138,10 @@ impl SimulatedDisk {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Cuts the power. `choose` decides which unsynced changes survive. If there are unsynced
-    /// directory operations, `choose` is first called with their count. It is then called with the
-    /// length of each unsynced write, and with 1 for each unsynced truncation. Each call returns
-    /// how many survive: the first `n` directory operations, or the first `n` bytes of the write. A
-    /// truncation survives unless the call returns 0.
+    /// Cuts the power. `choose` decides which unsynced changes survive. The first call passes it
+    /// the number of unsynced directory operations, if there are any. If it returns `n`, the first
+    /// `n` operations survive. Then each unsynced write passes its length, and its first `n` bytes
+    /// survive. Each unsynced truncation passes 1, and survives unless `choose` returns 0.
     pub fn crash(&self, mut choose: impl FnMut(usize) -> usize) {
         let mut files = self.files();
         let unsynced = std::mem::take(&mut files.unsynced_names);
@@ -177,31 +179,32 @@ impl SimulatedDisk {
         self.files().fail_at = Some(operation);
     }
 
-    /// Makes every later sync fail. A failed sync marks the file's pending writes as clean, so no
-    /// later sync makes them durable.
+    /// Makes every later sync fail. Once a sync has failed, the writes that it should have flushed
+    /// stay unsynced, even if a later sync succeeds.
     pub fn fail_syncs(&self) {
         self.files().fail_syncs = true;
     }
 
     /// Makes every later sync return an error and do nothing, as if the process were killed before
-    /// the sync. The writes are not marked as clean, so a later successful sync still makes them
-    /// durable.
+    /// the sync. Unlike with [`SimulatedDisk::fail_syncs`], a later successful sync still makes the
+    /// pending writes durable.
     pub fn omit_syncs(&self) {
         self.files().omit_syncs = true;
     }
 
     /// Makes every later sync succeed without making anything durable, until
-    /// [`SimulatedDisk::mend`].
+    /// [`SimulatedDisk::mend`] is called.
     pub fn lie_about_syncs(&self) {
         self.files().lie = true;
     }
 
-    /// Limits the disk to `capacity` bytes, until [`SimulatedDisk::mend`].
+    /// Limits the disk to `capacity` bytes, until [`SimulatedDisk::mend`] lifts the limit.
     pub fn limit(&self, capacity: usize) {
         self.files().capacity = Some(capacity);
     }
 
-    /// Whether a simulated fault is active, other than [`SimulatedDisk::omit_syncs`].
+    /// Whether a simulated fault is switched on. [`SimulatedDisk::omit_syncs`] does not count as a
+    /// fault here.
     pub fn fails(&self) -> bool {
         let files = self.files();
         files.fail_at.is_some() || files.fail_syncs || files.lie || files.capacity.is_some()
@@ -212,7 +215,7 @@ impl SimulatedDisk {
         self.files().used()
     }
 
-    /// The number of operations so far.
+    /// How many operations have been attempted on this disk so far.
     pub fn operations(&self) -> u64 {
         self.files().operations
     }

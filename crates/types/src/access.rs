@@ -1,5 +1,6 @@
-//! Payloads and state leaves for changing clients and operators (A). The ledger's built-in
-//! application executes the payloads and records the changes in the leaves.
+//! Access control (`docs/protocol.md`, section A). Defines the transaction payloads that change
+//! clients and operators, and the leaves of the state tree that record those changes. The ledger's
+//! built-in application executes the payloads.
 //!
 //! A ledger accepts these payloads only under rules version 3 or later.
 
@@ -10,10 +11,10 @@ use crate::layout::{LayoutError, Reader, Writer};
 use crate::limits;
 use crate::time::LedgerTime;
 
-/// The first byte of a proposal's payload. No payload of [`crate::Governance`] or [`crate::Raise`]
-/// begins with this byte.
+/// The tag byte that starts the payload of an operator's proposal. It differs from the tags of
+/// [`crate::Governance`] and [`crate::Raise`], so a decoder can tell these payloads apart.
 const PROPOSE: u8 = 6;
-/// The first byte of a rotation's payload.
+/// The tag byte that starts the payload of a key rotation request.
 const ROTATE: u8 = 7;
 
 /// The maximum number of changes that the decoder accepts in one list. The rules set a stricter
@@ -39,7 +40,8 @@ pub enum AccessRequest {
     Rotate {
         /// The client's new key.
         new: PublicKey,
-        /// The new key's signature on [`rotation_bytes`].
+        /// The new key's signature on [`rotation_bytes`]. It proves that the client holds the new
+        /// key.
         proof: Signature,
         /// If true, the old key expires in the block that executes the rotation. If false, the old
         /// key expires an hour later.
@@ -86,9 +88,9 @@ pub enum AccessChange {
     },
     /// Sets how long replicas wait for a primary (V6); see [`ViewTimeouts`].
     SetViewTimeouts {
-        /// The first view timeout, in milliseconds.
+        /// The initial view timeout, in milliseconds.
         first_ms: u64,
-        /// The longest view timeout, in milliseconds.
+        /// The upper limit for the view timeout, in milliseconds.
         longest_ms: u64,
     },
     /// Ends the lease with this name. Any client can then acquire the lease.
@@ -99,9 +101,10 @@ pub enum AccessChange {
 /// (V6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ViewTimeouts {
-    /// The first view timeout, in milliseconds.
+    /// The initial view timeout, in milliseconds. Replicas double the timeout when a view change
+    /// fails.
     pub first_ms: u64,
-    /// The longest view timeout, in milliseconds.
+    /// The upper limit for the view timeout, in milliseconds.
     pub longest_ms: u64,
 }
 
@@ -111,10 +114,10 @@ pub struct ViewTimeouts {
 pub struct KeyRecord {
     /// The client's first key. It identifies the client.
     pub first: PublicKey,
-    /// The client's newest key. Each key of a client has its own record, but the ledger keeps this
-    /// field up to date only in the first key's record.
+    /// The client's newest key. This field is up to date only in the record of the client's first
+    /// key. In the records of the client's other keys, it may be stale.
     pub newest: PublicKey,
-    /// This key's predecessor, if any.
+    /// The key that this key replaced, if any.
     pub previous: Option<PublicKey>,
     /// The height of the last block that changed the status of this key.
     pub changed: Seq,
@@ -424,8 +427,8 @@ impl PendingAccess {
         writer.finish()
     }
 
-    /// Decodes a leaf, but leaves `changes` empty. The ledger needs that list only when it applies
-    /// the proposal.
+    /// Decodes a proposal from its state leaf, but skips the list `changes`, which stays empty. The
+    /// ledger needs that list only when it applies the proposal.
     ///
     /// # Errors
     /// If the fields before `changes` are truncated or invalid.

@@ -29,7 +29,7 @@ pub struct Now {
 }
 
 impl Monotonic {
-    /// The moment `duration` later, saturating.
+    /// Adds `duration` to this moment. Saturates on overflow.
     #[must_use]
     pub fn plus(self, duration: Duration) -> Self {
         Self(self.0.saturating_add(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)))
@@ -42,13 +42,13 @@ impl Monotonic {
 }
 
 impl LedgerTime {
-    /// The moment `milliseconds` later, saturating.
+    /// Adds `milliseconds` to this moment. Saturates on overflow.
     #[must_use]
     pub fn plus_millis(self, milliseconds: u64) -> Self {
         Self(self.0.saturating_add(milliseconds))
     }
 
-    /// The moment `milliseconds` earlier, saturating.
+    /// Subtracts `milliseconds` from this moment. Saturates at zero.
     #[must_use]
     pub fn minus_millis(self, milliseconds: u64) -> Self {
         Self(self.0.saturating_sub(milliseconds))

@@ -1,5 +1,5 @@
-//! Draws the figures as an SVG chart. Each case has a bar for its median, and a line from the
-//! minimum to the maximum.
+//! Draws the benchmark results as an SVG chart. Each benchmark case has a bar for its median, and a
+//! line from the minimum to the maximum.
 
 use crate::net::Sample;
 use crate::standard::Case;

@@ -61,7 +61,8 @@ struct Predicted {
     costs: Measured,
 }
 
-/// The costs of a real cluster, and of a simulated one whose blocks have about the same size.
+/// Compares the costs of a real cluster with those of a simulated cluster. Both produce blocks of
+/// about the same size.
 struct Comparison {
     n: u16,
     real: Measured,
@@ -73,9 +74,9 @@ struct Measured {
     per_block: f64,
     /// Messages per block, summed over all members.
     messages: f64,
-    /// CPU of the primary in microseconds per transaction.
+    /// The primary's CPU time per transaction, in microseconds.
     primary: f64,
-    /// CPU of the average backup in microseconds per transaction.
+    /// A backup's average CPU time per transaction, in microseconds.
     backup: f64,
 }
 
@@ -108,7 +109,7 @@ fn compare(program: &Path) -> Result<Vec<Comparison>, String> {
 
 /// How long the load runs before the counters are first read.
 const SETTLING_TIME: Duration = Duration::from_secs(3);
-/// The time between the two readings.
+/// How long the load runs between the first and the second reading of the counters.
 const MEASURED_TIME: Duration = Duration::from_secs(8);
 
 fn real(program: &Path, n: u16, clients: u32) -> Result<Measured, String> {
@@ -141,7 +142,8 @@ fn real(program: &Path, n: u16, clients: u32) -> Result<Measured, String> {
     })
 }
 
-/// Counters summed over all members, and the CPU seconds of each member.
+/// A snapshot of a cluster's metrics. CPU time is given per member, in seconds. The other counters
+/// are totals for the cluster.
 struct Counters {
     transactions: f64,
     blocks: f64,
@@ -170,7 +172,8 @@ fn comparison_table(found: &[Comparison]) -> String {
     text
 }
 
-/// A table of predictions, one row for each size, and a comparison of the model with real replicas.
+/// Returns two tables. The first gives the simulator's predictions for each cluster size. The
+/// second compares the simulator with real replicas.
 ///
 /// # Errors
 /// If a command on a real testnet fails.

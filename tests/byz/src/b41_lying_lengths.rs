@@ -12,12 +12,12 @@ use quorate_types::{Message, ReplicaId};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Lengths that no valid list has.
+/// Element counts that are too large for any list in a valid message.
 const LENGTHS: [u64; 6] = [u64::MAX, 1 << 63, (1 << 63) - 1, 1 << 32, 1 << 29, 100_000];
 /// Invalid lengths for a frame or preface: −1, `i32::MIN`, `i32::MAX` and 16 MiB.
 const ANNOUNCED: [u32; 4] = [u32::MAX, 1 << 31, (1 << 31) - 1, 1 << 24];
-/// The probability, in permille, that the member sends a frame with a wrong length before a
-/// message.
+/// Before each real message, the member may send extra frames that contain wrong lengths. This is
+/// the probability that it does, in permille.
 const CHANCE_PERMILLE: u64 = 100;
 /// The pause between two connections.
 const PAUSE: Duration = Duration::from_millis(300);
@@ -68,7 +68,7 @@ async fn in_preface(dialler: &Dialler, peer: ReplicaId, announced: [u8; 4]) -> O
     let connection = dialler.connect(peer).await?;
     let (mut send, _receive) = connection.open_bi().await.ok()?;
     send.write_all(&[&announced[..], &dialler.preface()[4..]].concat()).await.ok()?;
-    // The peer refuses the preface by closing the connection.
+    // Give the peer time to reject the invalid preface and close the connection.
     let _ = tokio::time::timeout(PAUSE, connection.closed()).await;
     Some(())
 }

@@ -1,5 +1,5 @@
-//! The subset of HTTP/2 (RFC 9113) needed by a client that never reads. Such a client cannot use an
-//! HTTP/2 library, because libraries always read the responses.
+//! Encodes just enough HTTP/2 (RFC 9113) to play a faulty client that sends requests but never
+//! reads the responses. An HTTP/2 library cannot play this client, because it always reads them.
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;

@@ -42,7 +42,7 @@ impl<'a> Cursor<'a> {
         self.u8() & 1 == 1
     }
 
-    /// Up to `most` bytes.
+    /// Takes the next `most` bytes of the input, or fewer if the input runs out.
     pub(crate) fn bytes(&mut self, most: usize) -> Vec<u8> {
         let count = most.min(self.bytes.len());
         let (taken, rest) = self.bytes.split_at(count);

@@ -23,7 +23,7 @@ struct Image {
 struct Cluster {
     members: Vec<Member>,
     stopped: Option<usize>,
-    /// One sent message of each kind.
+    /// One example of each kind of message that the members have sent.
     samples: BTreeMap<String, Message>,
 }
 
@@ -122,7 +122,8 @@ impl Image {
         Self { me, disks, records, blocks, certificates }
     }
 
-    /// Checks that opening the damaged files gives only a prefix of the written records and blocks.
+    /// Opens the damaged files on `disks`. Checks that the log records and blocks read from them
+    /// are a prefix of what the member originally wrote.
     fn compare(&self, disks: &SimulatedDisks) {
         if let Ok(found) = records(&disks.fork()) {
             let names: Vec<String> = files_of(&disks.log).into_keys().collect();
@@ -167,16 +168,17 @@ fn history() -> &'static (Vec<Image>, Vec<Message>) {
     HISTORY.get_or_init(run)
 }
 
-/// The messages, log records and blocks that the sample cluster produced. The seeds are built from
-/// them.
+/// The messages, log records and blocks that the sample cluster produced. The fuzzer's initial
+/// inputs are built from these samples.
 pub(crate) fn samples() -> (&'static [Message], &'static [Record], &'static [StoredBlock]) {
     let (images, messages) = history();
     (messages, &images[0].records, &images[0].blocks)
 }
 
-/// The first byte selects a member, and the second decides whether that member loses its stored
-/// state. The remaining bytes describe edits to the member's files. Each edit starts with a byte
-/// that selects the log (even) or the block files (odd).
+/// Fuzz target: damages a member's files, then starts the member from them. The first input byte
+/// selects the member, and the second decides whether that member loses its stored state. The
+/// remaining bytes describe edits to the member's files. Each edit starts with a byte that selects
+/// the log (even) or the block files (odd).
 pub fn store(bytes: &[u8]) {
     let mut cursor = Cursor::new(bytes);
     let image = &history().0[cursor.below(history().0.len())];
@@ -198,8 +200,8 @@ pub fn store(bytes: &[u8]) {
     }
 }
 
-/// Checks that `member` keeps working: it connects to its peers and receives a transaction. Then
-/// crashes and restarts the member, and checks that no block has changed.
+/// Checks that `member` keeps working. Connects it to its peers, submits a transaction to it, and
+/// lets it run. Then crashes and restarts the member, and checks that no block has changed.
 fn continue_running(mut member: Member) {
     for peer in ReplicaId::all(4).filter(|peer| *peer != member.me).collect::<Vec<_>>() {
         member.event(Event::PeerUp(peer));

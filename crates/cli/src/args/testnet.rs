@@ -18,7 +18,7 @@ pub(crate) enum Testnet {
         #[arg(default_value = ".")]
         dir: PathBuf,
     },
-    /// Show which replicas run, and which of their links are cut or disturbed
+    /// Show which replicas are running, and which of their links are cut or disturbed
     Status {
         /// Directory of the testnet
         #[arg(default_value = ".")]
@@ -26,7 +26,7 @@ pub(crate) enum Testnet {
     },
     /// Print the last log lines of replicas
     Logs {
-        /// Numbers of the replicas; by default all
+        /// Which replicas, by number; by default all
         #[arg(value_parser = replica)]
         nodes: Vec<usize>,
         /// Directory of the testnet
@@ -59,7 +59,7 @@ pub(crate) enum Testnet {
     /// Delay, drop, duplicate or slow down the packets that a replica sends
     #[command(
         after_help = "The testnet must have been started with --links. Each call replaces the earlier \
-                      settings of these links."
+                      settings of the links that it affects."
     )]
     Net {
         /// Number of the replica that sends
@@ -108,7 +108,7 @@ pub(crate) enum Testnet {
         #[arg(default_value = ".")]
         dir: PathBuf,
     },
-    /// Send transactions while replicas and links fail, then check every answer and every ledger
+    /// Send transactions while replicas and links fail, then check all answers and ledger copies
     #[command(
         after_help = "The run ends when all replicas have recovered. It fails if an answer was wrong, \
                       the replicas' ledgers differ, an acknowledged transaction is missing, or no \
@@ -169,7 +169,7 @@ pub(crate) struct UpTestnet {
     /// Run in the background, until `testnet down`
     #[arg(short, long)]
     pub(crate) detach: bool,
-    /// How long to wait until a first transaction commits
+    /// How long to wait for the first transaction to commit
     #[arg(long, value_parser = duration, default_value = "30s")]
     pub(crate) wait: Duration,
     /// Start only these replicas, such as 0,1,2

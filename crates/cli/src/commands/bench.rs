@@ -63,7 +63,7 @@ impl Load {
             "proven" => self.client.read_proven(&keys, Freshness::default()).await?.kv(0).is_some(),
             _ => !self.client.read_local(Query::KvGet(key)).await?.answer.entries.is_empty(),
         };
-        if found { Ok(()) } else { Err(ClientError::NotFound("a key of this run is missing".to_owned())) }
+        if found { Ok(()) } else { Err(ClientError::NotFound("a benchmark key has no value".to_owned())) }
     }
 
     async fn write(&self, number: u64) -> Result<Outcome, ClientError> {
@@ -85,13 +85,13 @@ impl Load {
     }
 }
 
-/// Sets the keys that the clients will read.
+/// Writes a value to each key that the benchmark's clients will read.
 async fn set_read_keys(client: &Client, size: usize) -> Result {
     let put = |number| Operation::Put { key: read_key(number), value: vec![b'x'; size] };
     let outcome = client.execute(&Operations((0..READ_KEYS).map(put).collect())).await?;
     match outcome.code() {
         None => Ok(()),
-        Some(code) => Err(Failure::new(code).what("the benchmark cannot set the keys that it would read")),
+        Some(code) => Err(Failure::new(code).what("the benchmark cannot write the values to read later")),
     }
 }
 
@@ -104,7 +104,8 @@ fn fits(client: &Client, options: &Bench) -> Result {
     may_sign(client.trust().genesis().registry, options.keys)
 }
 
-/// Fails if `keys` is greater than 1 and `registry` lets only registered keys write.
+/// Checks that the ledger will accept the benchmark's signing keys. If `keys` is greater than 1,
+/// the benchmark generates unregistered keys, which only an open ledger accepts.
 fn may_sign(registry: RegistryMode, keys: usize) -> Result {
     if keys == 1 || registry == RegistryMode::Open {
         return Ok(());
@@ -175,8 +176,8 @@ fn loads(context: &Context, client: &Client, options: &Bench) -> Result<Vec<Load
         (0..options.keys).map(|_| Ed25519Signer::generate()).collect()
     };
     // Let several clients share a session. The ledger limits how many sessions each sender can
-    // have, and keeps an idle session for a day. If each client had its own session, a few runs
-    // would reach the limit.
+    // have, and keeps an idle session for a day. If each client had its own session, a few
+    // benchmark runs in one day would reach the limit.
     let sessions = keys.len().max(options.clients.div_ceil(CLIENTS_PER_SESSION));
     let signing = |index: usize| client.signing_as(keys[index % keys.len()].clone(), Session::random());
     let signing: Vec<Client> = (0..sessions).map(signing).collect();
@@ -208,8 +209,8 @@ async fn closed_loop(loads: Vec<Load>, measured: &Arc<Measured>) {
     join_all(clients).await;
 }
 
-/// Sends transactions at a fixed rate, whether or not earlier ones have ended. If too many
-/// transactions are in flight, the next one waits, and its latency includes that wait.
+/// Sends transactions at a fixed rate, without waiting for the outcomes of earlier ones. If too
+/// many transactions are in flight, the next one waits, and its latency includes that wait.
 async fn open_loop(loads: Vec<Load>, rate: u64, measured: &Arc<Measured>) -> Result {
     let interval = 1_000_000_000u64
         .checked_div(rate)

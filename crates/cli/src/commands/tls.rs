@@ -24,7 +24,7 @@ const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
 /// A certificate authority that can issue certificates.
 struct Authority {
-    /// The certificate in PEM, which clients trust.
+    /// The authority's own certificate, in PEM. Clients use it as their trusted root.
     pem: String,
     issuer: Issuer<'static, KeyPair>,
 }
@@ -125,7 +125,8 @@ impl Authority {
         let mut params = params(&options.hosts[0], &hosts, now_ms, options.days.into())?;
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        // A node also presents its certificate as a TLS client when it connects to other nodes.
+        // Allow `ClientAuth` too: a node uses the same certificate when it connects to other nodes
+        // as a TLS client.
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         let issued = params.signed_by(key, &self.issuer).map_err(|error| failed(&error))?;

@@ -65,10 +65,11 @@ def test_a_suspended_machine_loses_the_lease_at_once(net: Net, monkeypatch: pyte
 
 
 def test_a_wrong_clock_does_not_block_forever(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
-    """If this machine's clock is wrong by more than a minute, the client uses the gateways' clocks.
+    """Acquiring a lease must succeed or time out, even if this machine's clock is wrong.
 
-    A smaller error goes uncorrected. A fast local clock can therefore make a short lease look
-    expired as soon as it is granted. The client must then give up instead of trying forever.
+    If the error exceeds a minute, the client uses the gateways' clocks instead, and succeeds. The
+    client does not correct a smaller error. A fast local clock can then make a short lease look
+    expired as soon as it is granted, so the client must give up instead of trying forever.
     """
     right = time.time
     genesis, key = net.directory / "genesis.toml", net.directory / "keys" / "client.pem"

@@ -1,5 +1,5 @@
-//! Following the ledger: a stream of every block in order. Each block is checked, and may come from
-//! any gateway.
+//! Streams all blocks of the ledger in order. The client verifies each block, so it can take the
+//! blocks from any gateway.
 
 use super::block::VerifiedBlock;
 use crate::error::ClientError;
@@ -18,9 +18,9 @@ use tonic::Streaming;
 const SILENCE_LIMIT: Duration = Duration::from_secs(2);
 /// How long a gateway may take to open a stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// If a stream ends after running at least this long, the client reconnects to the same gateway.
-/// Even a correct gateway ends a stream when the members change, or when the stream's access token
-/// expires.
+/// If a stream ends after running at least this long, the client does not count that as a failure,
+/// and reconnects to the same gateway. Streams can end for harmless reasons: the members change, or
+/// the stream's access token expires.
 const MIN_STREAM_TIME: Duration = Duration::from_secs(10);
 
 /// A stream of blocks without gaps or repetitions, whatever the gateways do.
@@ -30,7 +30,7 @@ const MIN_STREAM_TIME: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct Blocks {
     pool: Arc<Pool>,
-    /// The height of the next block for the caller.
+    /// The height of the next block to return to the caller.
     next: u64,
     /// The header hash of the block before `next`; `None` if the caller has received no block yet.
     parent: Option<Digest>,
@@ -42,7 +42,7 @@ pub struct Blocks {
     stream: Option<Streaming<v1::Block>>,
     /// When `stream` was opened.
     opened: Instant,
-    /// Whether the request for `stream` had an access token.
+    /// Whether the client sent an access token when it opened `stream`.
     had_token: bool,
 }
 
@@ -92,8 +92,8 @@ impl Blocks {
             refused += usize::from(status.code() == tonic::Code::Unauthenticated);
             let gateways = self.pool.gateways.len();
             let why = format!("{}: {}", self.pool.gateways[self.gateway].url, status.message());
-            // The blocks in `unproven` have no certificate yet, so the gateway that failed may have
-            // invented them. The client therefore drops them.
+            // Switch to the next gateway, and drop the blocks in `unproven`. No certificate covers
+            // them yet, so the failed gateway may have forged them.
             (self.stream, self.gateway) = (None, (self.gateway + 1) % gateways);
             self.unproven.clear();
             // Among f + 1 gateways, at least one is correct. So if that many gateways deny access,

@@ -19,7 +19,8 @@ fn genesis() -> Genesis {
     Genesis { clients, ..Genesis::new("test", LedgerTime(CREATED), (0..4).map(member).collect()) }
 }
 
-/// Builds blocks with the real state machine, which does not check signatures.
+/// Builds blocks with the real state machine. The transactions need no valid signatures, because
+/// the state machine does not check them.
 struct Chain {
     machine: Machine,
     ledger: quorate_types::LedgerId,
@@ -96,8 +97,9 @@ fn f4_a_void_inclusion_is_no_outcome() {
     assert!(recent.places_in(Seq::new(1)).is_empty());
 }
 
-/// A transaction whose number is beyond the session's window is void in block 1. The same
-/// transaction gets its outcome in block 3. Evicting block 1 must not remove that outcome.
+/// The same transaction appears in blocks 1 and 3. In block 1 it is void, because its number is too
+/// far ahead in its session. In block 3 it executes. Evicting block 1 from the cache must not
+/// remove the outcome from block 3.
 #[test]
 fn removing_an_old_block_keeps_outcomes_of_later_blocks() {
     let (mut chain, mut recent) = (Chain::new(), RecentBlocks::default());

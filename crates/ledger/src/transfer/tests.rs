@@ -10,7 +10,7 @@ fn header(height: u64, root: Digest) -> Header {
 }
 
 /// Builds a state at block `height`, and returns it with that block's header. `keys` is the number
-/// of keys. Keys below `changed` get a non-default value.
+/// of keys in the state. The first `changed` keys get a different value from the others.
 fn state(height: u64, keys: u32, changed: u32) -> (StoredState, Header) {
     let value = |key: u32| if key < changed { vec![1; 40] } else { key.to_be_bytes().to_vec() };
     let leaves: PartLeaves = (0..keys).map(|key| (key.to_be_bytes().to_vec(), value(key))).collect();
@@ -44,7 +44,8 @@ proptest! {
         prop_assert!(assembly.is_complete());
     }
 
-    /// Every change to the leaves of a part makes the replica refuse that part.
+    /// A state is transferred in parts. If a peer alters, drops or adds a leaf in a part, the
+    /// receiving replica must refuse that part.
     #[test]
     fn changed_leaves_of_a_part_are_refused(keys in 2u32..100, depth in 0usize..=4, at in any::<prop::sample::Index>(), how in 0u8..5) {
         let (state, header) = state(9, keys, 0);
@@ -77,8 +78,9 @@ fn parts_of_another_state_are_refused() {
     assert!(!assembly.is_complete(), "all parts are missing");
 }
 
-/// If the peers move on to a later state, the replica fetches only the changed parts. It fetches
-/// all parts if the later state is cut at another depth.
+/// If the peers move on to a later state during a state transfer, the replica refetches only the
+/// parts that changed. But if the later state is split into a different number of parts, the
+/// replica must fetch them all.
 #[test]
 fn of_a_later_state_only_changed_parts_are_fetched() {
     let (first, first_header) = state(9, 4_000, 0);

@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::{mpsc, watch};
 
-/// The replica's status, as the core thread publishes it after each round.
+/// The replica's status. The core thread publishes a new one after each pass of its loop.
 #[derive(Clone, Debug)]
 pub(crate) struct Published {
     pub(crate) status: ReplicaStatus,
@@ -36,7 +36,7 @@ pub(crate) struct Published {
 }
 
 impl Published {
-    /// The status before the core thread runs.
+    /// The initial value, which applies until the core thread publishes its first status.
     pub(crate) fn first(status: ReplicaStatus) -> Self {
         let (rtts, silence) = (BTreeMap::new(), Duration::MAX);
         Self { status, connected: 1, rtts, silence, two_results: None, at: Instant::now() }
@@ -65,23 +65,24 @@ pub(crate) struct Shared {
     pub(crate) trust: TrustRoot,
     pub(crate) genesis_text: Arc<str>,
     pub(crate) me: ReplicaId,
-    /// Whether this node may vote with its store in this epoch (L2).
+    /// Whether the members have admitted this node's store, so that the node may vote in this epoch
+    /// (L2).
     pub(crate) may_vote: bool,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) blocks: Closable<BlockStore<RealDisk>>,
     pub(crate) state_store: Closable<StateStore>,
-    /// The data directory. Closing it releases the lock that keeps other processes away from the
-    /// stores. So the node closes the stores before the directory.
+    /// The data directory. While it is open, its lock keeps other processes from opening the
+    /// stores. The node must therefore close the stores first, and the directory last.
     pub(crate) directory: Closable<DataDirectory>,
     /// The handovers that ended earlier epochs.
     pub(crate) handovers: Handovers<RealDisk>,
-    /// The file that holds the state parts fetched so far. The core thread writes the file. The
-    /// execution thread reads it to install the state, and the core thread writes nothing during
-    /// that time.
+    /// During a state transfer, this file holds the parts of the state fetched so far. The core
+    /// thread writes the file, and the execution thread later reads it to install the state. The
+    /// two threads never use it at the same time.
     pub(crate) transfer: Mutex<TransferFile<RealDisk>>,
     pub(super) block_holds: Mutex<BlockHolds>,
-    /// A replica that has set aside possibly wrong blocks refuses local reads until it has reached
-    /// this height again.
+    /// The replica refuses local reads while its state is below this height. The height is zero
+    /// unless the replica has set aside blocks that may be wrong, and must catch up again.
     pub(crate) given_up: Seq,
     /// The state after the last executed block. Execution waits while a reader holds the state's
     /// lock.
@@ -90,22 +91,24 @@ pub(crate) struct Shared {
     pub(crate) peer_faults: PeerFaults,
     pub(crate) started: Instant,
     disk_alarm: Mutex<Option<String>>,
-    /// The last panic of the application in this run. The transaction that caused the panic failed.
+    /// The latest panic in application code during this run. Such a panic fails only the
+    /// transaction that caused it.
     application_panic: Mutex<Option<v1::ApplicationPanic>>,
     published: Mutex<Published>,
     next_client: AtomicU64,
     ended: watch::Sender<bool>,
     /// Becomes true when a read finds a damaged block.
     pub(super) needs_repair: watch::Sender<bool>,
-    /// Zero if this member must not sign a READ-MARK (X1). Otherwise one more than the height to
-    /// sign.
+    /// The height that this member reports for linearizable reads (in a READ-MARK), plus one. Zero
+    /// means that the member must not sign a READ-MARK at present (X1).
     read_index: AtomicU64,
-    /// The highest block that a stored certificate proves.
+    /// The height of the highest block whose certificate is stored.
     proven: watch::Sender<Seq>,
-    /// The latest reservation that became durable in this run (D7).
+    /// The latest [`Reservation`] that has been synced to the log since the node started (D7).
     reserved: Mutex<Option<Reservation>>,
-    /// How many turns the log thread has finished. A turn is finished once all its effects are
-    /// performed.
+    /// How many turns the log thread has finished. A turn is the protocol's output for one input:
+    /// log records, and effects such as messages to send. It is finished once the log thread has
+    /// performed all its effects.
     released: AtomicU64,
 }
 
@@ -174,9 +177,9 @@ impl Shared {
         *lock(&self.published) = published;
     }
 
-    /// How many milliseconds ago this member last heard from a quorum (X4). The function knows only
-    /// the last published status, and assumes that no message has arrived since. So the result may
-    /// be too high, but never too low.
+    /// How many milliseconds ago this member last heard from a quorum (X4). The result may be too
+    /// high, but never too low, because it ignores messages that arrived after the status was last
+    /// published.
     pub(crate) fn silence_ms(&self) -> u64 {
         let published = lock(&self.published);
         let silence = published.silence.saturating_add(published.at.elapsed());
@@ -192,7 +195,7 @@ impl Shared {
         *self.ended.borrow()
     }
 
-    /// Resolves once this run has ended.
+    /// Returns a future that resolves when the node's current run ends. [`Shared`] defines a run.
     pub(crate) fn ended(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut ended = self.ended.subscribe();
         async move {
@@ -205,28 +208,29 @@ impl Shared {
         self.next_client.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// X1: sets the height for READ-MARKs. Call this before sending any message that depends on
-    /// `status`. If the message were sent first, a client could learn of a write, and then get a
-    /// READ-MARK with a height below that write.
+    /// X1: sets the height that this member reports for linearizable reads (in READ-MARKs). Call
+    /// this before sending any message that depends on `status`. Otherwise, a client could learn of
+    /// a write from that message, and then get a READ-MARK from before the write.
     pub(crate) fn set_read_index(&self, status: &ReplicaStatus) {
         let index = if status.may_serve_read_index { status.executed.get() + 1 } else { 0 };
         self.read_index.store(index, Ordering::SeqCst);
     }
 
-    /// The height for a READ-MARK: the last block that this member has executed. `None` while the
-    /// member must not sign a READ-MARK (X1).
+    /// The height of the last block that this member has executed. For a linearizable read, the
+    /// member reports this height in a signed READ-MARK. Returns `None` while the member must not
+    /// sign one (X1).
     pub(crate) fn read_index(&self) -> Option<Seq> {
         self.read_index.load(Ordering::SeqCst).checked_sub(1).map(Seq::new)
     }
 
-    /// The highest executed block that a certificate proves. The certificate may belong to the
-    /// block itself or to a later block.
+    /// The height of the last block that is both executed and certified. A block also counts as
+    /// certified if a later block has a certificate, because the headers form a hash chain.
     pub(crate) fn certified(&self, status: &ReplicaStatus) -> Seq {
         let proven = *self.proven.borrow();
         proven.max(status.certified).min(status.executed)
     }
 
-    /// Lets the caller watch the highest block that a stored certificate proves.
+    /// Returns a receiver that tracks the height of the highest block whose certificate is stored.
     pub(crate) fn proven(&self) -> watch::Receiver<Seq> {
         self.proven.subscribe()
     }
@@ -236,8 +240,8 @@ impl Shared {
         self.proven.send_if_modified(|proven| std::mem::replace(proven, height.max(*proven)) < height);
     }
 
-    /// The last durable reservation, if any. If the reservation covers a vote, the node may send
-    /// that vote before the vote is durable (D7).
+    /// The latest [`Reservation`] that has been synced to the log, if any. In the reserved slots,
+    /// the node may send a PRE-PREPARE or PREPARE without waiting for another sync (D7).
     pub(crate) fn reserved(&self) -> Option<Reservation> {
         *lock(&self.reserved)
     }
@@ -248,13 +252,14 @@ impl Shared {
         *reserved = reservation.max(*reserved);
     }
 
-    /// Records that the log thread has performed the effects of `turns` more turns.
+    /// Adds `turns` to [`Shared::released`]. The log thread calls this after it has sent the
+    /// messages and performed the other effects of that many protocol outputs.
     pub(crate) fn release(&self, turns: usize) {
         self.released.fetch_add(turns as u64, Ordering::Release);
     }
 
-    /// How many turns the log thread has finished. A turn is finished once all its effects are
-    /// performed.
+    /// How many turns the log thread has finished. A turn is the protocol's output for one input:
+    /// log records, and effects such as messages to send.
     pub(crate) fn released(&self) -> u64 {
         self.released.load(Ordering::Acquire)
     }
@@ -274,18 +279,19 @@ impl Shared {
         self.trust.members().get(member).map_or("?", |member| &member.name)
     }
 
-    /// For each result, the names of the members that computed it.
+    /// Names the members on each side of a disagreement about a block's result. Returns one list
+    /// for each distinct result.
     pub(crate) fn sides(&self, results: &TwoResults) -> Vec<Vec<&str>> {
         let names = |side: &Vec<ReplicaId>| side.iter().map(|member| self.member_name(*member)).collect();
         results.sides.iter().map(names).collect()
     }
 }
 
-/// A store that client calls may still be using when the node stops. [`Closable::close`] drops the
-/// store at once, which releases its file locks.
+/// Wraps a store so that a stopping node can close it, even if client calls still hold a reference
+/// to it. [`Closable::close`] drops the store, which releases its file locks.
 pub(crate) struct Closable<T>(Mutex<Option<T>>);
 
-/// The store is closed because the node is stopping.
+/// The error for a call to a store that the stopping node has already closed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Closed;
 
@@ -334,7 +340,7 @@ impl Waiters {
     pub(crate) fn answer(&self, token: u64, answer: Answer) {
         let waiter = lock(&self.waiting).remove(&token);
         if let Some(waiter) = waiter {
-            // If the client has disconnected, the channel is closed, and nobody needs the answer.
+            // Sending fails only if the client has disconnected, so ignore the error.
             let _ = waiter.try_send((token, answer));
         }
     }

@@ -9,7 +9,7 @@ use quorate_types::{
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// The last slot of the epoch in these tests: the first checkpoint.
+/// The slot at which epoch 0 ends in these tests. It is also the height of the first checkpoint.
 const LAST: Seq = Seq::new(4);
 
 /// A cluster of four members in which block 3 changes the member set.
@@ -75,9 +75,10 @@ fn g2_slots_committed_before_the_change_was_known_are_void() {
         assert!(highest_decided(&cluster, member) <= LAST.get(), "void slots are not committed");
         assert_eq!(cluster.nodes[usize::from(member)].closed, [LAST]);
     }
-    // V2: VIEW-CHANGEs still name the prepared batches above the last slot of the epoch. Some
-    // members may not know yet where the epoch ends. If the batches were omitted, a new view could
-    // put a different batch into a slot that those members have already committed.
+    // V2: the replica must keep the batches that it prepared beyond the epoch's last slot, and list
+    // them in its VIEW-CHANGEs. Another member may have committed one of these batches before
+    // learning where the epoch ends. If VIEW-CHANGEs omitted the batch, a new view could put a
+    // different one into the same slot.
     let prepared = |cluster: &Cluster| {
         let replica = cluster.nodes[2].replica.as_ref().expect("the replica runs");
         replica.slots.range(LAST.next()..).filter(|(_, slot)| slot.prepared.is_some()).count()
@@ -124,7 +125,7 @@ fn g2_a_restart_before_the_end_of_an_epoch_knows_where_it_ends() {
     assert_eq!((cluster.executed(2), cluster.nodes[2].closed.first()), (LAST.get(), Some(&LAST)));
 }
 
-/// A freshly started cluster whose epoch begins after the first checkpoint.
+/// A new cluster that starts in epoch 1. Epoch 0 ended with block `LAST`, the first checkpoint.
 fn later() -> Cluster {
     let first = members(4);
     let seats = first.iter().map(|(_, member)| member.clone()).collect();
@@ -256,8 +257,9 @@ fn l2_a_member_with_another_store_follows_without_voting() {
     assert_eq!(own, 0, "a learner signs nothing");
 }
 
-/// The state that opens this epoch was certified with keys of the previous epoch. The log must not
-/// contain that certificate, since a restart verifies the log with the keys of this epoch.
+/// An epoch's initial state has a certificate that was signed with the previous epoch's keys. The
+/// replica must not write that certificate to its log. After a restart, it verifies the log with
+/// the current epoch's keys, so the certificate would fail.
 #[test]
 fn t3_the_state_that_opens_an_epoch_needs_no_certificate_of_it() {
     let hash = Digest([5; 32]);
@@ -326,7 +328,8 @@ fn t1_the_state_that_opens_an_epoch_is_stored() {
     cluster.nodes[0].stored.clear();
     cluster.start(0);
     assert!(cluster.nodes[0].stored.is_empty(), "a later state is stored already");
-    // A member that has not executed the last block of the previous epoch has no state to store.
+    // Member 3 restarts without having executed the previous epoch's last block. It therefore lacks
+    // that epoch's final state, and must not store any state.
     cluster.crash(3);
     let anchor = Record::Anchor {
         epoch: Epoch::new(1),

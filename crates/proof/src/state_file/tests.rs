@@ -16,7 +16,7 @@ fn a_file_reads_back_the_same_proof() {
     assert_eq!((read.value(), read.verify(&trust).unwrap().len()), (Some(&b"one"[..]), 3));
 }
 
-/// If any digit changes, the file must fail either parsing or verification.
+/// Changing any one digit in a state proof's JSON must make parsing or verification fail.
 #[test]
 fn a_file_with_a_changed_digit_is_refused() {
     let trust = trust();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(crate) struct WrongReproposals;
 
-/// A re-signed copy of `new_view` with altered proposals.
+/// Copies `new_view`, alters the proposals in the copy, and signs it again.
 pub(crate) fn altered(liar: &Liar, new_view: &NewView, way: u16) -> Message {
     let Statement::NewView { view, chosen, min, mut proposals } = new_view.statement.statement.clone() else {
         return Message::NewView(Arc::new(new_view.clone()));

@@ -10,8 +10,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Executes random requests on a ledger and on its model. The test bypasses consensus, because a
-/// whole cluster would execute far fewer requests in the same time.
+/// Executes random requests on the real ledger and on the simulator's reference model, and checks
+/// that the two agree. The test bypasses consensus, because a whole cluster would execute far fewer
+/// requests in the same time.
 #[test]
 fn s11_the_ledger_and_its_model_agree_on_who_may_do_what() {
     const ONE: ReplicaId = ReplicaId::new(1);
@@ -24,9 +25,9 @@ fn s11_the_ledger_and_its_model_agree_on_who_may_do_what() {
         cluster.start(ONE);
         for _ in 0..120 {
             if cluster.rules_version() == RULES {
-                // Stop the replica, so that skipping hours of virtual time takes no real time. Skip
-                // much less than a day: sessions expire after an idle day, and the model does not
-                // simulate session expiry.
+                // Advance the virtual clock. Stop the replica first, so that the simulator has no
+                // events to process meanwhile. The jump must stay well below a day: the ledger
+                // drops a session after an idle day, but the model does not.
                 cluster.crash(ONE);
                 let minutes = cluster.random.pick(&[0, 0, 0, 0, 1, 5, 61]);
                 cluster.run_for(Duration::from_secs(60 * minutes));

@@ -9,8 +9,8 @@ fn the_order_visits_every_number_once() {
         assert_eq!(visited.len() as u128, size);
         assert!(visited.last() < Some(&size));
     }
-    // There are too many numbers to visit. Check that the sampled numbers are distinct and spread
-    // over the whole range.
+    // A range of 2^110 numbers is too large to check completely. Check only that the first 1,000
+    // shuffled numbers are distinct and fall into both halves of the range.
     let size = 1 << 110;
     let visited: BTreeSet<u128> = (0..1_000).map(|place| shuffled(place, size)).collect();
     assert_eq!(visited.len(), 1_000);
@@ -41,16 +41,17 @@ fn variants_are_all_drawn() {
 
 #[test]
 fn scripts_that_differ_by_swaps_count_once() {
-    // There are 41 partitions of five processes. Swapping the two copies leaves 15 partitions
-    // unchanged: 14 in which the copies share a part, and one in which each copy is alone. A script
-    // has nine partitions. Scripts that differ only by the swap count as one. By Burnside's lemma,
-    // the number of distinct scripts is the average of `all` (all scripts) and `kept` (the scripts
-    // that the swap leaves unchanged).
+    // Four members run as five processes, because one member has two copies. There are 41 allowed
+    // ways to partition these processes. Swapping the two copies leaves 15 partitions unchanged: 14
+    // in which the copies are in the same group, and one in which each copy is alone. A script is a
+    // sequence of nine partitions. Two scripts are equivalent if swapping the copies turns one into
+    // the other. By Burnside's lemma, the number of distinct scripts is the average of `all` (all
+    // scripts) and `kept` (the scripts that the swap leaves unchanged).
     let (all, kept) = (41u128.pow(9), 15u128.pow(9));
     let (whole, halved) = (all, all.midpoint(kept));
-    // Any of the four members can have the twin, and there are six variants. Two variants affect
-    // only the second copy. In these variants a swap changes the scenario, so every script counts.
-    // The other four variants treat both copies alike, so scripts that differ only by a swap count
-    // once.
+    // A scenario combines a script, one of six `Variant`s, and a choice of which of the four
+    // members has two copies. Two variants treat the second copy differently from the first, so
+    // swapping the copies gives a new scenario. Each of these variants has `whole` scripts. The
+    // other four treat both copies alike, so each has only `halved` distinct scripts.
     assert_eq!(Space::new(4).size(), 4 * (2 * whole + 4 * halved));
 }

@@ -1,5 +1,5 @@
-//! F5: a proof that a transaction will never execute stays valid, even after the ledger discards
-//! old data.
+//! F5: a client can obtain a proof that its transaction will never execute. These tests check that
+//! the transaction indeed never executes, even after the ledger has discarded old data.
 
 use quorate_crypto::{HashedBatch, genesis_ledger_id, transaction_id};
 use quorate_ledger::{Machine, built_in_applications};
@@ -32,8 +32,8 @@ fn forgetful() -> Genesis {
     }
 }
 
-/// A random history of transactions. Some reuse a number. They may arrive early, late, more than
-/// once, or after the ledger has dropped their session.
+/// A random history of transactions. Some transactions share a session and number. Any transaction
+/// may arrive early, late, more than once, or after the ledger has dropped its session.
 struct History {
     machine: Machine,
     parameters: Parameters,
@@ -92,7 +92,8 @@ impl History {
         self.rule_out_expired(time);
     }
 
-    /// Rules out the transactions with the same number as the executed transaction `done`.
+    /// Call this after the transaction `done` has executed. Looks for other transactions with the
+    /// same session and number, and adds those that can now never execute to `ruled_out`.
     fn rule_out_rivals(&mut self, done: &Transaction, time: LedgerTime) {
         let place = |transaction: &Transaction| (transaction.session, transaction.number);
         for rival in &self.pool {

@@ -30,8 +30,8 @@ fn two_under_way(again: bool) -> World {
     world.submit(id(3));
     world.no_new_traffic();
     if again {
-        // All replicas have prepared both slots and committed neither. Then the primary restarts
-        // and steps down.
+        // Deliver everything except COMMITs, so that all replicas prepare both slots and commit
+        // neither. Then restart the primary, which makes it step down.
         world.deliver(&mut |in_flight| {
             !matches!(in_flight.message(), Message::Vote(vote)
                 if vote.statement.kind() == quorate_types::StatementKind::Commit)
@@ -53,9 +53,9 @@ fn deliver_some(world: &mut World, count: usize) -> bool {
     true
 }
 
-/// Crashes and restarts `victims` after `count` deliveries. At first, clients do not retry. The
-/// cluster must still execute every prepared slot, and every request whose gateway stayed up. After
-/// that, clients retry, and all remaining requests must execute.
+/// Delivers `count` messages, then crashes and restarts the replicas in `victims`. Even without
+/// client retries, the cluster must execute every prepared slot, and every request whose gateway
+/// stayed up. Then the clients retry, and all remaining requests must execute.
 fn restart_after(again: bool, count: usize, victims: &[ReplicaId], end: End) -> bool {
     let mut world = two_under_way(again);
     let reached = deliver_some(&mut world, count);

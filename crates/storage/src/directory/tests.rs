@@ -1,13 +1,15 @@
 use super::*;
 use crate::SimulatedDisk;
 
-/// A replica gets new keys and is killed before the name of the new META.toml is durable. The next
-/// process reads the new keys and votes with them, so a power cut must not restore the old keys.
+/// A replica replaces META.toml with a file that has new keys, but is killed before the rename is
+/// durable. After a restart, it reads the new keys and votes with them. From then on, a power cut
+/// must not bring back the old keys.
 #[test]
 fn d5_the_keys_that_a_start_reads_survive_a_power_cut() {
     let mut disk = SimulatedDisk::new();
     replace_file(&mut disk, META, b"old keys").unwrap();
-    // Fail the directory sync, which is the last operation of the second `replace_file`.
+    // Make the directory sync fail when the new keys are written. That sync is the last disk
+    // operation of `replace_file`, so count the operations on a copy of the disk first.
     let before = disk.operations();
     let counting = disk.fork();
     replace_file(&mut counting.clone(), META, b"new keys").unwrap();

@@ -17,8 +17,8 @@ struct Bucket {
     pending: Vec<u8>,
 }
 
-/// A set of buckets, backed by an unnamed file. The disk space is freed as soon as the set is
-/// dropped or the process exits.
+/// A set of append-only byte buffers (buckets) that spill to an unnamed temporary file. The disk
+/// space is freed as soon as the set is dropped or the process exits.
 #[derive(Debug)]
 pub(super) struct Buckets {
     folder: PathBuf,
@@ -50,8 +50,8 @@ impl Buckets {
         let mut bytes = Vec::with_capacity(self.pending_bytes);
         for bucket in self.buckets.iter_mut().filter(|bucket| !bucket.pending.is_empty()) {
             bucket.written.push((self.file_bytes + bytes.len() as u64, bucket.pending.len()));
-            // Free the buffer with `take` instead of keeping its capacity. Later bytes may all go
-            // to other buckets, and a kept buffer would then waste memory.
+            // `take` frees this bucket's buffer. Keeping the buffer for reuse could waste memory,
+            // because the bucket may never receive more data.
             bytes.extend(std::mem::take(&mut bucket.pending));
         }
         let with_folder = |error: io::Error| {

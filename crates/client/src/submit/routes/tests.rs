@@ -1,7 +1,8 @@
 use super::*;
 use quorate_types::{LedgerId, LedgerTime, Number, PublicKey, SessionId, Signature, Transaction};
 
-/// Routes without real gateways. Transactions arrive at the returned receivers, one for each route.
+/// Creates `count` routes that lead to channels instead of real gateways. Also returns each
+/// channel's receiver, so that a test can see which transactions took which route.
 pub(crate) fn routes(count: usize) -> (Vec<Route>, Vec<mpsc::Receiver<v1::Transaction>>) {
     let route = |index: usize| {
         let (transactions, waiting) = mpsc::channel(8);

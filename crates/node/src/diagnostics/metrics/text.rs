@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 /// Converts `metrics` from OpenMetrics to the older Prometheus format. The older format differs in
-/// two ways. It has no metric type `info`. And a counter's name ends in `_total` in comment lines
-/// too, not only in samples.
+/// two ways. It has no metric type `info`. It also needs the suffix `_total` on a counter's name in
+/// the `# HELP` and `# TYPE` lines, whereas OpenMetrics uses that suffix only in samples.
 pub(crate) fn in_older_format(metrics: &str) -> String {
     let typed = metrics.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
     let types: BTreeMap<&str, &str> = typed.collect();

@@ -1,5 +1,5 @@
-//! Tests the durability checks, which cover the log itself and the messages that depend on its
-//! records.
+//! Tests the simulator's durability checks. These inspect a replica's log, and check that the
+//! replica sends a message only after it has logged the required records.
 
 use super::*;
 use crate::expected_log::{ExpectedLog, LostRecords};
@@ -16,8 +16,8 @@ fn d_a_message_that_is_not_durable() {
     let other = cluster.signed_by(ONE, prepare(0, 2, 1));
     assert!(durability::holds(ONE, &message, &[Record::Vote(other)]).is_err());
 
-    // Once a replica has logged a higher view, it may resend an older NEW-VIEW that is not in its
-    // log.
+    // The checker allows one exception: a replica may resend a NEW-VIEW that is not in its log,
+    // provided that the log shows the replica in a higher view.
     let opened =
         Statement::NewView { view: View::new(1), chosen: Vec::new(), min: Seq::ZERO, proposals: Vec::new() };
     let statement = cluster.signed_by(ONE, opened);
@@ -35,8 +35,8 @@ fn d_a_message_that_is_not_durable() {
     }
 }
 
-/// A COMMIT of view 1 for slot 1, and the three records that it needs: the batch, the prepared
-/// certificate and the vote.
+/// Returns a COMMIT for slot 1 in view 1, and the three records that a replica must log before
+/// sending it: the batch, the prepared certificate and the vote.
 fn commit_with_records(cluster: &Cluster, batch: Arc<Batch>) -> (Message, [Record; 3]) {
     let digest = HashedBatch::new(batch.clone()).digest();
     let (view, seq) = (View::new(1), Seq::new(1));
@@ -46,7 +46,8 @@ fn commit_with_records(cluster: &Cluster, batch: Arc<Batch>) -> (Message, [Recor
     (Message::Vote(signed), records)
 }
 
-/// The record that the check reports as missing for a COMMIT, if any.
+/// Runs the durability check on a COMMIT `message` and a log of `records`. Returns the kind of
+/// record that the check finds missing, if any.
 fn missing(message: &Message, records: &[Record]) -> Option<&'static str> {
     let what = durability::holds(ONE, message, records).err()?.what;
     let reports = [
@@ -80,8 +81,9 @@ fn d_a_commit_without_its_certificate_or_batch() {
         assert_eq!(found, Some("certificate"));
     }
 
-    // The batch also counts as logged if a certified block or a proposal contains it. The proposal
-    // may be from any view, but must be for the same slot.
+    // The batch needs no log record of its own: the checker also accepts a logged proposal or
+    // certified block that contains the batch. The proposal may be from any view, but must be for
+    // the same slot.
     for (seq, expected) in [(1, None), (2, Some("batch"))] {
         let proposed = Statement::PrePrepare { view: View::ZERO, seq: Seq::new(seq), digest: own.digest };
         let proposal = Proposal { pre_prepare: cluster.signed_by(TWO, proposed), batch: body.clone() };
@@ -102,19 +104,20 @@ fn d_a_commit_that_needs_fewer_records() {
     let (message, [batch, certificate, _]) = commit_with_records(&cluster, batch);
     let Record::Prepared(own) = certificate else { panic!("a certificate") };
 
-    // A prepared certificate from a higher view can replace the COMMIT's own certificate for the
-    // same slot.
+    // The log may lack the prepared certificate behind the COMMIT, if it holds one for the same
+    // slot from a higher view.
     let again = PreparedCertificate { view: View::new(2), digest: digest(2), ..own };
     assert_eq!(missing(&message, &[batch, Record::Prepared(again.clone())]), None);
     assert_eq!(missing(&message, &[Record::Prepared(again)]), Some("batch"));
 
-    // A COMMIT at or below the stable checkpoint needs no records, since replicas no longer vote on
-    // those slots.
+    // If the stable checkpoint covers the slot, the checker requires no other log records for a
+    // COMMIT, since replicas no longer vote on that slot.
     let block = execute(&mut machine(&cluster), Vec::new());
     let stable = super::certificate(&block, &cluster, 3);
     assert_eq!(missing(&message, &[Record::StableCheckpoint(stable)]), None);
 
-    // The null batch needs no record, since every replica has it.
+    // A replica may send COMMIT for the null batch without logging that batch, since the null batch
+    // is a constant.
     let digest = quorate_crypto::null_batch_digest();
     let signed = cluster.signed_by(ONE, Statement::Commit { view: View::ZERO, seq: Seq::new(1), digest });
     let certificate = PreparedCertificate { digest, ..entry(&cluster, 1) };

@@ -27,7 +27,8 @@ fn vote(seq: u64) -> Record {
 }
 
 impl Replica {
-    /// A replica with blocks up to [`TIP`], and the state of [`CHECKPOINT`].
+    /// Creates a replica whose disks hold blocks up to height [`TIP`], and the state at height
+    /// [`CHECKPOINT`].
     fn new(members: u8, is_pruned: bool) -> Self {
         let key = |seed: u8| Ed25519Signer::from_seed(&[seed; 32]).public_key();
         let member = |id: u8| GenesisMember::new(format!("node{id}"), key(id), key(100 + id));
@@ -124,8 +125,8 @@ impl Replica {
         copies
     }
 
-    /// Runs `check` on a copy of the replica after each kind of power cut, and once without a power
-    /// cut.
+    /// For each kind of power cut, copies the replica, cuts the copy's power and runs `check` on
+    /// it. Also runs `check` once without a power cut.
     fn after_any_cut(&self, check: impl Fn(&Self)) {
         for cut in CUTS {
             let copy = self.fork();
@@ -156,7 +157,8 @@ fn d4_a_damaged_state_is_rebuilt_from_the_blocks() {
     }
 }
 
-/// Checks that the replica starts from the genesis, but remembers what it has signed.
+/// Checks that the replica is ready to fetch a state from its peers: it starts with no blocks and
+/// no stored state, but its log still holds its votes.
 fn is_ready_to_fetch(replica: &Replica) {
     let (OpenedLedger { blocks, state, machine, .. }, _) = replica.start().unwrap();
     assert_eq!((machine.height(), blocks.tip(), state.position()), (Seq::ZERO, Seq::ZERO, None));
@@ -183,7 +185,8 @@ fn d4_a_pruned_replica_fetches_a_state_and_keeps_its_votes() {
 fn d4_the_repair_of_a_pruned_replica_can_be_interrupted_at_any_operation() {
     for killed in Replica::new(4, true).damaged()[0].interrupted() {
         killed.after_any_cut(is_ready_to_fetch);
-        // The block files have been set aside, but a power cut may still undo some of the renames.
+        // The repair renames the block files to set them aside. If it got that far, interrupt it a
+        // second time, and let a power cut undo up to three of the last renames.
         if killed.disks.blocks.read("base").is_err() {
             for again in killed.interrupted() {
                 for lost in 0..4 {

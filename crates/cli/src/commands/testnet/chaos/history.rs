@@ -27,7 +27,7 @@ pub(super) struct History {
     /// The reads and writes that took effect, plus the writes whose outcome is unknown. Appends to
     /// topics are not included.
     pub(super) seen: Vec<Seen>,
-    /// Number of transactions without an outcome within [`OUTCOME_LIMIT`].
+    /// How many transactions still had no outcome after [`OUTCOME_LIMIT`].
     unknown: usize,
 }
 
@@ -154,7 +154,7 @@ impl History {
         let mut places = BTreeSet::new();
         match self.acknowledged.iter().find(|one| !places.insert((one.height, one.index))) {
             Some(twice) => {
-                Err(format!("two receipts are for transaction {} of block {}", twice.index, twice.height))
+                Err(format!("two receipts claim position {} in block {}", twice.index, twice.height))
             }
             None => Ok(()),
         }
@@ -191,14 +191,14 @@ impl History {
     /// Checks that `blocks` contains every block that a receipt refers to. Skips pruned blocks.
     pub(super) fn nothing_is_lost(&self, blocks: &BTreeMap<Seq, Digest>) -> Result<(), String> {
         let first = blocks.first_key_value().map(|(first, _)| *first);
-        // Blocks below the first stored one were pruned.
+        // Skip receipts for blocks older than the first one in `blocks`: those blocks were pruned.
         let kept = self.acknowledged.iter().filter(|one| Some(one.height) >= first);
         for one in kept {
             match blocks.get(&one.height) {
                 Some(header) if *header == one.header => {}
                 Some(_) => {
                     return Err(format!(
-                        "a receipt's header differs from that of the ledger's block {}",
+                        "a receipt and the ledger disagree on the header of block {}",
                         one.height
                     ));
                 }

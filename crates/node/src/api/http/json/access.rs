@@ -1,4 +1,4 @@
-//! The clients and operators, and what each key may do.
+//! The JSON endpoints that list the clients and operators, and show what each key may do.
 
 use super::problem::{self, Path, Problem, Query};
 use super::shapes::Bytes;
@@ -62,7 +62,7 @@ struct Client {
     name: String,
     /// Whether operators have frozen the client. The ledger then refuses its transactions.
     frozen: bool,
-    /// The ledger time at which another key replaces this one; null if no key does.
+    /// If the key has been replaced, the ledger time at which it expires. Otherwise null.
     ends_ms: Option<u64>,
     /// The first key that the client had. This key still identifies the client after another key
     /// has replaced it.
@@ -152,8 +152,8 @@ pub(super) struct Operators {
     operators: Vec<Operator>,
     /// The path of the next page; null if there are no more operators.
     next: Option<String>,
-    /// Proposed changes to clients, operators and settings that still need approvals. Only the
-    /// first page lists proposals.
+    /// The proposals that still need approvals. They change clients, operators or settings. Only
+    /// the first page lists proposals.
     proposals: Vec<Proposal>,
 }
 
