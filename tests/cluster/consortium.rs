@@ -77,7 +77,8 @@ async fn a_consortium_changes_for_a_year() {
     net.succeed(&["verify", "node0", "--replay"]);
 }
 
-/// An organisation joins with two clients, an operator and a member. Returns the member's address.
+/// Adds a new organisation to the ledger: two clients, an operator and a member. Returns the new
+/// member's address.
 fn an_organisation_joins(net: &Net<'_>, nodes: &mut Nodes) -> String {
     let [shop, till, operator] = ["shop", "till", "acme"].map(|name| new_key(net, &format!("{name}.pem")));
     // A file as Excel writes it, with a byte-order mark, semicolons and Windows line ends.
@@ -116,8 +117,8 @@ fn a_member_moves(net: &Net<'_>, nodes: &mut Nodes, old: &str) {
     write(net, "shop.pem");
 }
 
-/// A client replaces its key, as it does every year. The old key expires an hour later, even if no
-/// client writes in that hour.
+/// Checks a client's routine key rotation. The old key must expire an hour later, even if the
+/// ledger receives no transaction in that hour.
 fn a_client_replaces_its_key(net: &Net<'_>, after_an_hour: impl Fn()) {
     new_key(net, "till2.pem");
     new_key(net, "till3.pem");
@@ -139,7 +140,7 @@ fn a_client_replaces_its_key(net: &Net<'_>, after_an_hour: impl Fn()) {
     assert_eq!(names(&clients["clients"]).iter().filter(|name| **name == "till").count(), 1, "{clients}");
 }
 
-/// Three of four operators leave. The ledger refuses to remove the last operator.
+/// Removes three of the four operators, and checks that the ledger refuses to remove the last one.
 fn operators_leave(net: &Net<'_>) {
     let spam = new_key(net, "spam.pem");
     let proposed = net.json(&["client", "add", "spam", &spam, "--key", "keys/operator2.pem"]);
@@ -192,7 +193,7 @@ async fn a_leaked_key_is_replaced(net: &Net<'_>) -> (Vec<Receipt>, Arc<TrustRoot
     assert!(thief.await.unwrap() <= last, "the thief wrote after block {last}");
     refuses(net, "stolen.pem");
     write(net, "shop2.pem");
-    // Auditors can get a proof that the removed client has been unable to write since block `last`.
+    // Check that the CLI can prove to an auditor in which block the client lost its right to write.
     for key in ["shop", "shop.pem"] {
         let shown = net.json(&["client", "show", key, "--receipt", "removal.json"]);
         assert_eq!((&shown["may_write"], &shown["changed"]), (&json!(false), &json!(last)), "{shown}");
@@ -205,8 +206,8 @@ async fn a_leaked_key_is_replaced(net: &Net<'_>) -> (Vec<Receipt>, Arc<TrustRoot
     for program in programs {
         taken.push(program.await.unwrap());
     }
-    // Each program's orders must appear in the ledger exactly once, in the sequence in which the
-    // program took them.
+    // Each of the shop's programs has appended customer orders to a topic. Every order must appear
+    // there exactly once, and each program's orders must keep their sequence.
     let entries = net.json(&["topic", "read", "orders"]);
     let entries: Vec<&str> =
         entries["entries"].as_array().unwrap().iter().map(|entry| entry["entry"].as_str().unwrap()).collect();
@@ -218,8 +219,9 @@ async fn a_leaked_key_is_replaced(net: &Net<'_>) -> (Vec<Receipt>, Arc<TrustRoot
     (taken.concat(), trust)
 }
 
-/// Appends orders to a topic until the shop closes, and returns their receipts. Switches from
-/// `keys[0]` to `keys[1]` once `restarted` is set or the ledger refuses `keys[0]`.
+/// Simulates one of the shop's programs. Appends customer orders to a topic until `closed` is set,
+/// and returns their receipts. Signs with `keys[0]` at first, and switches to `keys[1]` once
+/// `restarted` is set or the ledger refuses the first key.
 async fn take_orders(
     program: usize,
     keys: [Client; 2],
@@ -235,8 +237,8 @@ async fn take_orders(
         let order = format!("{program}/{}", receipts.len());
         let mut outcome = ledger.topic("orders").append(order).await.unwrap();
         if let Outcome::Refused { id, code: ErrorCode::Unregistered, .. } = outcome {
-            // One gateway's refusal does not prove that the order was never executed. So ask
-            // whether the order is in the ledger.
+            // The old key is no longer registered, so switch to the new one. The ledger may still
+            // have executed this order despite the refusal, so look up its outcome.
             ledger = next.clone();
             outcome = ledger.outcome(id, Duration::ZERO).await.unwrap();
         }

@@ -1,6 +1,6 @@
-//! Checks that the client programs of commit 244d9de keep working while the ledger's registered
-//! clients and operators change. The top of `upgrades.rs` says how to get these programs. To run
-//! the test with them:
+//! Checks that old client programs, built from commit 244d9de, keep working when the ledger's list
+//! of registered clients and operators changes. The comment at the top of `upgrades.rs` says how to
+//! get these programs. To run the test with them:
 //!
 //! ```sh
 //! cargo test -p quorate --test cluster released_clients -- --ignored
@@ -27,8 +27,7 @@ pub(crate) fn can_read(blocks: &[StoredBlock]) {
     }
 }
 
-/// Runs a command of the released program. The command must end with the exit code `exit`. Returns
-/// its stderr.
+/// Runs the old version of the CLI, checks that its exit code is `exit`, and returns its stderr.
 fn old(net: &Net<'_>, arguments: &[&str], exit: i32) -> String {
     let Output { status, stderr, .. } = old_command(net, arguments).output().unwrap();
     let text = String::from_utf8_lossy(&stderr).into_owned();
@@ -43,7 +42,7 @@ fn old_command(net: &Net<'_>, arguments: &[&str]) -> Command {
     command
 }
 
-/// Prepares a script that uses the released Python client.
+/// Builds a command that runs `script` with the old version of the Python client.
 fn old_python(net: &Net<'_>, script: &str) -> Command {
     let python = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/python/bin/python");
     let mut command = Command::new(python);
@@ -115,7 +114,7 @@ fn released_clients_follow_every_change_of_clients_and_operators() {
         watchers.0.push(command.spawn().unwrap());
     }
     make_all_changes(&net);
-    // The released program writes and reads with a key that is not listed in the genesis.
+    // The old CLI must be able to write and read with a key that was registered after the genesis.
     old(&net, &["kv", "put", "log/next", "1", "--key", "next.pem", "--receipt", "new.json"], 0);
     old(&net, &["receipt", "verify", "new.json"], 0);
     assert!(old(&net, &["kv", "put", "log/shop", "2", "--key", "shop.pem"], 8).contains("Q0402"));

@@ -503,8 +503,8 @@ fn transaction_schema() -> Value {
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "transaction file",
-        "description": "the operations of one transaction: either all take effect or none. cas without \
-                        expect requires that the key is not set",
+        "description": "the operations of one transaction: either all take effect or none. If a `cas` \
+                        operation has no `expect` field, it succeeds only if the key is not set",
         "type": "object",
         "additionalProperties": false,
         "required": ["operations"],

@@ -1,4 +1,5 @@
-//! The built-in application: keys with values, and topics, which are append-only logs.
+//! The client's API for the built-in application, which offers a key-value store and append-only
+//! logs called topics.
 
 use crate::client::Client;
 use crate::error::ClientError;
@@ -61,8 +62,8 @@ impl Kv<'_> {
     /// One gateway sends the list, and nothing proves that the list is complete.
     ///
     /// # Errors
-    /// If the client knows too few gateways, fewer than a quorum answer, or no gateway sends the
-    /// list.
+    /// If the client knows too few gateways, or if fewer than a quorum of them respond. Also if no
+    /// gateway sends the list.
     pub async fn list(&self, prefix: impl AsRef<[u8]>) -> Result<Vec<KeyValue>, ClientError> {
         self.client.list_keys(prefix.as_ref()).await
     }
@@ -73,8 +74,9 @@ impl Kv<'_> {
     ///
     /// The expiry of a key also counts as a change. In that case the value is `None`, and
     /// [`crate::Change::is_expiry`] is true. The stream reports the expiry at the first block whose
-    /// state lacks the key. If block `from` already exists, the stream may miss some expiries. This
-    /// affects only keys that were set long before that block.
+    /// state lacks the key. A stream that starts at a past block may miss the expiry of a key that
+    /// was set long before that block. The client learns past expiry times from earlier blocks, and
+    /// reads only a limited number of them.
     pub fn watch(&self, prefix: impl Into<Vec<u8>>, from: u64) -> Changes {
         self.client.changes(prefix.into(), from)
     }
@@ -109,8 +111,9 @@ impl Kv<'_> {
         self.execute(Operation::Put { key: key.into(), value: value.into() }).await
     }
 
-    /// Sets `key` with a time to live of `lasts`, measured from the time of the transaction's
-    /// block. [`Kv::watch`] also reports the expiry as a change.
+    /// Sets `key`, and makes it expire after the duration `lasts`. The duration starts at the time
+    /// of the block that executes the transaction. When the key expires, [`Kv::watch`] reports a
+    /// change.
     ///
     /// # Errors
     /// Fails in the same cases as [`Client::execute`].
@@ -201,8 +204,9 @@ impl Topic<'_> {
     /// ```
     ///
     /// # Errors
-    /// If the client knows too few gateways, fewer than a quorum answer, or no gateway has all
-    /// entries. A node lacks old entries if it prunes old blocks or joined the ledger late.
+    /// If the client knows too few gateways, or if fewer than a quorum of them respond. Also if no
+    /// gateway has all entries. A node lacks old entries if it prunes old blocks or joined the
+    /// ledger late.
     pub async fn read(&self) -> Result<Vec<TopicEntry>, ClientError> {
         self.read_from(0).await
     }

@@ -8,8 +8,8 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// Resolves when the node must stop, which is on SIGTERM or SIGINT. If `on_terminal` is true,
 /// SIGHUP also stops the node, since it means that the terminal was closed. Without a terminal, the
-/// node ignores SIGHUP. Unlike many daemons, the node does not use SIGHUP to reload files. It polls
-/// for renewed certificates instead.
+/// node ignores SIGHUP. Many daemons reload their TLS certificates on SIGHUP. The node needs no
+/// signal for that, because it polls the certificate files.
 ///
 /// # Errors
 /// If a signal handler cannot be installed.
@@ -31,7 +31,7 @@ pub fn stop_signal(on_terminal: bool) -> io::Result<impl Future<Output = ()> + S
             tracing::info!(
                 event = "signal",
                 signal = name,
-                "{name}: the node continues unchanged. It loads renewed certificates without a signal"
+                "{name}: ignored. The node needs no signal to load renewed TLS certificates"
             );
         }
     })
@@ -42,6 +42,6 @@ pub(crate) fn notify_started() {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else { return };
     let sent = UnixDatagram::unbound().and_then(|from| from.send_to(b"READY=1", socket));
     if let Err(error) = sent {
-        tracing::warn!(event = "not_notified", %error, "cannot tell systemd that the node runs: {error}");
+        tracing::warn!(event = "not_notified", %error, "cannot tell systemd that the node is up: {error}");
     }
 }

@@ -11,13 +11,16 @@ use quorate_types::{LedgerTime, Message, Monotonic, Now, Proposal, Seq, Statemen
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Up to `gather_requests / FEW_DIVISOR` requests count as few. A primary that expects few
-/// requests, and last proposed few, proposes once all its proposals have committed (N1).
+/// Defines light load: the primary's last batch and the next batch that it expects each have at
+/// most `gather_requests / FEW_DIVISOR` requests. Under light load, the primary does not wait for
+/// more requests. It proposes as soon as all its earlier proposals have committed (N1).
 const FEW_DIVISOR: usize = 64;
-/// The waiting requests are stragglers if they are fewer than the expected ones divided by this.
+/// If fewer than `expected / STRAGGLER_DIVISOR` requests are waiting, the primary treats them as
+/// stragglers: late arrivals that are too few to justify a block of their own.
 const STRAGGLER_DIVISOR: usize = 8;
 
-/// How long a primary waits for more requests before it proposes (N1).
+/// The data from which a primary decides how long to wait for more requests before it proposes
+/// (N1).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct BatchTimer {
     /// Whether the primary has collected requests for long enough.
@@ -28,10 +31,11 @@ pub(crate) struct BatchTimer {
     last: usize,
     /// When the primary made its last proposal.
     last_at: Monotonic,
-    /// Whether the last proposal left requests waiting, apart from those of greedy senders.
+    /// Whether some waiting requests did not fit into the last proposal. Requests that exceed their
+    /// sender's fair share (C5) do not count.
     was_full: bool,
-    /// How many requests the pool held when each of the last blocks was executed, oldest first.
-    /// Requests of greedy senders do not count.
+    /// The size of the request pool at the execution of each of the last four blocks, oldest first.
+    /// Requests that exceed their sender's fair share (C5) do not count.
     pool_sizes: [usize; 4],
     /// Whether a block was executed since the last check of the pool.
     executed: bool,
@@ -42,8 +46,8 @@ pub(crate) struct BatchTimer {
 }
 
 impl BatchTimer {
-    /// Notes that a block was executed. `requests` is the size of the pool with that block's
-    /// requests still in it.
+    /// Notes that a block was executed. `requests` is the size of the request pool before the
+    /// block's requests were removed from it.
     pub(crate) fn note_executed(&mut self, requests: usize) {
         self.pool_sizes[0] = requests;
         self.pool_sizes.rotate_left(1);
@@ -65,8 +69,8 @@ impl BatchTimer {
         self.timed = self.timed.or(Some((seq, now)));
     }
 
-    /// Updates `commit_time` once the proposal in `timed` has committed. `seq` is the slot up to
-    /// which everything has committed.
+    /// Notes that all slots up to `seq` have committed. If they include the slot whose latency is
+    /// being measured (`self.timed`), updates the average in `self.commit_time`.
     fn note_committed(&mut self, seq: Seq, now: Monotonic) {
         if let Some((_, at)) = self.timed.take_if(|(timed, _)| *timed <= seq) {
             self.commit_time = (self.commit_time * 3 + now.since(at)) / 4;
@@ -83,8 +87,9 @@ impl<S: Signer> Replica<S> {
     /// proposes even a single request at once.
     pub(crate) fn propose(&mut self, now: Now, out: &mut Outbox) {
         self.batch_timer.note_committed(self.progress.committed(), now.monotonic);
-        // Skip the slots that are already committed. This replica may have received them as
-        // certified blocks from a later view, before receiving that view's NEW-VIEW.
+        // Skip the slots that are already committed. Such slots exist if the other members have
+        // moved to a later view without this replica noticing, and it has received certified blocks
+        // from that view.
         self.next_proposal = self.next_proposal.max(self.progress.committed().next());
         if self.is_primary()
             && self.view.is_active()
@@ -113,16 +118,19 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Whether the primary may propose some of the waiting requests now. Each sender has a fair
-    /// share of a batch. Requests beyond that share start a new batch only after all earlier
-    /// proposals have committed. This keeps one busy sender from delaying the others (C5).
+    /// Whether the primary may propose some of the waiting requests now. Each sender is entitled to
+    /// a fair share of a batch. If all waiting requests exceed their senders' shares, the primary
+    /// first waits until its earlier proposals have committed. This rule keeps one busy sender from
+    /// delaying other senders (C5).
     fn has_more_to_propose(&self) -> bool {
         self.pool.count_within_share() > 0 || (self.pool.has_ready() && self.uncommitted_proposals() == 0)
     }
 
-    /// Whether enough requests are waiting to justify a new block. With up to one uncommitted
-    /// block, `gather_requests` requests are enough. A primary that expects many requests needs no
-    /// more than it expects. Each further uncommitted block multiplies `gather_requests` by four.
+    /// Whether enough requests are waiting to justify a new block. The threshold depends on how
+    /// many of the primary's proposals are still uncommitted. With none or one, the threshold is at
+    /// most `gather_requests`; it can be lower if the primary expects fewer requests to arrive.
+    /// With two, the threshold is four times `gather_requests`, and it quadruples again with each
+    /// further one.
     fn has_enough_for_a_block(&self) -> bool {
         let enough = self.config.tuning.gather_requests;
         let under_way = self.uncommitted_proposals();
@@ -142,11 +150,13 @@ impl<S: Signer> Replica<S> {
         self.batch_timer.expected() > self.config.tuning.gather_requests / FEW_DIVISOR
     }
 
-    /// Keeps collecting requests as long as more arrive, up to a time limit. The limit is twice the
-    /// time that a proposal takes to commit, clamped to the bounds in [`Tuning`](crate::Tuning).
+    /// Decides whether the primary keeps collecting requests for its next batch. It does so as long
+    /// as new requests arrive, up to a time limit. The limit is twice the time that a proposal
+    /// takes to commit, clamped to the bounds in [`Tuning`](crate::Tuning).
     ///
-    /// A busy primary also waits until the clients of earlier blocks have their answers. The time
-    /// limit does not begin while the primary [holds requests back](Self::holds_back).
+    /// A busy primary also waits until earlier blocks have been executed, because their clients are
+    /// then likely to send new requests. Time during which [`Self::holds_back`] is true does not
+    /// count towards the limit.
     pub(crate) fn on_gather_timer(&mut self, now: Now) {
         let longest = self.batch_timer.commit_time * 2;
         let longest = longest.clamp(self.config.tuning.gather_least, self.config.tuning.gather_most);
@@ -168,15 +178,18 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Whether the primary may wait for clients that have not sent yet. It must not if a request
-    /// has already waited long, since backups would suspect the primary (V12).
+    /// Whether the primary may delay its next proposal so that more clients can send their
+    /// requests. A delay is not allowed once a request has been in the pool for a long time,
+    /// because the backups would then suspect the primary of ignoring that request (V12).
     fn may_await_clients(&self, now: Now) -> bool {
         let is_recent = |(_, since)| now.monotonic.since(since) < self.config.tuning.gather_most * 2;
         self.expects_many() && !self.batch_timer.was_full && self.pool.oldest_ready().is_some_and(is_recent)
     }
 
-    /// Whether to hold the waiting requests back for the next large block. Otherwise stragglers and
-    /// greedy senders (C5) would get a small block of their own in every round.
+    /// Whether to save the waiting requests for the next large block, instead of spending a small
+    /// block on them. This applies in two cases. Either far fewer requests are waiting than
+    /// expected while earlier blocks are still in progress, or all waiting requests exceed their
+    /// senders' fair shares (C5).
     fn holds_back(&self, now: Now, is_answering: bool) -> bool {
         let waiting = self.pool.count_within_share();
         let are_stragglers = is_answering && waiting * STRAGGLER_DIVISOR < self.batch_timer.expected();
@@ -227,8 +240,8 @@ impl<S: Signer> Replica<S> {
         self.advance(seq, out);
     }
 
-    /// K6: an idle primary proposes an empty batch when the state needs a block, for example to
-    /// expire keys.
+    /// K6: some changes to the state, such as the expiry of a key, are due at a set time but can
+    /// only happen in a block. When such a change is due, an idle primary proposes an empty batch.
     pub(crate) fn on_tick(&mut self, now: Now, out: &mut Outbox) {
         let due = self.obligation.is_some_and(|time| self.is_due(time, now));
         let idle = self.next_proposal == self.progress.executed().next();

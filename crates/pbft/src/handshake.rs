@@ -15,14 +15,15 @@ use quorate_types::{
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-/// The exchange of HELLO after a start (D6).
+/// The progress of the startup handshake, in which the replica sends HELLO to its peers and
+/// collects their answers (D6).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct StartupHandshake {
     nonce: [u8; 32],
     pub(crate) complete: bool,
     replies: BTreeSet<ReplicaId>,
-    /// True if this replica did not vote in this epoch before the current start. A restarted
-    /// primary normally leaves its view (V11), but need not do so if this field is true.
+    /// True if this replica had not yet voted in this epoch when it started. A primary may then
+    /// stay in its view. Otherwise a restarted primary must start a view change (V11).
     pub(crate) first_start: bool,
 }
 
@@ -128,11 +129,12 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// D6: whether this replica's own statement `signed` proves that part of the log was lost. A
-    /// statement from a later epoch or a higher view always proves a loss. A vote of the current
-    /// view proves a loss if it is neither logged nor covered by a reservation. The exception is a
-    /// vote for a slot up to [`Self::settled`] or `given_up()`. The replica drops its votes for
-    /// those slots on purpose, so their absence proves no loss (F11).
+    /// D6: a peer has returned `signed`, a statement that this replica once signed. Returns whether
+    /// the statement proves that this replica has lost part of its log. A statement from a later
+    /// epoch or a higher view always proves a loss. A vote of the current view proves a loss if it
+    /// is missing from the log, with two exceptions. First, a reservation (D7) may have allowed the
+    /// replica to send the vote before logging it. Second, the replica deliberately drops its votes
+    /// for slots up to [`Self::settled`] or `given_up()` (F11).
     fn has_forgotten(&self, signed: &SignedStatement) -> bool {
         match signed.epoch.cmp(&self.epoch()) {
             Ordering::Greater => return true,
@@ -168,8 +170,8 @@ impl<S: Signer> Replica<S> {
             && self.n() > 1
             && !mutant(Mutant::KeepPrimaryAfterRestart)
         {
-            // V11: a restarted primary leaves its view. The next primary proposes the uncommitted
-            // batches again.
+            // V11: a primary that has restarted gives up its role by starting a view change. The
+            // next primary will re-propose the uncommitted batches.
             self.start_view_change(now, self.view.number().next(), ViewChangeReason::Abdication, out);
             return;
         }
@@ -201,7 +203,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Keeps each peer's highest vote, so that this replica can answer the peer's next HELLO.
+    /// Remembers each peer's highest vote. When the peer restarts and sends HELLO, this replica
+    /// sends the vote back, so that the peer can check whether its log has lost the vote.
     pub(crate) fn note_vote(&mut self, signed: &SignedStatement) {
         let key = |signed: &SignedStatement| (signed.epoch, signed.statement.view(), signed.statement.seq());
         let known = self.peers.highest_vote.get(&signed.signer);
@@ -210,8 +213,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Keeps each peer's highest VIEW-CHANGE or NEW-VIEW, so that this replica can answer the
-    /// peer's next HELLO.
+    /// Remembers each peer's highest VIEW-CHANGE or NEW-VIEW. When the peer restarts and sends
+    /// HELLO, this replica sends the statement back, so that the peer can check its log for losses.
     pub(crate) fn note_view_statement(&mut self, signed: &SignedStatement) {
         let key = |signed: &SignedStatement| (signed.epoch, signed.statement.view());
         let known = self.peers.highest_view.get(&signed.signer);

@@ -19,8 +19,9 @@ impl<S: Signer> Replica<S> {
     /// from this replica.
     pub(crate) fn recover(&mut self, recovered: Recovered, now: Now, out: &mut Outbox) {
         let Recovered { records, executed, batches, certified, headers, pending_work, disputed } = recovered;
-        // The first record of a log is the anchor. If the anchor is the only record, and no block
-        // of this epoch is executed, then this replica has never signed a statement in this epoch.
+        // Every log begins with a `Record::Anchor`. If the log has no other record and this replica
+        // has executed no block of this epoch, then the replica has signed no statement in this
+        // epoch.
         self.handshake.first_start =
             records.len() <= 1 && executed.0 == self.config.members.after() && disputed <= executed.0;
         let (seq, header, time) = executed;
@@ -47,9 +48,9 @@ impl<S: Signer> Replica<S> {
         self.adopt_executed(batches);
         self.void_slots_beyond_end();
         self.hold_recorded_requests(now);
-        // A client may send a linearizable read to any quorum of this epoch. That quorum may
-        // include new members, which might not have the writes of earlier epochs yet. So a member
-        // answers reads only after it has executed all blocks of earlier epochs.
+        // A member answers reads only after it has executed all blocks of earlier epochs. Otherwise
+        // a linearizable read could miss a write of an earlier epoch: the client may ask any quorum
+        // of this epoch, including new members that have not caught up yet.
         self.read_index_floor =
             self.highest_certificate().max(self.config.members.after()).max(self.given_up());
         self.next_proposal = self.highest_proposed().max(self.progress.stable_checkpoint()).next();
@@ -60,14 +61,15 @@ impl<S: Signer> Replica<S> {
         self.close_epoch(out);
     }
 
-    /// D4: the height up to which this replica may have discarded blocks that it had already
-    /// executed. A replica discards executed blocks if their results are disputed or its state is
-    /// damaged. The returned height never exceeds the stable checkpoint.
+    /// D4: a replica discards blocks that it has already executed if their results are disputed or
+    /// its state is damaged. Returns the height of the highest block that this replica may have
+    /// discarded in this way. The returned height never exceeds the stable checkpoint.
     pub(crate) fn given_up(&self) -> Seq {
         self.disputed.min(self.progress.stable_checkpoint())
     }
 
-    /// The first record of a log. It names the present view and checkpoints.
+    /// Builds the record with which a log begins. The record holds the current view and
+    /// checkpoints.
     pub(crate) fn anchor(&self) -> Record {
         Record::Anchor {
             epoch: self.epoch(),
@@ -203,8 +205,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// N9: slots executed before the restart stay committed. In these slots the replica votes only
-    /// for the executed digest.
+    /// N9: marks as committed the slots that this replica executed before the restart. If it votes
+    /// in such a slot again, it may vote only for the batch that it executed.
     fn adopt_executed(&mut self, batches: Vec<(Seq, Digest)>) {
         let local_checkpoint = self.progress.local_checkpoint();
         for (seq, digest) in batches.into_iter().filter(|(seq, _)| *seq > local_checkpoint) {
@@ -215,10 +217,10 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// C2, V10: puts the requests of recorded proposals back into the pool. If all members have
-    /// lost power, the logs may hold the only copies of these requests. The replica cannot rely on
-    /// clients to send the requests again, because a client that received its outcome before the
-    /// power cut has no reason to resend.
+    /// C2, V10: after a restart, refills the request pool from the proposals in the log. If all
+    /// members have lost power, the logs may hold the only copies of these requests. The replica
+    /// cannot rely on clients to send the requests again, because a client that received its
+    /// outcome before the power cut has no reason to resend.
     fn hold_recorded_requests(&mut self, now: Now) {
         let end = self.closes.unwrap_or(Seq::MAX);
         for (seq, slot) in
@@ -233,7 +235,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// N9, F2: the highest slot for which the log holds a prepared, commit or block certificate.
+    /// N9, F2: the highest slot for which the log holds a certificate of any kind (prepared, commit
+    /// or block).
     fn highest_certificate(&self) -> Seq {
         let held = self.slots.iter().rev().find(|(seq, slot)| {
             let certified =

@@ -1,5 +1,6 @@
-//! The state file: a state and its indexes in one redb database. Backups use this format. So do old
-//! data directories, until their [migration](crate::migration) to a state store.
+//! The state file: a state and its indexes in one redb database. Backups use this format. Data
+//! directories from older versions also use it, until the node [converts](crate::migration) the
+//! file to a state store.
 
 mod buckets;
 mod reader;
@@ -45,7 +46,8 @@ impl StateError {
         matches!(self.0, redb::Error::RepairAborted)
     }
 
-    /// Whether the disk failed. `false` means that the file is damaged or in use.
+    /// Whether this error comes from a disk failure, rather than from a file that is damaged or
+    /// already in use.
     pub fn is_of_disk(&self) -> bool {
         use std::io::ErrorKind::{InvalidData, UnexpectedEof};
         matches!(&self.0, redb::Error::Io(error) if !matches!(error.kind(), InvalidData | UnexpectedEof))
@@ -167,10 +169,10 @@ fn folder_of(path: &Path) -> std::io::Result<RealDisk> {
 }
 
 /// Makes the state file durable if it was not closed properly. A killed process may have left a
-/// commit that exists only in the page cache. redb syncs the file before it relies on such a
-/// commit. That sync is not enough if an earlier sync failed in the killed process: the operating
-/// system then treats the unwritten pages as clean and skips them. There is no way to identify
-/// those pages, so this function rewrites the whole file.
+/// commit that exists only in the operating system's page cache. The database (redb) syncs the file
+/// on recovery, but a sync is not always enough. If a sync failed in the killed process, the
+/// operating system has marked the unwritten pages as clean, and later syncs skip them. There is no
+/// way to identify those pages, so this function rewrites the whole file.
 fn make_durable(path: &Path) -> Result<(), StateError> {
     if !path.exists() || !matches!(ReadOnlyDatabase::open(path), Err(DatabaseError::RepairAborted)) {
         return Ok(());

@@ -28,8 +28,8 @@ pub fn transfer_time(bytes: u64) -> Duration {
     Duration::from_secs(bytes / MIN_BYTES_PER_SECOND)
 }
 
-/// The states that peers can fetch. The supply takes a snapshot of the stored state when a peer
-/// first requests it.
+/// Holds snapshots of this replica's state for peers to fetch. A snapshot is taken when a peer
+/// first requests the stored state.
 #[derive(Debug)]
 pub struct StateSupply {
     /// The snapshots, the newest one last.
@@ -63,8 +63,8 @@ pub enum SupplyError {
 
 /// A source of block headers and block certificates.
 pub trait CertifiedHeaders {
-    /// Returns the header of the block at `height`, and the block's own certificate if there is
-    /// one.
+    /// Returns the header of the block at `height`, and the certificate that is stored with that
+    /// block, if any.
     ///
     /// # Errors
     /// If the header or the certificate cannot be read.
@@ -79,7 +79,8 @@ impl<D: Disk> CertifiedHeaders for BlockStore<D> {
 }
 
 impl StateSupply {
-    /// A supply whose answers fit into the frames that `caps` allows.
+    /// Creates an empty `StateSupply`. Its answers will stay within the message size limits in
+    /// `caps`.
     pub fn new(caps: &Caps) -> Self {
         Self {
             kept: VecDeque::new(),
@@ -89,8 +90,9 @@ impl StateSupply {
         }
     }
 
-    /// Creates a supply that splits every part larger than `max_bytes` into slices. Tests use it to
-    /// slice small states.
+    /// Like [`Self::new`], but with an explicit size limit: a part of the state that exceeds
+    /// `max_bytes` is sent in several slices. Tests set a low limit, so that even a small state
+    /// needs slices.
     pub fn with_limit(max_bytes: usize) -> Self {
         Self { kept: VecDeque::new(), now: Duration::ZERO, part_bytes: max_bytes, slice_bytes: max_bytes }
     }
@@ -124,9 +126,9 @@ impl StateSupply {
                 Ok(newest.map(ServedState::parts))
             }
             Fetch::StateLeaves { height, index } | Fetch::StateSlice { height, index, .. } => {
-                // The peer may have received the list of parts from another replica, so this
-                // replica may have no snapshot yet. All members store the same states, so this
-                // replica can take a snapshot now and send the leaves.
+                // This replica normally takes the snapshot when a peer asks for the list of parts.
+                // If the peer got that list from another replica, take the snapshot now. It will
+                // match the list, because all members have the same state at a given height.
                 if !self.heights().any(|kept| kept == *height) && store.position() == Some(*height) {
                     self.load(blocks, store)?;
                 }
@@ -149,9 +151,9 @@ impl StateSupply {
         let Some((state, proof)) = stored else { return Ok(()) };
         let found = blocks.certified_header(state.height).map_err(SupplyError::Blocks)?;
         let Some((header, own)) = found else { return Ok(()) };
-        // Prefer the certificate in the state's proof to the block's own certificate, which may
-        // consist of ATTESTs. Only CHECKPOINTs prove that a quorum has durably stored the blocks up
-        // to the state.
+        // Two certificates may exist: one stored with the state, and one stored with the block.
+        // Prefer the state's, because the block's may consist of ATTESTs. Only CHECKPOINTs prove
+        // that a quorum has durably stored all blocks up to this height.
         let known =
             proof.filter(|proof| proof.header == header && proof.certificate.header == header_hash(&header));
         let Some(certificate) = known.map(|proof| proof.certificate).or(own) else { return Ok(()) };
@@ -176,7 +178,7 @@ impl StateSupply {
         self.kept.back().map(|kept| &kept.state)
     }
 
-    /// The heights of the kept states.
+    /// The block heights of the snapshots that peers can fetch.
     pub fn heights(&self) -> impl Iterator<Item = Seq> + '_ {
         self.kept.iter().map(|kept| kept.state.height())
     }
@@ -207,9 +209,10 @@ impl ServedState {
         }))
     }
 
-    /// Returns a slice of part `index`, starting at the key hash `from`. A peer with a wrong list
-    /// of parts may ask for a slice that does not exist. The peer then gets an empty slice, which
-    /// will not match its list.
+    /// Returns a slice of the state's part number `index`, starting at the key hash `from`. If no
+    /// such slice exists, the returned slice is empty. This can happen if the requesting peer has a
+    /// wrong list of the state's parts. The empty slice then fails the peer's check against that
+    /// list.
     fn slice(&self, index: u32, from: Digest, max_bytes: usize) -> io::Result<Message> {
         let (height, depth) = (self.state.height(), self.state.depth());
         let in_part = part_of_key(&from, depth) == index as usize;

@@ -21,10 +21,11 @@ pub fn margin(lasts: Duration, max_clock_skew: Duration) -> Duration {
 }
 
 /// How long a holder may use its lease (N11). The holder measures the time on its own clock,
-/// starting when it sent the request. Usually the result is `lasts` minus the [`margin`]. However,
-/// a lying primary can backdate the block that grants the lease. The lease then expires earlier. So
-/// the result is at most the time from `asked` to `expires`, minus twice `max_clock_skew`. `asked`
-/// is the holder's wall-clock time when it sent the request.
+/// starting when it sent the request. Usually the result is the requested duration `lasts` minus
+/// the [`margin`]. However, a lying primary can make the lease expire early by backdating the block
+/// that grants it. The result is therefore capped at `expires - asked - 2 * max_clock_skew`. Here,
+/// `expires` is the expiry time that the ledger granted, and `asked` is the holder's wall-clock
+/// time when it sent the request.
 pub fn holds_for(
     lasts: Duration,
     asked: LedgerTime,
@@ -43,11 +44,11 @@ pub fn holds_for(
 /// The random id of a lease holder. It distinguishes processes that sign with the same key.
 pub type Holder = [u8; 16];
 
-/// A granted lease: the leaf of [`crate::StateKey::Lease`].
+/// A granted lease, as the state stores it under [`crate::StateKey::Lease`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Lease {
-    /// The fencing token, which [`Lease::fence_at`] derives from the position of the granting
-    /// transaction. A renewal keeps this token.
+    /// The fencing token. It identifies the transaction that acquired the lease, by block height
+    /// and index: see [`Lease::fence_at`]. Renewing the lease does not change the token.
     pub fence: u64,
     /// The client key that acquired the lease.
     pub sender: PublicKey,
@@ -91,7 +92,9 @@ impl Lease {
         })
     }
 
-    /// The bytes of the leaf: fence ‖ sender ‖ holder ‖ expires ‖ short(about).
+    /// Encodes the lease as the state stores it:
+    /// `fence ‖ sender ‖ holder ‖ expires ‖ short(about)`, where `short` adds a 16-bit length
+    /// prefix.
     ///
     /// # Panics
     /// If `about` is longer than 65,535 bytes, which [`crate::limits::MAX_ABOUT_BYTES`] rules out
@@ -102,7 +105,7 @@ impl Lease {
         writer.finish()
     }
 
-    /// Decodes a leaf of the state.
+    /// Decodes a lease from the bytes that the state stores.
     ///
     /// # Errors
     /// If `bytes` is truncated, is malformed, or has trailing data.

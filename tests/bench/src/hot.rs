@@ -135,7 +135,7 @@ impl Verifying {
         Self { members, signed }
     }
 
-    /// Verifies all signatures in one batch.
+    /// Verifies all signatures with a single call, and returns their number.
     ///
     /// # Panics
     /// If a signature is invalid.

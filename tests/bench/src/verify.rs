@@ -8,8 +8,8 @@ use std::time::Duration;
 
 const LOAD: Load = Load { clients: 256, size: 128, keys: 16, appends: None, reads: None };
 
-/// Puts a testnet under load for `duration`. Then verifies the ledger of one member `runs` times in
-/// each mode.
+/// Puts a testnet under load for `duration`. Then times `quorate verify` on one member's ledger,
+/// with several sets of options. Each measurement is repeated `runs` times.
 ///
 /// # Errors
 /// If a command fails, or a ledger is not valid.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Access {
-    /// Let clients send transactions
+    /// Register clients, so that they can send transactions
     ///
     /// The command returns when all reachable gateways accept transactions from the new clients.
     #[command(
@@ -23,8 +23,8 @@ pub(crate) enum Access {
         /// Public key of the client, as `quorate key show` prints it, or a file with the key
         #[arg(value_name = "KEY")]
         public: Option<String>,
-        /// File with a client on each line: NAME,KEY; - for stdin. Clients that are registered already
-        /// are skipped
+        /// File with one NAME,KEY line for each client, or - to read stdin. Clients that are
+        /// already registered are skipped
         #[arg(long, conflicts_with = "name")]
         file: Option<PathBuf>,
     },
@@ -55,7 +55,7 @@ pub(crate) enum Access {
                             --key shop.pem"
     )]
     Rotate {
-        /// File with the next private key
+        /// File with the client's new private key
         #[arg(long, value_name = "FILE")]
         to: PathBuf,
         /// Revoke the old key immediately
@@ -102,7 +102,7 @@ pub(crate) enum Operators {
     },
     /// Set how many operators must approve each change
     Approvals {
-        /// The number of operators
+        /// The number of approvals that a change needs
         number: u16,
     },
     /// Change who may read and write, or how long members wait for a primary
@@ -136,11 +136,11 @@ pub(crate) struct Settings {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Registry {
-    /// Only clients and operators write; everybody reads
+    /// Only registered clients and operators may write; anyone may read
     Closed,
-    /// Only clients and operators write and read
+    /// Only registered clients and operators may write or read
     Private,
-    /// Everybody writes and reads
+    /// Anyone may write and read
     Open,
 }
 

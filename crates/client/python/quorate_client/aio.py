@@ -59,7 +59,7 @@ _KV = "kv"
 # The delay doubles with each attempt, up to `_MAX_RETRY_DELAY_S`.
 _RETRY_DELAY_S, _MAX_RETRY_DELAY_S = 1.0, 8.0
 # How long the client keeps retrying when gateways say that a transaction's number is out of range.
-# The number may be valid: a lagging gateway refuses it until that gateway has executed the
+# Retrying can help, because a lagging gateway refuses even a valid number until it has executed the
 # session's earlier transactions.
 _WINDOW_DOUBT_S = 2.0
 # A gateway that refuses a transaction can ask the client to pause before it retries. The client
@@ -110,7 +110,7 @@ class AsyncClient(Registry):
         self._key, self.session = key, session
         self._in_flight, self._window = asyncio.Semaphore(_MAX_IN_FLIGHT), SessionWindow(trust.genesis.session_window)
         self.valid_for = 60.0
-        # When the ledger last executed a transaction of this session, by `time.monotonic`.
+        # The `time.monotonic()` at which this client last saw one of its transactions executed.
         self._last_used = time.monotonic()
 
     @classmethod
@@ -170,9 +170,9 @@ class AsyncClient(Registry):
     # Signing.
 
     def _build(self, key: Key, data: bytes, session: int, number: int, app: str = _KV) -> Transaction:
-        # If the members' clocks were set back, the ledger's time is ahead of all clocks. The
-        # validity period therefore starts at the ledger's time or the local time, whichever is
-        # later.
+        # Start the transaction's validity period at the ledger's time or the local time, whichever
+        # is later. The ledger's time never goes back, so it can be ahead of all clocks if the
+        # members' clocks were set back.
         now_ms = max(int((time.time() + self._clock_ahead) * 1_000), self._ledger_ms)
         # The ledger refuses a transaction that expires more than `max-validity` after the ledger's
         # time. That time may be a little behind the local clock. To leave a margin, use at most
@@ -209,8 +209,9 @@ class AsyncClient(Registry):
 
     def _sign(self, app: str, data: bytes, number: tuple[int, int] | None) -> SignedTransaction:
         key = self._own_key()
-        # Check the size before taking a transaction number. A number that is taken but never used
-        # would block the session: the ledger refuses numbers that are far above an unused one.
+        # Check the size before taking a transaction number. Otherwise an oversized transaction
+        # would leave its number unused. That would eventually block the session, because the ledger
+        # accepts only numbers within a fixed window above the lowest unused number.
         size = len(self._build(key, data, 0, 0, app).signed_bytes()) + _SIGNATURE_BYTES
         most = self._trust.genesis.max_transaction_bytes
         if size > most:
@@ -223,8 +224,9 @@ class AsyncClient(Registry):
     def _take(self) -> tuple[int, int]:
         """Takes a transaction number.
 
-        The ledger refuses numbers that are far above an unused one. If this client has left such a
-        gap, the session is blocked, and this method starts a new session first.
+        The ledger accepts only numbers within a fixed window above the session's lowest unused
+        number. If this client has left a number unused and the next one falls outside that window,
+        this method first starts a new session.
         """
         session, number = self.session.take()
         if self._window.has_gap(self._own_key().public, session, number):
@@ -233,11 +235,11 @@ class AsyncClient(Registry):
         return session, number
 
     async def _number(self) -> tuple[int, int]:
-        """Takes a number that the ledger accepts.
+        """Takes a transaction number that the ledger will accept, in a new session if necessary.
 
-        If the session is blocked, starts a new session. The client checks before it signs, because
-        waiting for a refusal would be unsafe. A refused transaction may still be executed. If the
-        client then signed the same operations in a new session, they could be executed twice.
+        The client must find out before signing whether the current session is still usable. It
+        would be unsafe to send the transaction and, after a refusal, sign it again in a new
+        session. The refused transaction might still be executed, so the operations could run twice.
         """
         session, number = self._take()
         if number >= self._trust.genesis.session_window and await self._is_blocked(session, number):
@@ -251,15 +253,15 @@ class AsyncClient(Registry):
         # blocked after half of that time.
         if time.monotonic() > self._last_used + self._trust.genesis.evict_after_ms / 2_000:
             return True
-        # Other processes may share a stored session. They may have left a number unused, or the
-        # ledger may have forgotten the session before this process started. This process cannot
-        # detect either case locally, so ask the ledger.
+        # A `StoredSession` can be blocked for two reasons that this process cannot see, so ask the
+        # ledger. Another process that shares the session may have left a number unused. Or the
+        # ledger may have forgotten the session before this process started.
         return isinstance(self.session, StoredSession) and await self._window.is_blocked(
             self._own_key().public, session, number, lambda: self._lowest_unused(self._own_key().public, session, number)
         )
 
     async def _lowest_unused(self, sender: bytes, session: int, number: int) -> int | None:
-        """The lowest unused number of a session; `None` if the gateways do not answer in time."""
+        """The session's lowest unused transaction number, or `None` if no answer comes in time."""
 
         async def ask(gateway: Gateway) -> int:
             return int((await self.ask_local(gateway, session={"sender": sender, "session": session})).session.low)
@@ -275,8 +277,9 @@ class AsyncClient(Registry):
                 low = await self._first_valid(ask)
                 if number < low + self._trust.genesis.session_window:
                     return low
-                # The session looks blocked, but the gateway that answered may just be behind. So
-                # ask all gateways, and take the highest answer.
+                # By this answer, `number` is too high for the ledger to accept. But the gateway
+                # that answered may just be lagging. So ask all gateways, and take the highest
+                # answer.
                 return max(await asyncio.gather(*map(ask_patiently, self.gateways)))
         except (ClientError, ProofError, TimeoutError):
             return None
@@ -312,8 +315,8 @@ class AsyncClient(Registry):
         except TimeoutError:
             outcome = Unknown(submission.txid, submission.problem, signed)
         finally:
-            # These gateways got the transaction and have not answered. The client avoids them for a
-            # while, so that other gateways get the next transactions.
+            # The gateways in `submission.waiting` got the transaction but have not answered. The
+            # client avoids them for a while, so that other gateways get the next transactions.
             now = asyncio.get_running_loop().time()
             for task, gateway in submission.waiting.items():
                 task.cancel()
@@ -327,9 +330,9 @@ class AsyncClient(Registry):
         if isinstance(outcome, FINAL):
             self.session.forget(submission.txid)
         elif isinstance(outcome, Refused) and outcome.code == _OUTSIDE_WINDOW:
-            # Start a new session for later transactions. The old session is blocked by a number
-            # that was taken but never used: the ledger refuses numbers that are far above an unused
-            # one.
+            # Start a new session for later transactions. The old session is stuck: one of its
+            # numbers was never used, and the ledger accepts only numbers within a fixed window
+            # above the lowest unused number.
             self.session.renew(signed.transaction.session)
         return outcome
 
@@ -351,9 +354,10 @@ class AsyncClient(Registry):
     async def _settle_expired(self, signed: SignedTransaction, refused: Outcome) -> Outcome:
         """Finds the final outcome of a transaction that gateways refuse as expired.
 
-        The proof of expiry needs a block whose time is after `valid_until_ms`. If there is no such
-        block yet, the client submits an empty transaction with the same number. Only one of the two
-        transactions can use that number, and the receipt shows which one did.
+        The client first tries to prove the expiry, which needs a block whose time is after
+        `valid_until_ms`. If there is no such block yet, the client submits an empty transaction
+        with the same session and number. The ledger executes at most one transaction for each
+        number, so the receipt shows whether it executed the original or the empty one.
         """
         transaction = signed.transaction
         try:
@@ -447,8 +451,8 @@ class AsyncClient(Registry):
     async def _on_refused(self, submission: _Submission, gateway: Gateway, refused: Any) -> Outcome | None:
         """Handles a gateway's refusal.
 
-        One refusal proves nothing. The submission ends only if the client can verify the reason
-        locally, or if enough gateways refuse.
+        A single gateway may be lying. So the client gives up on the transaction only if it can
+        confirm the reason for the refusal itself, or if enough gateways refuse.
         """
         if self._fault(submission.signed) == refused.code:
             return Rejected(submission.txid, refused.code)
@@ -459,8 +463,9 @@ class AsyncClient(Registry):
             return None
         submission.refused[gateway.address] = refused.code
         agreeing = tuple(address for address, code in submission.refused.items() if code == refused.code)
-        # `_PRUNED` means that this gateway has removed the transaction's block. Another gateway may
-        # still have the block, so all gateways must refuse, rather than the usual f + 1.
+        # The client normally gives up after f + 1 matching refusals. But `_PRUNED` only means that
+        # a gateway has removed the transaction's block, which another gateway may still have. For
+        # that code, the client gives up only when all gateways have refused.
         enough = len(self.gateways) if refused.code == _PRUNED else self._trust.members.faults + 1
         if len(agreeing) >= enough or len(submission.refused) == len(self.gateways):
             return Refused(submission.txid, refused.code, agreeing)
@@ -483,8 +488,9 @@ class AsyncClient(Registry):
         return await self._execute(*_checked(app, payload), timeout)
 
     async def _execute(self, app: str, data: bytes, timeout: float | None) -> Outcome:
-        # Sign the transaction only once it can be sent. Otherwise, if a program starts many calls,
-        # the last transactions would expire while they wait for their turn.
+        # Wait for a turn to send before signing, because signing fixes the transaction's expiry
+        # time. Otherwise, if a program starts many calls, the last transactions would expire in the
+        # queue.
         async with self._in_flight:
             end = time.monotonic() + (self.timeout if timeout is None else timeout)
             while True:
@@ -537,22 +543,22 @@ class AsyncClient(Registry):
     def history(self, key: str | bytes, *, before: tuple[int, int | None] | None = None, down_to: int = 1) -> KeyHistory:
         """Returns the writes to `key`, newest first, each with its author and time.
 
-        A quorum of members has signed every block that the client reads, so no gateway can leave
-        out or invent a write. To find the next older write, the client reads every block back to
-        that write. It reads no block below the height `down_to`. To resume an earlier history, set
-        `before` to the `height` and `index` of the last write that you have.
+        The client finds the writes by scanning all blocks backwards, but not below the height
+        `down_to`. A quorum of members has signed each block, so no gateway can leave out or invent
+        a write. To continue where an earlier call stopped, set `before` to the `height` and `index`
+        of the last write that you received.
         """
         return KeyHistory(self, key_bytes(key), before, down_to)
 
     def topic_history(self, topic: str | bytes, *, before: int | None = None) -> TopicHistory:
         """Returns the entries of `topic`, newest first, each with its author and time.
 
-        Each entry is proven by the receipt of its transaction. To resume an earlier history, set
-        `before` to the `place` of the last entry that you have.
+        Each entry is proven by the receipt of its transaction. To continue where an earlier call
+        stopped, set `before` to the `place` attribute of the last entry that you received.
         """
         return TopicHistory(self, topic_bytes(topic), before)
 
-    # Keys, values and topics. Each call is one transaction, ordered with all other transactions.
+    # Methods for keys and topics. Each call submits one transaction.
 
     async def put(self, key: str | bytes, value: str | bytes) -> Outcome:
         """Sets a key."""
@@ -567,9 +573,9 @@ class AsyncClient(Registry):
         return await self.execute([PutIfAbsent(_key(key), _value(value))])
 
     async def get(self, key: str | bytes) -> Outcome:
-        """Reads a key in a transaction.
+        """Submits a transaction that reads a key.
 
-        The receipt proves the value. `get_current` needs no transaction.
+        The receipt proves the value. To read without a transaction, use `get_current`.
         """
         return await self.execute([Get(_key(key))])
 
@@ -598,11 +604,11 @@ class AsyncClient(Registry):
     ) -> contextlib.AbstractAsyncContextManager[Held]:
         """Runs the body of `async with` while this process holds a lease on a name.
 
-        Use this as a lock, or to elect a leader. The lease lasts `lasts` seconds, and is renewed
-        while the body runs. If the lease is lost, the body is cancelled and `async with` raises
-        `LeaseLostError`. If another process holds the name for longer than `wait` seconds,
-        `async with` raises `LeaseHeldError`. `about` is a human-readable description of this
-        process.
+        Use this as a lock, or to elect a leader. `lasts` is the duration of the lease in seconds.
+        The client renews the lease while the body runs. If the lease is lost, the body is cancelled
+        and `async with` raises `LeaseLostError`. If another process still holds the lease after
+        `wait` seconds, `async with` raises `LeaseHeldError`. `about` is a human-readable
+        description of this process.
         """
         return lock(self, as_bytes(name, "the lease's name"), lasts, about, wait)
 

@@ -1,4 +1,4 @@
-"""Changes to clients, operators and settings, and the rights that the state records for each key."""
+"""Types for access control: the changes that operators can propose, and the rights of a key."""
 
 from __future__ import annotations
 
@@ -128,7 +128,10 @@ class SetRegistry:
 
 @dataclass(frozen=True)
 class SetMemberAddress:
-    """Sets the addresses at which a member can be reached. `None` keeps the current address."""
+    """Sets the addresses at which a member can be reached.
+
+    An address given as `None` stays unchanged.
+    """
 
     member: str
     peer: str | None = None
@@ -247,7 +250,7 @@ class AccessProposal:
 
 @dataclass(frozen=True)
 class KeyRecord:
-    """Records whether a client's key was replaced, removed or frozen after its registration.
+    """The status of a client key that was replaced, removed or frozen after its registration.
 
     `first` is the client's first key. `changed` is the height of the block that last changed this
     key's status. `ends_ms` is the ledger time at which a replaced key becomes invalid.
@@ -285,8 +288,8 @@ class KeyRecord:
 class KeyRights:
     """What a key may do, according to the certified state after the block at `height`.
 
-    `client` and `operator` are the names under which the key is registered. `record` says whether
-    and when the client was removed, was frozen, or replaced the key.
+    `client` and `operator` are the names under which the key is registered. If the client was
+    removed or frozen, or has replaced this key, `record` says so and gives the time.
     """
 
     key: bytes

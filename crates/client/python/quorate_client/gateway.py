@@ -1,4 +1,4 @@
-"""One gateway: its connections, its failures and its invalid answers."""
+"""Manages the connections to one gateway, and tracks its failures and invalid answers."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class NoAnswer(QuorateError):
 @dataclass(eq=False)
 class _Connection:
     channel: grpc.aio.Channel
-    # How many calls on this connection wait for a block or an outcome.
+    # The number of open long-polling calls on this connection. Each awaits a block or an outcome.
     waits: int = 0
 
 
@@ -126,9 +126,9 @@ class Gateway:
             raise failed from error.with_traceback(None)
         finally:
             connection.waits -= waits
-            # If the program keeps the exception, its traceback keeps the local variables alive.
-            # `connection` and `ask` would then keep gRPC running, which breaks gRPC in a forked
-            # child (see forks.py). So delete both variables.
+            # Drop the references to gRPC objects. A caller may store the exception raised above,
+            # and its traceback would keep these local variables alive. gRPC could then not shut
+            # down before a fork, and would break in the child (see forks.py).
             del connection, ask
         self.silent = False
         if found is None:
@@ -136,7 +136,7 @@ class Gateway:
         return found
 
     def stream(self, method: str, request: Any) -> Any:
-        """Opens a stream of answers. The method `read` of the stream waits for the next answer."""
+        """Starts a streaming call and returns it. Await its `read()` to get the next answer."""
         described = SERVICE.methods_by_name[method]
         connection = self._connection()
         ask = connection.channel.unary_stream(

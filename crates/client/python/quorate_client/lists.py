@@ -1,9 +1,9 @@
-"""Whole lists of keys, and whole topics.
+"""Reads lists of keys and the entries of topics.
 
-The client reads each list page by page from a single gateway. The client first asks a quorum for
-the height of the ledger, and then refuses answers from any state below that height. Nothing proves
-that a list of keys is complete. The entries of a topic are proven by the topic's hash in the
-certified state.
+The client reads each list page by page from a single gateway. To avoid stale data, it first asks a
+quorum for the height of the ledger, and accepts pages only from a gateway that has reached that
+height. Nothing proves that a list of keys is complete. The entries of a topic are proven by the
+topic's hash in the certified state.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _Found = TypeVar("_Found")
 
 
 class _BehindError(NoAnswer):
-    """The state of the gateway is too old."""
+    """The gateway has not yet executed the block that the read requires."""
 
 
 async def _from_one(reading: Reading, ask: Callable[[Gateway], Awaitable[_Found]]) -> _Found:
@@ -69,7 +69,10 @@ async def _page(reading: Reading, gateway: Gateway, height: int, **query: Any) -
 
 
 async def _names(reading: Reading, gateway: Gateway, height: int, query: str, asked: dict[str, Any]) -> Any:
-    """A page of keys or topics. Falls back to `kv_list` or `topic_list` for older nodes."""
+    """Reads one page of a list of keys or topics.
+
+    If the node is too old to know `query`, sends the older query `kv_list` or `topic_list` instead.
+    """
     try:
         return await _page(reading, gateway, height, **{query: asked})
     except NoAnswer as error:
@@ -107,9 +110,9 @@ async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> 
             if not all(one.startswith(prefix) for one in names):
                 raise ProofError("it sends other names than requested")
             found += page
-            # Also stop if the page ends with the empty name. The empty name sorts first, so it is
-            # the only name on the page. The page had room for more names, so the gateway has no
-            # more.
+            # Special case: the last name on the page is the empty string. That string sorts first,
+            # so the page holds just this one name. A page that is not full is the last page, so
+            # stop.
             if not names or not names[-1] or (answer.HasField("more") and not answer.more):
                 return found
             last = names[-1]
@@ -118,9 +121,9 @@ async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> 
 
 
 async def read_expiring(reading: Reading, height: int) -> tuple[list[Any], int]:
-    """Reads from one state the keys that will expire. Returns the keys and the state's time.
+    """Lists the keys that have an expiry time, from a gateway that has executed block `height`.
 
-    That state is at `height` or later.
+    Returns the keys, and the gateway's ledger time at its last answer.
 
     The list may include expired keys that the ledger has not removed yet.
     """
@@ -146,8 +149,9 @@ async def read_expiring(reading: Reading, height: int) -> tuple[list[Any], int]:
 
 
 async def read_places(reading: Reading, topic: bytes, start: int, end: int) -> list[bytes] | None:
-    """The ids of the transactions that appended the entries `start` to `end - 1`, as one gateway reports them.
+    """For each entry from `start` to `end - 1`, the id of the transaction that appended it.
 
+    The ids come from a single gateway, without a proof.
     Returns `None` if no reachable gateway has the entry at `start`.
     """
 
@@ -177,7 +181,8 @@ async def read_access(reading: Reading, kind: str | None, name: str, height: int
     """Reads all pages of a list of clients, operators or proposals. The pages come from a state at
     `height` or later.
 
-    If `kind` is `None`, the result is one page, which has the settings.
+    `kind` selects the list. With `None`, this function reads no list, and returns a single page
+    that holds the ledger's settings.
     """
 
     async def ask(gateway: Gateway) -> list[Any]:
@@ -204,7 +209,7 @@ async def read_access(reading: Reading, kind: str | None, name: str, height: int
 
 
 def topic_key(topic: bytes) -> bytes:
-    """The state key of a topic. Its leaf has the number of entries, and their running hash."""
+    """The key under which the state stores a topic's number of entries and their running hash."""
     return b"\2kv\2" + topic
 
 
@@ -217,7 +222,10 @@ def running_hash(entries: list[bytes]) -> bytes:
 
 
 async def read_topic(reading: Reading, topic: bytes, start: int, leaf: bytes, height: int) -> list[Entry]:
-    """Reads a topic from index `start` to its end. The state leaf `leaf` gives its length."""
+    """Reads a topic from index `start` to its end.
+
+    `leaf` is the topic's record in the state, which says how many entries the topic has.
+    """
     reader = Reader(leaf)
     length, proven = reader.number(8), reader.fixed(32)
 

@@ -1,4 +1,4 @@
-"""The names under which the ledger registers public keys, read from state leaves."""
+"""Looks up, in the ledger's state, the name of the client or operator that owns a public key."""
 
 from __future__ import annotations
 
@@ -10,12 +10,18 @@ KEYS_AT_ONCE = 16
 
 
 def name_leaves(key: bytes) -> list[bytes]:
-    """The state keys that may hold the name of `key`: client, operator, key record and operator record."""
+    """The four state keys under which the ledger may store the name of the public key `key`.
+
+    The order is: client leaf, operator leaf, key record, operator record.
+    """
     return [kind + key for kind in (b"\0\1", b"\0\2", b"\0\x0b", b"\0\x0e")]
 
 
 def names_in(keys: list[bytes], leaves: list[bytes | None]) -> dict[bytes, str]:
-    """Finds the names of `keys` in `leaves`, which must be in the order of `name_leaves`."""
+    """Returns the name under which each public key in `keys` is registered.
+
+    `leaves` must hold four state leaves for each key, in the order that `name_leaves` returns.
+    """
     found = {}
     for key, *four in zip(keys, *(leaves[kind::4] for kind in range(4)), strict=True):
         name = _name(*four)
@@ -27,7 +33,8 @@ def names_in(keys: list[bytes], leaves: list[bytes | None]) -> dict[bytes, str]:
 def _name(client: bytes | None, operator: bytes | None, record: bytes | None, left: bytes | None) -> str:
     if client is not None or operator is not None:
         return (client or operator or b"").decode("utf-8", "replace")
-    # If the key was replaced or removed, only its key record or operator record still has the name.
+    # The key belongs to no current client or operator. If it did in the past, its key record or
+    # operator record still holds the name.
     name = ""
     if record is not None:
         reader = Reader(record)

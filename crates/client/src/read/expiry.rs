@@ -11,8 +11,9 @@ use quorate_types::SignedTransaction;
 /// busy ledger produces such a block within this time.
 const BLOCK_WAIT_MS: u32 = 200;
 
-/// Reads the state leaf for the session of `signed`, and checks that the leaf proves the
-/// transaction's expiry. The leaf must come from a block whose time is after `valid_until`.
+/// Fetches and checks a proof that the transaction `signed` expired without being executed. The
+/// proof is the state of the transaction's session, as of a block whose time is after the
+/// transaction's `valid_until`.
 pub(crate) async fn read_expiry(pool: &Pool, signed: &SignedTransaction) -> Result<Expiry, ClientError> {
     let transaction = &signed.transaction;
     let request = v1::ProveStateRequest {
@@ -26,8 +27,8 @@ pub(crate) async fn read_expiry(pool: &Pool, signed: &SignedTransaction) -> Resu
     let trust = pool.root();
     let handovers = trust.handovers_to(read.state.certificate.epoch);
     let expiry = Expiry { transaction: signed.clone(), state: read.state, handovers };
-    // Check that the state proves the expiry. If it does not, the gateway is not to blame:
-    // `read_state` has already verified the gateway's answer.
+    // `read_state` has verified that the state is authentic. Now check that it shows the
+    // transaction as expired. A failure here is therefore no sign of a lying gateway.
     expiry.verify_without_certificate(&trust).map_err(ClientError::NotExpired)?;
     Ok(expiry)
 }

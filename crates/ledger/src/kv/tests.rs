@@ -177,7 +177,7 @@ fn holds(name: &str) -> Operation {
     Operation::Holds { name: name.into() }
 }
 
-/// Executes `what` in a new block, advancing ledger time by `after` milliseconds.
+/// Executes the operation `what` in a new block, `after` milliseconds later than the last block.
 fn later(
     ledger: &mut Ledger,
     after: u64,
@@ -299,8 +299,9 @@ fn a_key_is_absent_from_its_expiry_on() {
     assert_eq!((owes(&ledger), ledger.snapshot().kv_get(b"d").unwrap()), (None, None));
     let listed = ledger.snapshot().kv_page(b"", None, 2, true).unwrap().entries;
     assert_eq!(listed.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), [b"b", b"c"]);
-    // Each write and each `expire` processes one due expiry entry. The ledger removes the expired
-    // key `d`, but keeps the keys that were set again.
+    // The ledger removes expired keys lazily: each write or `expire` operation cleans up at most
+    // one. So `d` is still stored, until the three operations below trigger its removal. `b` and
+    // `c` must stay, because they were set again.
     let leaf = |ledger: &Ledger| ledger.snapshot().get(&StateKey::Kv(b"d")).unwrap().is_some();
     assert!(leaf(&ledger));
     assert_eq!(outputs(&at(&mut ledger, 20, 3, vec![expire("none", 1); 3])), [DONE_NEW; 3]);
@@ -313,8 +314,8 @@ fn a_key_is_absent_from_its_expiry_on() {
     assert_eq!(never, failed(FailReason::LimitExceeded, 0, &[]));
 }
 
-/// An application may postpone a key's expiry on every request. The state must not grow by one leaf
-/// per request.
+/// An application may postpone a key's expiry on every request. The state must not keep an expiry
+/// record for each of these requests.
 #[test]
 fn postponed_expiries_leave_few_leaves() {
     let mut ledger = Ledger::new();
@@ -373,8 +374,9 @@ fn ended_leases_leave_the_state_from_version_2_on() {
             leased(&later(&mut ledger, 200, (sender, session, number), acquire(&name, 1, 1)));
         }
         let left = leases(&ledger);
-        // Five leases are valid at any time. A few expired leases may remain too, because each
-        // transaction adds one lease and checks only two for expiry.
+        // Under version 2 of the rules, about five leases should be left: those that have not
+        // expired. Allow a few more, because the cleanup lags: each transaction adds one lease and
+        // checks only two for expiry.
         assert!((expected - 7..=expected).contains(&left), "{left} leases are left");
     }
 }
@@ -394,7 +396,8 @@ fn any_write_removes_only_ended_leases() {
     assert_eq!(leased(&later(&mut ledger, 0, (1, 0, 10), holds("b"))), held);
 }
 
-/// The writes of one block examine each lease at most once.
+/// As a side effect, each write examines some leases and removes the expired ones. Once the writes
+/// of a block have examined all leases, later writes in that block must not start over.
 #[test]
 fn a_block_examines_each_lease_once() {
     let mut ledger = Ledger::with_rules_2(crate::testing::genesis());

@@ -1,4 +1,4 @@
-//! Moves nodes between memory and the log of pages.
+//! Writes tree nodes from memory to the page log on disk, and reads them back.
 
 use super::cache::Cache;
 use super::merkle::Change;
@@ -14,7 +14,7 @@ const PREFETCH_BYTES: usize = 128 << 10;
 
 /// An append-only sequence of bytes, to which trees write their pages.
 pub trait PageLog: Send + Sync {
-    /// Appends `page`, and returns its address. Addresses only grow.
+    /// Appends `page`, and returns its address. Each address is higher than all earlier ones.
     ///
     /// # Errors
     /// If the disk fails.
@@ -28,7 +28,7 @@ pub trait PageLog: Send + Sync {
     fn reader(&self, oldest: u64) -> io::Result<Arc<dyn PageReader>>;
 }
 
-/// Reads from a part of a [`PageLog`].
+/// Reads the pages in one address range of a [`PageLog`].
 pub trait PageReader: Send + Sync {
     /// Fills `page` with the bytes at `address`.
     ///
@@ -37,18 +37,19 @@ pub trait PageReader: Send + Sync {
     fn read(&self, address: u64, page: &mut [u8]) -> io::Result<()>;
 }
 
-/// The sizes of a tree's nodes and buffers. No root or proof depends on them.
+/// The sizes of a tree's nodes and buffers. These sizes affect neither the root hash nor any proof.
 #[derive(Clone, Copy, Debug)]
 pub struct TreeSizes {
     /// The memory for cached pages and for changed nodes.
     pub cache_bytes: usize,
-    /// The maximum number of leaves in a row of the Merkle tree.
+    /// The maximum number of leaves in a row of the Merkle tree. A row is a bottom-level node that
+    /// stores several leaves together.
     pub row_leaves: u64,
     /// The maximum size of a row in bytes. A row with a single leaf may be larger.
     pub row_bytes: usize,
     /// The maximum number of children of a node in the B-tree.
     pub branch_children: usize,
-    /// A compaction starts only if the log has at least this much garbage.
+    /// The page log is compacted only if its obsolete pages take at least this many bytes.
     pub min_garbage_bytes: usize,
 }
 
@@ -76,8 +77,8 @@ impl TreeSizes {
     };
 
     /// The tier, or size class, of a Merkle subtree. The size limit grows eightfold from one tier
-    /// to the next. A fork shares its parent's page if both are in the same tier, which keeps pages
-    /// similar in size.
+    /// to the next. An inner node (a fork) is stored in its parent's page if both nodes are in the
+    /// same tier. This rule keeps pages similar in size.
     fn tier(&self, leaves: u64, bytes: u64) -> u32 {
         let rows = (leaves / self.row_leaves).max(bytes / self.row_bytes as u64).min(leaves);
         rows.max(1).ilog2() / 3
@@ -90,13 +91,13 @@ impl TreeSizes {
     }
 }
 
-/// What all trees in one log share.
+/// A page log and its cache. All trees that write their pages to this log share both.
 struct Backing {
     log: Arc<dyn PageLog>,
     cache: Mutex<Cache>,
 }
 
-/// One tree's access to its pages.
+/// The handle through which one tree reads and writes its pages.
 #[derive(Clone, Default)]
 pub(super) struct Pages {
     pub(super) sizes: TreeSizes,
@@ -111,7 +112,7 @@ impl Backing {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Turns the node in memory at `link` into a page.
+    /// Appends the in-memory node at `link` to the log as a page, and points `link` to that page.
     fn append(&self, link: &mut Link, is_cached: bool) -> io::Result<()> {
         let Target::Memory { node, bytes } = &link.target else { return Ok(()) };
         let place @ Place { address, length, .. } = row::with_buffer(|page| {
@@ -175,8 +176,8 @@ impl Pages {
 
     /// Appends a changed row to the log at once if `writes_early` is set. The tree sets that flag
     /// when changes are spread over many keys. The row is then unlikely to change again before the
-    /// checkpoint, so delaying the write would rarely save one. Writing now is cheaper, because the
-    /// row is still in the processor's cache.
+    /// checkpoint, so there is little risk of writing it twice. And writing it now is cheaper than
+    /// at the checkpoint, because the row is still in the processor's cache.
     pub(super) fn write_early(&self, link: &mut Link) -> io::Result<()> {
         match (&self.backing, &link.target) {
             (Some(backing), Target::Memory { node: Node::Row(_), .. }) if self.writes_early => {
@@ -193,7 +194,8 @@ impl Pages {
         }
     }
 
-    /// The linked node. Bypasses the cache, so that a scan evicts nothing.
+    /// Reads the node that `link` points to. Bypasses the cache, so that scanning the tree does not
+    /// evict frequently used pages.
     pub(super) fn read(&self, link: &Link) -> io::Result<Node> {
         let place = match &link.target {
             Target::Memory { node, .. } => return Ok(node.clone()),
@@ -211,7 +213,8 @@ impl Pages {
         })
     }
 
-    /// The linked node, through the cache.
+    /// Returns the node that `link` points to. Looks in the cache first, and caches the node on a
+    /// miss.
     pub(super) fn get(&self, link: &Link) -> io::Result<Node> {
         let (Target::Page(place), Some(backing)) = (&link.target, &self.backing) else {
             return self.read(link);
@@ -224,8 +227,8 @@ impl Pages {
         Ok(node)
     }
 
-    /// Returns the linked node and removes its page from the cache. Use this method when the node
-    /// is about to be replaced.
+    /// Returns the node that `link` points to, and removes its page from the cache. Use this method
+    /// when the node is about to be replaced.
     pub(super) fn take(&self, link: &Link) -> io::Result<Node> {
         let (Target::Page(place), Some(backing)) = (&link.target, &self.backing) else {
             return self.read(link);
@@ -234,7 +237,8 @@ impl Pages {
         cached.map_or_else(|| self.read(link), Ok)
     }
 
-    /// Returns the linked node for editing. The caller must call [`Link::sum_up`] after the edit.
+    /// Returns the node that `link` points to, for editing. The caller must call [`Link::sum_up`]
+    /// after the edit.
     pub(super) fn edit<'a>(&self, link: &'a mut Link) -> io::Result<&'a mut Node> {
         if let Target::Page(_) = link.target {
             *link = Link::to(self.take(link)?);
@@ -245,9 +249,9 @@ impl Pages {
         }
     }
 
-    /// Moves live pages out of the oldest part of the log, which ends at the address `below`. Rows
-    /// go to the end of the log, and inner nodes go into memory. `rows` limits how many rows may
-    /// move. The method counts `rows` down, and stops at zero.
+    /// One step of compaction: moves the subtree's pages out of the oldest part of the log, which
+    /// ends at the address `below`. Rows are appended to the log again, and inner nodes are loaded
+    /// into memory. `rows` is a budget: each moved row reduces it, and the method stops at zero.
     pub(super) fn lift(&self, link: &mut Link, below: u64, rows: &mut usize) -> io::Result<()> {
         if link.oldest >= below || *rows == 0 {
             return Ok(());

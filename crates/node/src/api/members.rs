@@ -1,5 +1,5 @@
-//! The member set, the handovers between epochs, and the statements that this node signs for
-//! clients.
+//! Answers clients' requests for the member set and for the handovers between epochs. Also signs
+//! READY and READ-MARK statements for clients.
 
 use crate::api::service::Service;
 use crate::config::FileConfig;
@@ -29,9 +29,9 @@ impl Readiness {
         Self { store, keys: Mutex::new(keys), config }
     }
 
-    /// Returns the current vote key, and the next one if there is one. An operator may create the
-    /// next key while the node runs. So as long as there is no next key, each call checks whether
-    /// its file has appeared.
+    /// Returns the current vote key and, during a key rotation, the new one. An operator may create
+    /// the new key's file while the node runs, so each call looks for that file until it has been
+    /// loaded.
     pub(crate) fn keys(&self) -> Vec<Ed25519Signer> {
         let mut keys = lock(&self.keys);
         if keys.len() < 2
@@ -54,8 +54,8 @@ impl Service {
     pub(crate) fn members(&self) -> v1::Members {
         let state = self.shared.state.read();
         let mut epoch = self.shared.trust.members().epoch();
-        // `trust` describes the epoch that the core thread is in. If the execution thread has
-        // already executed the last block of that epoch, answer with the members of the next epoch.
+        // `epoch` is the core thread's epoch, which may be out of date. If the execution thread has
+        // already executed that epoch's last block, answer with the members of the next epoch.
         while state.member_set(epoch.next()).is_some_and(|next| next.after <= state.height()) {
             epoch = epoch.next();
         }
@@ -88,7 +88,7 @@ impl Service {
         let vote = members.get(self.shared.me).map(|member| member.vote);
         let key = self.readiness.keys().into_iter().find(|key| Some(key.public_key()) == vote);
         let (Some(executed), Some(key)) = (self.shared.read_index(), key) else {
-            return Err(Status::unavailable("this node cannot confirm its last block now"));
+            return Err(Status::unavailable("this node cannot serve linearizable reads now"));
         };
         let bytes = ReadMark::signed_bytes(&self.shared.trust.ledger(), members.epoch(), &nonce, executed);
         Ok(v1::Mark {

@@ -184,7 +184,8 @@ pub(crate) fn post<T>(sender: &Sender<T>, item: T) {
     let _ = sender.send(item);
 }
 
-/// Locks a mutex, even if its last holder panicked: the panic hook ends the process anyway.
+/// Locks a mutex and ignores poisoning. That is safe because any panic ends the whole process,
+/// through the panic hook.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! What the threads of a node send each other.
+//! The messages that the threads of a node send to each other.
 
 use quorate_crypto::{CheckedMessage, HashedBatch, HashedTransaction, Malformed, Verified};
 use quorate_engine::Event;
@@ -14,16 +14,18 @@ use tokio::sync::oneshot;
 pub(crate) enum Unverified {
     /// A peer's message, and its size on the wire.
     Message { from: ReplicaId, message: Message, bytes: usize },
-    /// A client's transaction, with the id of its stream and the token of the waiting call.
+    /// A client's transaction. `client` identifies the stream on which it arrived, and `token`
+    /// identifies the API call that awaits its outcome.
     Transaction { client: u64, token: u64, transaction: HashedTransaction },
 }
 
-/// The results of one batch of verification.
+/// The results for a group of messages and transactions that were verified together.
 #[derive(Debug, Default)]
 pub(crate) struct Checked {
-    /// Each message with the peer that sent it.
+    /// For each message: the peer that sent it, and the result of verifying it.
     pub(crate) messages: Vec<(ReplicaId, Result<Verified<CheckedMessage>, Malformed>)>,
-    /// Each transaction with the token of the call that waits for its outcome.
+    /// For each transaction: a token that identifies the API call awaiting its outcome, and the
+    /// result of verifying the transaction.
     pub(crate) transactions: Vec<(u64, Result<Verified<HashedTransaction>, Malformed>)>,
 }
 
@@ -33,13 +35,14 @@ pub(crate) enum CoreInput {
     /// Tells the core thread that items are waiting for verification.
     Verify,
     Event(Event),
-    /// An operator asks what the replica waits for.
+    /// An operator's request for a diagnosis. The core thread replies with an [`Explanation`].
     Explain(oneshot::Sender<Explanation>),
     /// End the thread. The log thread then empties its queue, and ends as well.
     Stop,
 }
 
-/// What the replica waits for, and the state of its links.
+/// A diagnosis for operators: what the replica is waiting for, and which members it is connected
+/// to.
 #[derive(Clone, Debug)]
 pub(crate) struct Explanation {
     pub(crate) waits: Waits,
@@ -67,11 +70,11 @@ pub(crate) enum ExecutionInput {
     },
     /// Replace the executed state with a fetched one (T3).
     Install(Box<StateProof>),
-    /// Make all written blocks durable, close the stores, and end.
+    /// Make all written blocks durable, close the stores, and end the thread.
     Stop,
 }
 
-/// Work for the state server.
+/// Work for the state server, the thread that reads stored data for peers and clients.
 pub(crate) enum StateInput {
     /// Read a part of the state for a peer.
     ReadForPeer { to: ReplicaId, fetch: Fetch },

@@ -11,8 +11,8 @@ use quorate_types::{LedgerId, PublicKey, ReplicaId};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The file names of the current and the next vote key. Once the member set contains the next key,
-/// the second file replaces the first (G4).
+/// The file names of the current vote key and, during a key rotation, of the new one. Once the
+/// member set contains the new key, `vote.next.pem` replaces `vote.pem` (G4).
 const VOTE: [&str; 2] = ["vote.pem", "vote.next.pem"];
 const TRANSPORT: [&str; 2] = ["transport.pem", "transport.next.pem"];
 
@@ -44,13 +44,13 @@ pub struct Keys {
     trust: TrustRoot,
     genesis_text: Arc<str>,
     directory: PathBuf,
-    /// The current key first, then the next one if there is one.
+    /// The current vote key, followed by its replacement during a key rotation.
     vote: Vec<Ed25519Signer>,
     transport: Vec<Ed25519Signer>,
 }
 
 impl Keys {
-    /// Reads genesis and key files.
+    /// Reads the genesis file and the node's key files.
     ///
     /// # Errors
     /// If a file cannot be read or is malformed.
@@ -58,8 +58,9 @@ impl Keys {
         Self::load_again(config, None)
     }
 
-    /// Does the same as [`Keys::load`], for the next epoch. If the genesis file still has the same
-    /// text, it is not validated again, since validation is slow for a genesis with many clients.
+    /// Like [`Keys::load`], but for reloading the files when a new epoch begins. If the genesis
+    /// file has not changed since `previous` was loaded, this method skips its validation, which is
+    /// slow for a genesis with many clients.
     ///
     /// # Errors
     /// Fails in the same cases as [`Keys::load`].
@@ -102,8 +103,8 @@ impl Keys {
         (&self.vote[0], &self.transport[0])
     }
 
-    /// The name of the key directory. A node that is not a member yet takes its name from that
-    /// directory.
+    /// The name of the directory that holds the keys. A node that is not a member yet uses it as
+    /// the node's name.
     pub(crate) fn directory_name(&self) -> String {
         let path = std::path::absolute(&self.directory).unwrap_or_else(|_| self.directory.clone());
         path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()
@@ -131,8 +132,8 @@ impl Keys {
         Ok(LocalMember { trust, genesis_text, me, vote, transport })
     }
 
-    /// G4: if the member set names the next keys, replaces the current key files with the files of
-    /// the next keys.
+    /// G4: completes a key rotation. Once the member set contains this node's new keys, their files
+    /// replace the files of the old keys.
     ///
     /// # Errors
     /// If a file cannot be replaced.
@@ -181,8 +182,8 @@ pub(crate) fn has_next_vote_key(config: &FileConfig) -> bool {
     config.node.keys.join(VOTE[1]).exists()
 }
 
-/// Creates the next vote key and the next transport key beside the current ones. Keys that exist
-/// already are returned as they are.
+/// Prepares a key rotation: creates a new vote key and a new transport key in the node's key
+/// directory. If an earlier call has already created one of these keys, returns that key instead.
 ///
 /// # Errors
 /// If a key file cannot be read or written.
@@ -192,8 +193,9 @@ pub fn make_next_keys(config: &FileConfig) -> Result<(Ed25519Signer, Ed25519Sign
     let make = |name: &str| -> Result<Ed25519Signer, NodeError> {
         let path = config.node.keys.join(name);
         if path.exists() {
-            // An earlier call created this key, and the key rotation has not taken effect yet. Keep
-            // the key, because the operator needs it to propose the same rotation again.
+            // An earlier call created this key, and the key rotation has not taken effect yet.
+            // Reuse the key, so that an operator who retries the rotation proposes the same key
+            // again.
             return Ok(Ed25519Signer::read_file(&path, words)?);
         }
         let key = Ed25519Signer::generate();
@@ -203,7 +205,8 @@ pub fn make_next_keys(config: &FileConfig) -> Result<(Ed25519Signer, Ed25519Sign
     Ok((make(VOTE[1])?, make(TRANSPORT[1])?))
 }
 
-/// Reads the genesis and the keys, and finds the genesis member that owns the keys.
+/// Reads the genesis and this node's keys, and finds out which of the members listed in the genesis
+/// has these keys.
 ///
 /// # Errors
 /// If a file is unusable, or the keys belong to no member.

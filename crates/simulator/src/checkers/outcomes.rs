@@ -1,5 +1,5 @@
-//! Properties S13 and S14: an answer to a client matches the ledger, has a valid certificate, and
-//! stays true (C3).
+//! Properties S13 and S14: checks that each answer to a client matches the ledger, has a valid
+//! certificate, and is not contradicted later (C3).
 
 use super::Violation;
 use quorate_crypto::{Claim, Rule, Verifier, last_linked, transaction_id};

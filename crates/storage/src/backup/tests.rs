@@ -89,8 +89,8 @@ fn a_backup_adds_new_blocks_and_can_be_restored() {
     assert_eq!((backup.tip(), backup.checkpoint().unwrap()), (Seq::new(18), Some(Seq::new(8))));
     let (second, proof) = state(16);
     finish(backup, (second.clone(), proof.clone())).unwrap();
-    // A node with an intact log has at most `window` blocks above its checkpoint, so `restore`
-    // copies no more.
+    // `restore` copies at most `window` blocks above the checkpoint, because a node with an intact
+    // log never has more than that. Here the checkpoint is 16 and the window is 1.
     assert_eq!(restored(&path, &place.path().join("narrow"), LEDGER, 1).0, Seq::new(17));
     let (height, opened) = restored(&path, &place.path().join("data"), LEDGER, 8);
     assert_eq!(height, Seq::new(18), "blocks above the checkpoint are restored too");
@@ -204,8 +204,8 @@ fn a_backup_of_pruned_blocks_begins_with_the_first_stored_one() {
     let backup = copied(&place.path().join("new"), &disk, 24).unwrap();
     assert_eq!((backup.blocks.first(), backup.tip()), (first, Seq::new(24)));
     assert!(first > Seq::new(1));
-    // The source has pruned the next blocks that an older backup needs, so copying would leave a
-    // gap.
+    // Extending an older backup must fail. That backup ends at block 5, and the source has already
+    // pruned block 6, so the backup would have a gap.
     let old = place.path().join("old");
     let (before, _) = source(5);
     copied(&old, &before, 5).unwrap();
@@ -295,7 +295,7 @@ fn the_newest_block_of_a_source_is_found_without_reading_all() {
     assert_eq!(newest_height(&SimulatedDisk::new(), LEDGER).unwrap(), Seq::ZERO);
 }
 
-/// A mistyped path must not fill a directory that is used for something else.
+/// If the user mistypes the path, the backup must not be written into an unrelated directory.
 #[test]
 fn a_directory_with_other_files_is_refused() {
     let place = tempfile::tempdir().unwrap();
@@ -304,17 +304,17 @@ fn a_directory_with_other_files_is_refused() {
     let refused = Backup::open(place.path(), LEDGER).unwrap_err();
     assert!(matches!(refused, BackupError::NoBackup(_)), "{refused}");
     assert_eq!(std::fs::read_dir(place.path()).unwrap().count(), 1, "nothing was added");
-    // Once the directory is a backup, other files do no harm.
+    // A directory that already holds a backup must open even if it also contains unrelated files.
     std::fs::remove_file(&notes).unwrap();
     drop(Backup::open(place.path(), LEDGER).unwrap());
     std::fs::write(&notes, "mine").unwrap();
     Backup::open(place.path(), LEDGER).unwrap();
 }
 
-/// If the first backup into a directory is interrupted, the directory has no state. So nothing
-/// shows which blocks were completely written. If `Backup::open` cut off damaged blocks, they could
-/// be lost for good, because the source may have pruned them. So `Backup::open` refuses an
-/// interrupted backup that is also damaged.
+/// `Backup::open` must refuse a directory whose first backup was interrupted and whose blocks are
+/// damaged. A finished backup has a state, whose height tells which blocks were completely written.
+/// An interrupted first backup has no state yet, so truncating at the damage might discard complete
+/// blocks. They could be lost for good, because the source may have pruned them.
 #[test]
 fn a_first_backup_that_was_interrupted_is_continued_only_if_it_is_whole() {
     let place = tempfile::tempdir().unwrap();
@@ -333,7 +333,8 @@ fn a_first_backup_that_was_interrupted_is_continued_only_if_it_is_whole() {
     let refused = Backup::open(&path, OTHER_LEDGER).unwrap_err();
     assert!(matches!(refused, BackupError::NoBackup(_)), "{refused}");
     assert!(std::fs::read(&file).unwrap() == whole, "the file was changed");
-    // An interrupted write has left only a part of the last frame.
+    // Simulate an interrupted write by truncating the last frame. This does not count as damage, so
+    // the backup must continue.
     std::fs::write(&file, &whole[..whole.len() - 1]).unwrap();
     finish(copied(&path, &disk, 16).unwrap(), state(16)).unwrap();
 }

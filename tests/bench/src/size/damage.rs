@@ -1,5 +1,6 @@
 //! Flips bytes in a replica's files. Checks that the replica gives no wrong answer, and that it
-//! recovers. The replica cannot recover by replaying the old blocks, because they have been pruned.
+//! recovers. The old blocks have been pruned, so the test shows that recovery works without
+//! replaying them.
 
 use super::checkpoints;
 use super::checks::all;
@@ -15,10 +16,11 @@ use std::time::Instant;
 
 const BLOCKS: &str = "data/blocks";
 const STATE: &str = "data/state";
-/// How many keys the check normally reads in one pass. If the check has damaged a `.pages` file,
-/// each pass reads all keys instead, until the member notices the damage.
+/// How many keys this test reads each time it polls the damaged member. Exception: after damaging a
+/// `.pages` file, the test reads all keys until the member notices the damage, because a sample
+/// could miss the damaged page.
 const SAMPLE: usize = 10_000;
-/// How many times a member may exit after its files were damaged. If it exits more often, the check
+/// How many times a member may exit after its files were damaged. If it exits more often, this test
 /// concludes that the member cannot recover.
 const MAX_EXITS: usize = 5;
 
@@ -26,8 +28,8 @@ const MAX_EXITS: usize = 5;
 pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
     ledger.catch_up()?;
     ledger.admit()?;
-    // Store the newest values first. Otherwise the restarted member could answer with older values,
-    // and the check would mistake those for damage.
+    // First make the members write their current state to disk. Otherwise a member could answer
+    // with outdated values after its restart, and this test would mistake them for damage.
     checkpoints::store_state(ledger)?;
     let in_state = |ending| round(ledger, (STATE, ending), 1).map(drop);
     all([in_blocks(ledger), in_state(".index"), in_state("checkpoint"), in_live_pages(ledger)])?;
@@ -37,9 +39,9 @@ pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
 }
 
 fn in_blocks(ledger: &Ledger<'_>) -> Result<(), String> {
-    // The member caught up by fetching the state, so it has no old blocks that the check could
-    // damage. Turn the member's pruning off. Then commit new blocks until the member has filled and
-    // sealed a block file.
+    // This test needs an old block to damage. The member has none, because it caught up by fetching
+    // the state instead of blocks. So turn the member's pruning off. Then commit new blocks until
+    // the member has filled and sealed a block file.
     let config = ledger.net.path(CHANGED, "quorate.toml");
     let pruning = std::fs::read_to_string(&config).map_err(|why| why.to_string())?;
     let configure = |text: &str| {
@@ -57,8 +59,8 @@ fn in_blocks(ledger: &Ledger<'_>) -> Result<(), String> {
         round(ledger, (BLOCKS, ending), 1)?;
     }
     configure(&pruning)?;
-    // Prune the damaged block files. A flipped byte stays in its file if the member never reads it,
-    // and would make `quorate verify` fail later.
+    // Prune the damaged block files. The member notices only damage in the bytes that it reads, so
+    // some flipped bytes may remain. They would make `quorate verify` fail later.
     ledger.prune(&block_files(ledger))?;
     ledger.catch_up().map(drop)
 }
@@ -109,8 +111,8 @@ fn round(ledger: &Ledger<'_>, (folder, ending): (&str, &str), flips: usize) -> R
     Ok(noticed)
 }
 
-/// Flips `count` random bytes in the files with this `ending`, beginning with the largest file.
-/// Returns a description.
+/// Flips `count` random bytes in the files whose names end with `ending`. The files take turns,
+/// largest first. Returns a text that says where the last flipped byte is.
 fn flip(directory: &Path, ending: &str, count: usize) -> Result<String, String> {
     let mut last = None;
     for (size, path) in files(directory, ending).iter().cycle().take(count) {

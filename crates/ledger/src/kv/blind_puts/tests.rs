@@ -41,7 +41,8 @@ proptest! {
 
 #[test]
 fn an_application_that_wraps_kv_sees_final_outputs() {
-    /// Wraps `Kv`. From the second block on, panics unless the output says that the key existed.
+    /// An application that calls `Kv` and checks its output. The test puts the same key in every
+    /// block, so the output must report a new key in block 1 and an existing key after that.
     struct Wrapper;
 
     impl Application for Wrapper {

@@ -31,7 +31,7 @@ use utoipa_axum::routes;
 #[derive(OpenApi)]
 #[openapi(info(
     title = "Quorate",
-    description = "One replica of a ledger. Outcomes carry the receipt that `quorate receipt verify` checks against the genesis, and `/v1/proof` proves values of the state. All other answers have no proof, so the client must take this replica's word for them. Errors are problem documents (RFC 9457)."
+    description = "The API of one replica of a ledger. Two kinds of answers have a proof. The outcome of a transaction includes a receipt, which `quorate receipt verify` checks against the genesis file. `/v1/proof` returns the value of a key with a proof. All other answers have no proof, so the client must take this replica's word for them. Errors are problem documents (RFC 9457)."
 ))]
 struct Description;
 
@@ -89,8 +89,8 @@ async fn status(State(service): State<Service>, _: Query<NoParameters>) -> Json<
     Json(service.status(&service.shared.published()).into())
 }
 
-/// The genesis file. `quorate genesis hash FILE` prints its hash. Compare this hash with one from a
-/// trusted source.
+/// The genesis file. Before you trust it, run `quorate genesis hash FILE` and compare the result
+/// with a hash from a trusted source.
 #[utoipa::path(
     get,
     path = "/v1/genesis",
@@ -138,7 +138,7 @@ struct Proven {
     responses(
         (status = 200, body = Object, content_type = "application/json"),
         (status = 400, body = Problem, content_type = problem::TYPE),
-        (status = 404, body = Problem, content_type = problem::TYPE, description = "this replica has no such block yet"),
+        (status = 404, body = Problem, content_type = problem::TYPE, description = "this replica has not reached `at_least` yet"),
         (status = 503, body = Problem, content_type = problem::TYPE)
     )
 )]
