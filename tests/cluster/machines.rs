@@ -24,7 +24,7 @@ exec cat > /dev/null";
 /// - $1: the machine's name;
 /// - $2: the mount point of its root directory;
 /// - $3: its home directory;
-/// - $4: the program that it gets as `/usr/local/bin/quorate`.
+/// - $4: the executable to install on the machine as `/usr/local/bin/quorate`.
 const MACHINE: &str = r#"
 name=$1 root=$2 home=$3 program=$4
 hostname "$name"
@@ -50,9 +50,9 @@ mount -t proc proc "$root/proc"
 echo "$pid"
 exec chroot "$root" cat > /dev/null"#;
 
-/// Two pieces of shell code. The first runs before a test's commands and restores some exported
-/// variables. The second runs afterwards and saves them. So the variables persist between calls, as
-/// in an interactive shell.
+/// Shell code that keeps some exported variables from one call of `Machine::tries` to the next, as
+/// an interactive shell would. The first string runs before a test's commands and restores the
+/// variables. The second runs afterwards and saves them.
 const SESSION: (&str, &str) = (
     "cd\n[ ! -e /session ] || . /session\n",
     "\nexport -p | grep -E 'QUORATE|CLOCK_AHEAD|LD_PRELOAD' > /session || true",
@@ -67,8 +67,8 @@ fn enter(pid: &str, namespaces: &[&str]) -> Command {
     command
 }
 
-/// Spawns `command`, which creates namespaces and runs the first process in them. Returns the child
-/// and the process id that it prints.
+/// Spawns `command`, which creates namespaces and runs the first process in them. Returns the
+/// spawned child, and the process id that the command prints.
 fn first_process(mut command: Command) -> (Child, String) {
     let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = piped.spawn().unwrap_or_else(|error| panic!("cannot run unshare or nsenter: {error}"));
@@ -153,14 +153,15 @@ pub(crate) struct Machine {
     pid: String,
     cable: String,
     network: String,
-    /// The number of commands that have run.
+    /// Counts the commands that have run, so that each gets its own log file.
     logs: Cell<usize>,
 }
 
 impl Machine {
     /// Runs shell commands in the home directory. Returns whether they succeeded, and their output.
     pub(crate) fn tries(&self, commands: &str) -> (bool, String) {
-        // The output goes to a file, because background processes would keep a pipe open.
+        // Capture the output in a file, not a pipe. If the commands start background processes,
+        // those would keep a pipe open, and reading it would block.
         self.logs.set(self.logs.get() + 1);
         let log = self.home.with_extension(format!("log{}", self.logs.get()));
         let file = File::create(&log).unwrap();

@@ -1,6 +1,6 @@
-//! These tests mostly wait for timeouts, so they use little CPU. They share one module because the
-//! test runner starts tests in alphabetical order, several at once. With a common prefix in their
-//! names, the tests run together and their waits overlap.
+//! These tests mostly wait for timeouts, so they use little CPU. Running them at the same time
+//! shortens the test run. The test runner starts several tests at once, in alphabetical order, so
+//! this module groups the tests by giving their names a common prefix.
 
 mod at_rest;
 mod causes;

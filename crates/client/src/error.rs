@@ -95,11 +95,11 @@ pub enum ClientError {
     /// The gateways serve another ledger.
     #[error("every gateway that answers serves a ledger other than {expected}; {endpoint} serves {found}")]
     OtherLedger {
-        /// One of the gateways.
+        /// The address of one gateway that serves another ledger.
         endpoint: String,
         /// The ledger id that `endpoint` reports.
         found: String,
-        /// The ledger id of the genesis.
+        /// The ledger id that the client expects, according to its genesis.
         expected: String,
     },
     /// The local clock is too far from the gateways' clocks. The field is the difference in
@@ -122,7 +122,7 @@ pub enum ClientError {
     BadAnswer {
         /// The gateway.
         endpoint: String,
-        /// What is wrong with its answer.
+        /// What is wrong with the gateway's answer.
         why: String,
     },
     /// The ledger is private, and the client's key may not read it.
@@ -131,7 +131,7 @@ pub enum ClientError {
     /// No gateway has a certified block that is new enough.
     #[error("no gateway has a certified block that is new enough: {0}")]
     TooOld(String),
-    /// No gateway has what was requested.
+    /// None of the gateways has the requested data.
     #[error("{0}")]
     NotFound(String),
     /// Too few members answered a linearizable read. The field is the quorum size.
@@ -140,7 +140,8 @@ pub enum ClientError {
          reach the gateways of {0} members, or read in a transaction"
     )]
     NotCurrent(usize),
-    /// The state does not prove that the transaction expired.
+    /// The client tried to prove that a transaction expired, but the ledger's state does not show
+    /// that it did.
     #[error("the state does not prove that the transaction expired: {0}")]
     NotExpired(ExpiryError),
     /// The task that submits the client's transactions has ended.
@@ -167,13 +168,13 @@ impl From<TrustFileError> for ClientError {
     }
 }
 
-/// [`ClientError::TooLarge`] has this text in its `what` field if the whole transaction is too
-/// large.
+/// The value of the field `what` in [`ClientError::TooLarge`] when the transaction as a whole is
+/// too large.
 pub(crate) const TRANSACTION: &str = "the transaction";
 
 impl ClientError {
-    /// Copies this error. One request can serve the reads of several callers, and each caller needs
-    /// its own copy.
+    /// Copies this error. The client may combine the reads of several callers into one request. If
+    /// that request fails, each caller needs its own copy of the error.
     pub(crate) fn for_shared_read(&self) -> Self {
         match self {
             Self::BadAnswer { endpoint, why } => {

@@ -28,9 +28,10 @@ pub enum Admission {
     /// The transaction's number is within the session's window, but an earlier transaction has used
     /// that number.
     AlreadyUsed,
-    /// The number is below the session's window. All numbers below the window are used.
+    /// The transaction's number is below the session's window (the range of numbers that the
+    /// session currently accepts). The session has already used every number below its window.
     BelowLow,
-    /// The number is above the session's window.
+    /// The transaction's number is above the session's window.
     AboveWindow,
     /// The sender already has as many sessions as the rules allow.
     TooManySessions,
@@ -38,9 +39,9 @@ pub enum Admission {
     NextSessionLater,
     /// The sender is not registered.
     Unregistered,
-    /// `valid_until` is in the past.
+    /// The transaction's `valid_until` is in the past.
     Expired,
-    /// `valid_until` is too far in the future.
+    /// The transaction's `valid_until` is too far in the future.
     ValidTooLong,
 }
 
@@ -76,9 +77,9 @@ impl From<Result<(), VoidReason>> for Admission {
     }
 }
 
-/// A copy of the ledger's own part of the state, such as sessions and clients. The program that
-/// runs the protocol core owns this copy, and updates it with [`AdmissionControl::executed`].
-/// Predictions therefore never wait for the thread that executes blocks.
+/// Predicts whether a transaction would take effect. It works on a copy of the ledger's bookkeeping
+/// state, such as sessions and registered clients, so it never waits for the thread that executes
+/// blocks. The host keeps the copy up to date by calling [`AdmissionControl::executed`].
 #[derive(Clone, Debug)]
 pub struct AdmissionControl {
     config: Arc<LedgerConfig>,
@@ -87,7 +88,8 @@ pub struct AdmissionControl {
     view_timeouts: ViewTimeouts,
 }
 
-/// Returns the changes to the ledger's own namespace. [`AdmissionControl`] needs no others.
+/// Selects the changes to the ledger's own state keys, and omits the changes to application data.
+/// [`AdmissionControl`] does not need application data.
 pub(crate) fn own_changes(changes: &Changes) -> Changes {
     let own = changes.iter().take_while(|(key, _)| StateKey::is_own(key));
     own.map(|(key, value)| (key.clone(), value.clone())).collect()
@@ -103,10 +105,10 @@ impl AdmissionControl {
         }
     }
 
-    /// Applies the changes of `block`, which must be the next block. Looks at the senders whose
-    /// registry entries the block changed, and returns those who now have no right to send. A new
-    /// registry mode can lock out other senders too, so also call
-    /// [`AdmissionControl::changes_mode`].
+    /// Applies the changes of `block`, which must be the next block. Returns each sender whose
+    /// registry entry the block changed and who may not send transactions now. A block can also
+    /// lock out senders by changing the registry mode. The result omits those senders, so the
+    /// caller must also check [`AdmissionControl::changes_mode`].
     pub fn executed(&mut self, block: &ExecutedBlock) -> Vec<PublicKey> {
         self.time = block.header.time;
         let mut concerned = BTreeSet::new();
@@ -118,7 +120,8 @@ impl AdmissionControl {
         concerned.into_iter().filter(|sender| !self.may_send(sender)).collect()
     }
 
-    /// Whether `block` sets the registry mode. A new mode can affect the rights of every sender.
+    /// Whether `block` sets the registry mode, which decides whether unregistered clients may send
+    /// transactions. A new mode can affect the rights of every sender.
     pub fn changes_mode(block: &ExecutedBlock) -> bool {
         block.own_changes.contains_key(&StateKey::Registry.to_bytes())
     }
@@ -147,8 +150,8 @@ impl AdmissionControl {
         }
     }
 
-    /// The rules that the next block follows. Falls back to the newest supported rules if this
-    /// program is too old.
+    /// The rules that the next block follows. If this program is too old to know those rules,
+    /// returns the newest rules that it knows.
     fn active(&self) -> &'static RuleSet {
         rules::rules(version_in(&self.leaves, raise::LEDGER)).unwrap_or_else(rules::newest)
     }
@@ -157,8 +160,9 @@ impl AdmissionControl {
     /// fail and waste its number, so gateways refuse it when a client submits it.
     ///
     /// Do not apply this check to forwarded transactions. A peer with an older release cannot tell
-    /// that a transaction needs newer rules, so it accepts and forwards the transaction. If
-    /// replicas refused to order the transaction, that peer would suspect the primary.
+    /// that a transaction needs newer rules, so it accepts and forwards the transaction. If the
+    /// other replicas then refused to order the transaction, that peer would time out waiting for
+    /// it and suspect the primary.
     pub fn needs_later_rules(&self, transaction: &Transaction) -> bool {
         let (active, newest) = (self.active(), rules::newest());
         if transaction.app == governance::APP {
@@ -178,9 +182,9 @@ impl AdmissionControl {
         let session = sessions::session(leaves, transaction.sender, transaction.session);
         sessions::check_number(session.as_ref(), transaction.number, &config.parameters)?;
         let count = sessions::session_count(leaves, transaction.sender);
-        // Skip the session limit if the next block will check for idle sessions. That block may
-        // evict some, and so make room for the new session. If the gateway refused this
-        // transaction, an idle ledger would never produce that block.
+        // Do not enforce the limit on sessions if the next block is due to evict idle sessions,
+        // because the eviction may make room for the new session. A ledger without transactions
+        // produces no blocks, so refusing this transaction could postpone the eviction forever.
         if session.is_none()
             && count >= config.parameters.sessions_per_client
             && !sessions::review_is_due(leaves.reviews(), time)

@@ -14,7 +14,7 @@ use quorate_types::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-/// Keys with their values.
+/// The leaves of a part of the state, as key-value pairs.
 pub type PartLeaves = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// A state that is fully fetched and ready to install.
@@ -35,7 +35,7 @@ pub struct ResumedTransfer {
     pub header: Header,
     /// The certificate for `header`.
     pub certificate: BlockCertificate,
-    /// Tracks which parts of the state the records contain.
+    /// Which parts of the state the replica had fetched before the interruption.
     pub assembly: Assembly,
 }
 
@@ -48,11 +48,12 @@ pub enum TransferRecord {
     Begin {
         /// The state's list of parts.
         parts: Box<StateParts>,
-        /// The indexes of the parts that need not be fetched again, because their earlier records
-        /// are still valid.
+        /// After a switch to a later state, the indexes of the fetched parts that did not change.
+        /// Their earlier records remain valid, so the replica need not fetch these parts again.
         kept: BTreeSet<usize>,
     },
-    /// A verified part or slice. A whole part replaces the earlier slices of that part.
+    /// The replica has received and verified a part of the state, or a slice of a part. A record of
+    /// a whole part supersedes earlier records of that part's slices.
     Add(Message),
     /// The transfer is over.
     End,
@@ -94,13 +95,14 @@ impl PartedState {
         &self.parts
     }
 
-    /// The depth of the parts in the tree.
+    /// The tree depth at which the state is cut into parts.
     pub fn depth(&self) -> usize {
         self.parts.len().trailing_zeros() as usize
     }
 
-    /// Returns the sibling hashes and leaves of the slice that begins at `from`; see
-    /// [`crate::tree::Tree::slice`]. If the slice covers a whole part, there are no sibling hashes.
+    /// Returns a slice (a subtree of one part), as its sibling hashes and its leaves. The slice
+    /// begins at the key hash `from`; see [`crate::tree::Tree::slice`]. If the slice covers a whole
+    /// part, there are no sibling hashes.
     pub fn slice(&self, from: &Digest, max_bytes: usize) -> io::Result<Option<(Vec<Digest>, PartLeaves)>> {
         self.state.tree.slice(self.depth(), from, max_bytes)
     }
@@ -141,7 +143,8 @@ pub struct Assembly {
     held: BTreeSet<usize>,
     /// Maps each incomplete part to the key hash where the part's next slice begins.
     missing: BTreeMap<usize, Digest>,
-    /// Whether the injected bug [`Mutant::AcceptOtherStatePart`] has accepted invalid leaves.
+    /// Whether invalid leaves were accepted. Only the injected bug [`Mutant::AcceptOtherStatePart`]
+    /// can cause this.
     spoiled: bool,
 }
 
@@ -196,8 +199,9 @@ impl Assembly {
     /// # Errors
     /// If `leaves` does not match part `index`.
     pub fn accept(&mut self, index: usize, leaves: &PartLeaves) -> Result<(), TransferError> {
-        // Compare hashes, not whole parts. The peer's list may describe a single-leaf part as a
-        // [`StatePart::Many`] with the right hash. Comparing whole parts would then refuse the
+        // Compare only the hashes of the two `StatePart` values. In its list of parts, the peer may
+        // have used the variant `Many`, with the right hash, for a part that has a single leaf. The
+        // part rebuilt from `leaves` would then be a different variant, so `==` would refuse
         // correct leaves.
         self.compare(index, part_with(self.depth(), index, borrowed(leaves)).as_ref().map(hash_of))?;
         self.complete(index);
@@ -273,8 +277,9 @@ impl Assembly {
         self.missing.is_empty()
     }
 
-    /// Resets the assembly if it has accepted an invalid part. Returns `true` after a reset. Only
-    /// the injected bug [`Mutant::AcceptOtherStatePart`] can cause an invalid part to be accepted.
+    /// Discards the progress of the transfer if an invalid part was accepted. Returns `true` after
+    /// a reset. Only the injected bug [`Mutant::AcceptOtherStatePart`] can cause an invalid part to
+    /// be accepted.
     pub fn reset_if_spoiled(&mut self) -> bool {
         let spoiled = self.spoiled;
         if spoiled {

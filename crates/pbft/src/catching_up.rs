@@ -10,8 +10,9 @@ use quorate_types::{Fetch, Message, Notice, Now, ReplicaId, Seq, Status, limits}
 use std::time::Duration;
 
 impl<S: Signer> Replica<S> {
-    /// K5, T1: begins to fetch certified blocks. Called when this replica has fallen behind: the
-    /// stable checkpoint is above its last executed slot, or soon will be.
+    /// Starts fetching certified blocks from peers (K5, T1). Called when this replica has fallen
+    /// behind: the stable checkpoint has passed, or is about to pass, the last slot that the
+    /// replica executed.
     pub(crate) fn start_catching_up(&mut self, to: Seq, out: &mut Outbox) {
         if !self.catching_up {
             self.catching_up = true;
@@ -84,8 +85,8 @@ impl<S: Signer> Replica<S> {
         self.attestations.certified() < self.progress.executed() && !self.catching_up
     }
 
-    /// T1: a peer has removed the blocks that this replica asked for, so the next FETCH goes to
-    /// another peer. Once f + 1 members have removed the blocks, this replica must fetch a state
+    /// Handles a peer's reply that it has pruned the requested blocks (T1). The next FETCH goes to
+    /// another peer. Once f + 1 members have given this reply, this replica must fetch a state
     /// instead.
     pub(crate) fn on_pruned(&mut self, from: ReplicaId, first: Seq) -> Verdict {
         if !self.catching_up && self.peers.fetch.hint.is_none() && !self.lacks_certificates() {
@@ -95,8 +96,9 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// Whether this replica must fetch a state, because f + 1 members report that they have removed
-    /// the next block. At least one of those members is honest.
+    /// Whether this replica must catch up by fetching a state instead of blocks. That is the case
+    /// if it lacks blocks of earlier epochs, or if f + 1 members report that they have pruned the
+    /// next block it needs. With f + 1 reports, at least one comes from an honest member.
     pub(crate) fn needs_state(&self) -> bool {
         if self.is_before_epoch() {
             return self.catching_up;

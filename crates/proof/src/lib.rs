@@ -1,4 +1,5 @@
-//! Offline verification of receipts, expiries, state proofs and whole ledgers against the genesis.
+//! Verifies proofs offline, trusting only the genesis. It handles receipts, proofs that a
+//! transaction expired, state proofs and whole ledgers.
 //!
 //! This crate uses no network and no clock, and reads no file but the genesis. A [`TrustRoot`] is a
 //! checked genesis, against which receipts, proofs and certificates are verified.

@@ -43,7 +43,7 @@ pub struct StoredBlock {
 pub enum Entry {
     /// A block.
     Block(StoredBlock),
-    /// The certificate of an earlier block.
+    /// The certificate of a block that was stored in an earlier frame.
     Certificate(BlockCertificate),
 }
 
@@ -61,13 +61,16 @@ pub struct BlockStore<D> {
     offset: usize,
     /// The position up to which all frames are durable.
     synced: Position,
-    /// The sealed files, in order; see `sealing`. They precede all other files.
+    /// The sealed files, oldest first. A file is sealed once its block locations are saved in a
+    /// `*.places` file (see `sealing`). Every sealed file is older than the unsealed files.
     sealed: Vec<places::Head>,
-    /// The end position of each unsealed file before `file`, in order.
+    /// The end position of each unsealed file, oldest first, except for the file that is being
+    /// written.
     closed: VecDeque<Position>,
     /// The positions of all unsealed blocks, in order.
     blocks: VecDeque<BlockLocation>,
-    /// All unsealed blocks up to and including this height have certificates of their own.
+    /// The height up to which (inclusive) every block in the unsealed files has its own
+    /// certificate.
     certified: Seq,
     /// Files with writes since the last sync.
     dirty: Vec<u64>,
@@ -84,7 +87,8 @@ fn number_of(name: &str) -> Option<u64> {
     (name_of(number) == name).then_some(number)
 }
 
-/// Reads bytes that the store has written. A missing or short file counts as damage.
+/// Reads a range of bytes from a block file. The store wrote this range earlier, so a missing or
+/// short file is reported as damage.
 fn read_part<D: Disk>(disk: &D, name: &str, offset: usize, length: usize) -> io::Result<Vec<u8>> {
     disk.read_at(name, offset as u64, length).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof => {
@@ -99,9 +103,9 @@ const DAMAGE_MARK: &str = "damage";
 /// The suffix that `set_aside` adds to file names.
 const SET_ASIDE_SUFFIX: &str = ".damaged";
 
-/// Sets all blocks on `disk` aside by renaming the block files and the base file. The file
-/// `disputed` stays, since it records the heights at which this replica must not sign again. The
-/// `*.places` files are removed.
+/// Takes all blocks on `disk` out of use without deleting them: renames the block files and the
+/// file that holds the [`Base`]. The file named `disputed` stays in use, since it records the
+/// heights at which this replica must not sign again. The `*.places` files are removed.
 ///
 /// # Errors
 /// If the disk fails.
@@ -109,7 +113,8 @@ pub fn set_aside<D: Disk>(disk: &mut D) -> io::Result<()> {
     places::remove(disk, |_| true)?;
     let names = disk.list()?;
     for name in names.iter().filter(|name| number_of(name).is_some() || *name == base::NAME) {
-        // Find an unused name, since files that were set aside earlier stay on the disk.
+        // The disk may still hold a damaged file of the same name from an earlier recovery. If so,
+        // append a number to get an unused name.
         let numbered = (2..).map(|number| format!("{name}{SET_ASIDE_SUFFIX}.{number}"));
         let mut aside = std::iter::once(format!("{name}{SET_ASIDE_SUFFIX}")).chain(numbered);
         let free = aside
@@ -138,10 +143,10 @@ impl<D: Disk> BlockStore<D> {
 
     /// Like [`BlockStore::open`], but begins a new file after `file_bytes` bytes.
     ///
-    /// The caller guarantees that the blocks up to `durable` were synced. So if one of these blocks
-    /// is damaged, the store reports an error instead of assuming an interrupted write. This
-    /// function writes all blocks above `durable` again and syncs them, because the previous
-    /// process may have exited before syncing them.
+    /// The caller guarantees that the blocks up to `durable` were synced. An interrupted write
+    /// therefore cannot explain damage to one of these blocks, and the store reports such damage as
+    /// an error. This function writes all blocks above `durable` again and syncs them, because the
+    /// previous process may have exited before syncing them.
     ///
     /// An old block file is *sealed* once its block locations are saved in a `*.places` file. This
     /// function does not scan sealed files, so damage to a sealed block shows up only when the
@@ -151,9 +156,10 @@ impl<D: Disk> BlockStore<D> {
     /// As [`BlockStore::open`], and `InvalidData` if a block up to `durable` is damaged or missing.
     /// All files then stay unchanged.
     pub fn open_with(mut disk: D, ledger: LedgerId, file_bytes: usize, durable: Seq) -> io::Result<Self> {
-        // The previous process may have been killed before the base file's name was durable. Sync
-        // the directory before removing the block files below the base. Otherwise a power cut could
-        // restore the previous base file, which still needs the removed block files.
+        // The base file records where the stored blocks begin, and this function removes the block
+        // files before that point. Sync the directory first, because the previous process may have
+        // replaced the base file and been killed before syncing. A power cut could otherwise bring
+        // back the old base file, which refers to the removed block files.
         if !mutant(Mutant::TrustUnsyncedNames) {
             disk.sync_directory()?;
         }
@@ -188,8 +194,8 @@ impl<D: Disk> BlockStore<D> {
         Position { file: self.file, offset: self.offset }
     }
 
-    /// The height just below the first stored block: the height of the base, or zero without a
-    /// base.
+    /// The height just below the first stored block: the height of the [`Base`], or zero if the
+    /// store has none.
     fn below_first(&self) -> Seq {
         self.base.as_ref().map_or(Seq::ZERO, |base| base.header.height)
     }
@@ -205,8 +211,8 @@ impl<D: Disk> BlockStore<D> {
         self.base.as_ref()
     }
 
-    /// The height of the last block. In an empty store, this is the height of the base, or zero
-    /// without a base.
+    /// The height of the last block. For an empty store, returns the height of the [`Base`], or
+    /// zero if the store has none.
     pub fn tip(&self) -> Seq {
         self.last_sealed().plus(self.blocks.len() as u64)
     }
@@ -223,13 +229,13 @@ impl<D: Disk> BlockStore<D> {
             .map_or(self.below_first(), |head| head.proven)
     }
 
-    /// The index in `blocks` of the block at `height`, if that block is stored and unsealed.
+    /// The index in `self.blocks` of the block at `height`, if that block is stored and unsealed.
     fn at(&self, height: Seq) -> Option<usize> {
         let at = usize::try_from(height.get().checked_sub(self.last_sealed().next().get())?).ok()?;
         (at < self.blocks.len()).then_some(at)
     }
 
-    /// The index in `blocks` of the first block above `certified`.
+    /// The index in `self.blocks` of the first block above the height `self.certified`.
     fn above_certified(&self) -> usize {
         usize::try_from(self.certified.above(self.last_sealed()))
             .expect("the number of stored blocks must fit into a usize")
@@ -240,11 +246,10 @@ impl<D: Disk> BlockStore<D> {
         self.certified
     }
 
-    /// Removes files whose blocks are all below `keep_from`. The last removed block becomes the
-    /// [`Base`], and a base needs its own certificate. So the newest file to be removed must end
-    /// with a block that has its own certificate. This rule may keep some files that are entirely
-    /// below `keep_from`. Returns whether any file was removed. All blocks must be durable before
-    /// this call.
+    /// Removes files whose blocks are all below `keep_from`. Returns whether any file was removed.
+    /// All blocks must be durable before this call. Some files below `keep_from` may remain,
+    /// because the last file removed must end with a block that has its own certificate. The store
+    /// keeps that block's header and certificate as its [`Base`].
     ///
     /// # Errors
     /// If the disk fails; the process must then stop (D3).
@@ -310,8 +315,8 @@ impl<D: Disk> BlockStore<D> {
     }
 
     fn advance_certified(&mut self) {
-        // Removed and sealed blocks count as certified. Advance `certified` past these blocks, and
-        // then up to the first gap in the certificates.
+        // Pruned blocks and blocks in sealed files count as certified, so skip them. Then advance
+        // `certified` for as long as the next block has its own certificate.
         self.certified = self.certified.max(self.last_sealed());
         let more =
             self.blocks.range(self.above_certified()..).take_while(|kept| kept.certificate.is_some()).count();
@@ -422,7 +427,8 @@ impl<D: Disk> BlockStore<D> {
         }
     }
 
-    /// The header of a stored block or of the base.
+    /// The header at `height`, if that is the height of a stored block or of the [`Base`] (the
+    /// block just before the first stored one).
     ///
     /// # Errors
     /// If the disk fails or the block is damaged.

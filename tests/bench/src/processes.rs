@@ -1,4 +1,5 @@
-//! Reads CPU time, memory and disk usage from the operating system, and keeps a core busy.
+//! Reads CPU time, memory and disk usage from the operating system. Also provides a way to keep one
+//! CPU core busy.
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -33,9 +34,9 @@ impl Guard {
     /// Creates a guard that, on cleanup, first runs the command `stop` and then removes
     /// `directory`.
     pub(crate) fn of(directory: &Path, stop: &[&OsStr]) -> Result<Self, String> {
-        // `cat` blocks on a pipe from this process. When this process ends, the system closes the
-        // pipe, and the shell goes on to clean up. The guard has its own process group, so Ctrl-C
-        // does not reach it.
+        // Start a shell that waits for this process to end, and then cleans up. The shell waits by
+        // running `cat` on a pipe, which the system closes when this process ends. The shell has
+        // its own process group, so that Ctrl-C does not kill it too.
         let mut command = Command::new("sh");
         command.args(["-c", r#"cat; "$@"; rm -rf "$0""#]).arg(directory).args(stop).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
@@ -54,7 +55,8 @@ impl Drop for Guard {
 pub(crate) fn cpu_seconds(pid: u32) -> Result<f64, String> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).map_err(|why| why.to_string())?;
     let fields: Vec<&str> = stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split(' ').collect();
-    // utime and stime, in hundredths of a second.
+    // Add up the fields `utime` and `stime` (user and system CPU time), which count hundredths of a
+    // second.
     let ticks: f64 = fields.iter().skip(11).take(2).filter_map(|field| field.parse::<f64>().ok()).sum();
     Ok(ticks / 100.0)
 }
@@ -72,7 +74,7 @@ fn status_mib(pid: u32, name: &str) -> Result<f64, String> {
     Ok(kib.ok_or_else(|| format!("the process status has no {name}"))? / 1_024.0)
 }
 
-/// The most resident memory that a process has had so far, in MiB.
+/// The peak resident memory of a process so far, in MiB.
 pub(crate) fn peak_mib(pid: u32) -> Result<f64, String> {
     status_mib(pid, "VmHWM:")
 }

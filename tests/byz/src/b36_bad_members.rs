@@ -1,7 +1,7 @@
 //! Behaviour 36: an operator proposes new members with bad keys. The keys are weak, already in use,
-//! or owned by someone else (G5). The ledger must refuse each proposal. A proposal needs no further
-//! approval, and its READY statement claims that the new member has caught up. So if the ledger
-//! accepted a proposal, the member would join at once.
+//! or owned by someone else (G5). The ledger must refuse each proposal. If the ledger wrongly
+//! accepted one, the bad member would join at once: the proposal needs no other operator's
+//! approval, and includes a READY statement, which claims that the member has caught up.
 
 use crate::b40_malformed_frames::NEUTRAL;
 use crate::governance::{CallResult, GovernanceCaller};
@@ -12,8 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_millis(20);
-/// The neutral element of the curve as a public key. Anyone can sign for this key: under the
-/// Ed25519 rules of ZIP-215 alone, [`NEUTRAL`] is its valid signature on every message.
+/// The neutral element of the curve as a public key. Anyone can forge signatures for this key: a
+/// verifier that applies only the Ed25519 rules of ZIP-215 accepts [`NEUTRAL`] as the signature of
+/// any message.
 const WEAK: PublicKey = {
     let mut bytes = [0; 32];
     bytes[0] = 1;
@@ -25,10 +26,10 @@ const WEAK: PublicKey = {
 enum Flaw {
     WeakVoteKey,
     WeakTransportKey,
-    /// The key belongs to another member. The proposed member has no proof of possession for this
-    /// key.
+    /// The proposed member claims another member's key, and has no proof of possession for it.
     ForeignKey,
-    /// The operator's own key, with a valid proof of possession.
+    /// The proposed member uses a key that already belongs to the operator. Its proof of possession
+    /// is valid.
     KeyInUse,
     OneKeyForBoth,
     /// Only the proof of possession of the vote key is missing.
@@ -47,8 +48,8 @@ const FLAWS: [Flaw; 7] = [
     Flaw::OtherStore,
 ];
 
-/// Proposes members in rounds, with one proposal for each flaw. `report` counts a round only if the
-/// ledger refused every proposal in that round.
+/// Proposes bad members in an endless loop. Each round makes one proposal for each [`Flaw`]. If the
+/// ledger refuses all of them, the round is recorded in `report` as a completed attack.
 pub(crate) async fn propose(mut caller: GovernanceCaller, report: Arc<Report>) {
     for round in 0_u64.. {
         let mut refused = 0;

@@ -16,9 +16,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// The number of parallel attackers for each gateway and behaviour.
+/// For each kind of misbehaviour, this many clients attack each gateway in parallel.
 const ATTACKERS_PER_GATEWAY: u64 = 4;
-/// The behaviours of clients, except those of [`Flood`].
+/// The numbers of the Byzantine behaviours that a client can show. The flooding behaviours are
+/// listed separately, in [`Flood`].
 const BEHAVIOURS: [u16; 4] = [35, 36, 46, 47];
 /// How long a transaction remains valid, in milliseconds.
 const VALID_MS: u64 = 60_000;
@@ -77,7 +78,8 @@ impl Place {
     }
 }
 
-/// Attacks every gateway with the behaviours in `ways` until SIGTERM or SIGINT.
+/// Attacks every gateway until this process receives SIGTERM or SIGINT. `ways` lists the numbers of
+/// the Byzantine behaviours to use.
 pub(crate) async fn run(place: Place, ways: &[u16], seed: u64, report: &Arc<Report>) -> Result<(), ByzError> {
     if let Some(unknown) = ways.iter().find(|way| !BEHAVIOURS.contains(way) && Flood::of(**way).is_none()) {
         return Err(ByzError::UnknownBehaviour(*unknown, "client"));

@@ -6,8 +6,8 @@ use crate::waiting::held_commands::{hold, written_numbers};
 use std::process::Child;
 use std::time::{Duration, Instant};
 
-/// A TTL for holders that should lose the lease. It is just above the minimum that the testnet's
-/// `max-clock-skew` allows.
+/// A short TTL, for tests in which a lease must expire. It is just above the shortest TTL that is
+/// allowed with the testnet's `max-clock-skew`.
 const SHORT: &str = "5s";
 /// A TTL for holders that should keep the lease, even on a slow machine.
 const LONG: &str = "20s";
@@ -69,8 +69,8 @@ fn a_standby_takes_over_from_one_that_is_killed() {
     end(second);
 }
 
-/// A holder is paused until its lease has expired, so the holder does not know that it has lost the
-/// lock. The ledger protects the data: it refuses writes with the old fencing token.
+/// The test pauses a lock holder until its lease has expired. The holder does not know that it has
+/// lost the lock, so the ledger must refuse writes that carry the holder's old fencing token.
 #[test]
 fn a_paused_holder_is_refused_by_its_fencing_token() {
     let place = Place::waiting(85);

@@ -7,8 +7,9 @@ use quorate_crypto::{Ed25519Signer, Signer, check_public_key, public_key_from_te
 use quorate_ledger::{Machine, built_in_applications};
 use quorate_proof::{TrustRoot, genesis_file};
 
-/// Fuzzes the key parsers. The first byte selects the format of the rest: a public key as text, a
-/// public key's bech32m symbols without a checksum, or a PEM file.
+/// Fuzzes the key parsers. The first byte selects how to read the remaining bytes: as the text form
+/// of a public key, as bech32m symbols to which this function adds a valid checksum, or as a PEM
+/// file.
 pub fn texts(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
     match kind % 3 {
@@ -41,8 +42,8 @@ fn public_key_text(text: &str) {
     let _ = check_public_key(&key);
 }
 
-/// Skips encrypted key files. Such a file specifies how much work its decryption takes, and a high
-/// value would stall the fuzzer.
+/// Parses `text` as a private key file, unless the file is encrypted. An encrypted file sets the
+/// cost of its own decryption, and a high cost would stall the fuzzer.
 fn private_key_text(text: &str) {
     if text.contains("ENCRYPTED") {
         return;

@@ -11,7 +11,8 @@ use quorate_node::FileConfig;
 use quorate_proof::Receipt;
 use std::path::Path;
 
-/// Decodes `bytes` as a preface without its length prefix.
+/// Decodes `bytes` as a `Preface`, which opens a connection between peers. `bytes` does not include
+/// the length prefix.
 pub fn preface(bytes: &[u8]) {
     canonical(bytes, Preface::from_bytes, |preface| preface.to_bytes().split_off(4));
 }

@@ -24,8 +24,8 @@ use quorate_types::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The constant wall-clock time of replicas with even ids. The clocks of the other replicas are 1
-/// ms ahead.
+/// The wall clock stands still in the model. It shows this time on replicas with even ids, and 1 ms
+/// more on replicas with odd ids.
 const WALL_CLOCK_MS: u64 = 1_000_000;
 /// How far the monotonic clock advances when a timer expires. No timeout is longer than this step,
 /// so the clock passes every pending deadline.
@@ -34,7 +34,8 @@ const EXPIRY_STEP_US: u64 = 1_000_000_000;
 /// A view that no replica reaches.
 const DISTANT_VIEW: View = View::new(1 << 40);
 
-/// The members, parameters and envelopes that all replicas of a row share.
+/// The data that all replicas share during one exploration: its bounds (a [`Row`]), the members,
+/// the parameters and the messages.
 pub(crate) struct Context {
     pub(crate) row: Row,
     pub(crate) members: Members,
@@ -84,7 +85,8 @@ pub(crate) enum Violation {
     Halted,
     /// After a restart, the replica found that its log lacks votes that it had sent (D6).
     LostVotes,
-    /// After a crash, the replica could contradict a statement that it had sent (table D).
+    /// The replica sent a statement before the required log records were durable (table D of
+    /// `docs/protocol.md`). After a crash, it could contradict that statement.
     NotDurable,
 }
 
@@ -113,12 +115,14 @@ pub(crate) enum Stimulus {
     Expire,
     /// The process crashes and restarts from its durable files.
     Crash(Crash),
-    /// The process crashes partway through a turn. The `u8` says how many of the turn's records
-    /// reach the disk. The replica sends only the messages that need no sync (D7).
+    /// The process crashes while it handles the event in [`Turn`]. The `u8` says how many of the
+    /// resulting log records reach the disk. Before the crash, the replica sends only the messages
+    /// that need not wait for the log to sync (D7).
     CrashIn(Turn, u8, Crash),
 }
 
-/// The event that a replica handles in a turn.
+/// The event that starts a *turn*: one step in which a replica handles the event, writes log
+/// records and sends messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Turn {
     Deliver(EnvelopeId),
@@ -130,11 +134,12 @@ pub(crate) enum Turn {
 /// records are always lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Crash {
-    /// Whether the crash destroys all blocks. Blocks can be lost because they are written later
-    /// than the log.
+    /// Whether the crash destroys all blocks. A crash can destroy blocks and spare the log, because
+    /// a replica writes its log to disk before its blocks.
     pub(crate) blocks_lost: bool,
-    /// Whether the answers to HELLO contain the highest statements that this replica ever sent. If
-    /// false, the answers contain no statements.
+    /// Whether the peers remember this replica's statements. If true, they answer its HELLO after
+    /// the restart with the highest statements that it ever sent. If false, their answers contain
+    /// no statements.
     pub(crate) peers_know: bool,
 }
 
@@ -143,10 +148,10 @@ pub(crate) struct Crash {
 pub(crate) struct Node {
     me: ReplicaId,
     replica: Replica<TestSigner>,
-    /// The write-ahead log. `None` unless the row allows this replica to crash.
+    /// The write-ahead log. `None` if this replica never crashes in this exploration (see [`Row`]).
     disk: Option<Disk>,
     blocks: Vec<(Header, Digest)>,
-    /// The envelopes that the replica has sent, sorted and without duplicates.
+    /// The ids of the messages that the replica has sent, sorted and without duplicates.
     pub(crate) sent: Vec<EnvelopeId>,
     pub(crate) history: History,
     expiries: u64,
@@ -160,7 +165,8 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Starts a replica, completes its HELLO exchange, and gives it the row's client requests.
+    /// Starts a replica, completes its HELLO exchange, and gives it the client requests that
+    /// `context.row` specifies.
     pub(crate) fn start(context: &mut Context, me: ReplicaId) -> Self {
         let mut out = Outbox::new();
         let recovered = Recovered {
@@ -208,7 +214,8 @@ impl Node {
     }
 
     /// Whether `envelope` holds a vote or proposal for a view that this replica has not entered
-    /// yet. Such a message waits in the network rather than in the core's buffer (R2).
+    /// yet. The core would buffer such a message (R2). The model instead delays its delivery until
+    /// the replica enters that view.
     pub(crate) fn waits_for(&self, envelope: &Envelope) -> bool {
         let status = self.replica.status();
         matches!(envelope.message, Message::Vote(_) | Message::Proposal(_))
@@ -219,7 +226,8 @@ impl Node {
                 .any(|view| view > status.view || (view == status.view && !status.active))
     }
 
-    /// The stimuli that are possible in this state, apart from deliveries and crashes.
+    /// The events that can move this replica to the next view: suspicion of the primary, or expiry
+    /// of the new-view timer. Yields nothing in the last view that `row` allows.
     pub(crate) fn own_stimuli(&self, row: &Row) -> impl Iterator<Item = Turn> + use<> {
         let status = self.replica.status();
         let more = status.view.get() + 1 < row.views;
@@ -228,8 +236,8 @@ impl Node {
         suspect.into_iter().chain(expire)
     }
 
-    /// Applies a stimulus. Returns the number of records that the turn wrote, or `None` if the turn
-    /// leads beyond the row's bounds.
+    /// Makes the replica handle the event `stimulus`. Returns the number of log records that the
+    /// replica wrote, or `None` if the replica reached a view beyond the bounds of the exploration.
     pub(crate) fn apply(&mut self, context: &mut Context, stimulus: Stimulus) -> Option<u8> {
         let records = match stimulus {
             Stimulus::Deliver(envelope) => self.take_turn(context, Turn::Deliver(envelope)),
@@ -256,8 +264,8 @@ impl Node {
         }
         self.recorded_new_view = None;
         if turn == Turn::Expire && self.replica.status().view == before.replica.status().view {
-            // The view is unchanged, so the new-view timer did not expire. Undo the turn, because
-            // the model explores no other timer.
+            // The model explores only timeouts that move the replica to a new view. This timeout
+            // left the view unchanged, so undo its effects.
             *self = before;
             return 0;
         }
@@ -313,7 +321,8 @@ impl Node {
         self.release(context, out)
     }
 
-    /// Makes the records durable, then carries out the effects. Returns the number of records.
+    /// Writes the log records in `out` durably, then performs the effects in `out`, such as sending
+    /// messages. Returns the number of records written.
     fn release(&mut self, context: &mut Context, mut out: Outbox) -> usize {
         let early = out.leave_early(self.reserved);
         let mut scratch = Disk::default();
@@ -332,7 +341,8 @@ impl Node {
                     self.turn(context, Input::CheckpointDurable { seq });
                 }
                 Effect::Report(report) => self.track_report(&report),
-                // The model covers neither client certificates nor catch-up.
+                // Ignore these effects. The model does not cover block certificates, stored states,
+                // catching up or epoch changes.
                 Effect::StoreCertificate(_)
                 | Effect::StoreState { .. }
                 | Effect::SupplyBlocks { .. }
@@ -410,7 +420,9 @@ impl Node {
         }
     }
 
-    /// Checks S6 and S7 for the statements of a new or repeated message.
+    /// Checks a message that this replica sends or resends (S6, S7). Its statements must not
+    /// contradict the replica's earlier statements, and must not vote in a view that the replica
+    /// has left.
     fn check_statements(&mut self, context: &Context, envelope: EnvelopeId) {
         let new = &context.envelopes.get(envelope).statements;
         for earlier in self.sent.iter().flat_map(|sent| &context.envelopes.get(*sent).statements) {
@@ -472,7 +484,8 @@ impl Node {
         self.turn(context, Input::Executed(execution));
     }
 
-    /// Adds this replica's history to `summary`, against which the properties are checked.
+    /// Adds this replica's history to `summary`. The model checks the protocol's properties on that
+    /// summary.
     pub(crate) fn summarise(&self, context: &Context, summary: &mut Summary) {
         let history = &self.history;
         let executed = history.executed.iter();

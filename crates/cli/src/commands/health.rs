@@ -36,9 +36,9 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     if deep {
         let statuses = || answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
         // Send no transaction while replicas disagree on a block's result. The transaction would
-        // get no outcome. Worse, it would use up a slot of the window, and the window cannot
-        // advance during the disagreement. The replicas need a free slot to resolve the
-        // disagreement.
+        // get no outcome. Worse, it would use up one of the window's remaining slots. The replicas
+        // need a free slot to resolve their disagreement, and until then the window gains no new
+        // slots.
         if let Some(results) = TwoResults::found(client.trust().members(), statuses()) {
             return Err(Failure::new(ErrorCode::NoQuorum)
                 .what(format!("not healthy: {}", results.text()))
@@ -90,9 +90,9 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     Ok(if healthy { 0 } else { NO_QUORUM_EXIT })
 }
 
-/// Returns an explanation if too few replicas are voting to form a quorum. Checking that each
-/// replica accepts transactions is not enough. A replica cannot tell whether its connected peers
-/// are voting, so it may accept transactions even without a quorum.
+/// Returns an explanation if too few replicas are voting to form a quorum. This check is needed in
+/// addition to `is_ready`, because a replica may accept transactions even without a quorum: it
+/// cannot tell whether its connected peers are voting.
 fn no_quorum(
     answers: &[(String, Result<v1::Status, String>)],
     local: &BTreeSet<String>,
@@ -104,8 +104,8 @@ fn no_quorum(
 }
 
 /// Whether the replica that sent `answer` accepts transactions. The `/readyz` endpoint applies the
-/// same rule. Older nodes never set the status field `not_ready`, so for them the field `state`
-/// decides.
+/// same rule. The function checks `state` as well as `not_ready`, because older releases never set
+/// `not_ready`.
 fn is_ready(answer: &Result<v1::Status, String>) -> bool {
     answer.as_ref().is_ok_and(|status| status.state == "normal" && status.not_ready.is_empty())
 }
@@ -140,8 +140,8 @@ fn lines(answers: &[(String, Result<v1::Status, String>)], no_quorum: Option<&st
 }
 
 /// Commits an empty transaction. It changes nothing, but is ordered, executed and signed like any
-/// other. `no_quorum` explains why the replicas lack a quorum, or is `None` if they have one. If
-/// the commit fails, the error includes that explanation.
+/// other. If the replicas lack a quorum, the caller passes the reason in `no_quorum`. The error for
+/// a failed commit then includes that reason.
 async fn commit_empty(client: &Client, no_quorum: Option<&str>) -> Result<Commit> {
     let begin = Instant::now();
     let outcome = client.execute(&Operations::default()).await?;
@@ -157,7 +157,8 @@ async fn commit_empty(client: &Client, no_quorum: Option<&str>) -> Result<Commit
 
 fn not_committed(outcome: Outcome, no_quorum: Option<&str>) -> Failure {
     let code = outcome.code().unwrap_or(ErrorCode::Unknown);
-    // Call `committed` only for its error, which explains why there is no receipt.
+    // The transaction did not commit, so `committed` returns an error that explains why. Build the
+    // failure message from that error.
     let Err(failure) = committed(outcome) else { return Failure::new(code) };
     match (code, no_quorum) {
         (ErrorCode::Unregistered, _) => {
@@ -170,17 +171,17 @@ fn not_committed(outcome: Outcome, no_quorum: Option<&str>) -> Failure {
     }
 }
 
-/// Finds the highest height that is certified on every replica, and compares the replicas' blocks
-/// at that height. Skips replicas that have pruned the block. Returns `None` if no block is
-/// certified.
+/// Checks that the replicas have the same block. Compares them at the highest height for which
+/// every replica has a certificate. Skips replicas that have pruned the block. Returns `None` if no
+/// block is certified.
 async fn compare_blocks(
     client: &Client,
     answers: &[(String, Result<v1::Status, String>)],
 ) -> Result<Option<Agreement>> {
     let certified = answers.iter().filter_map(|(_, answer)| Some(answer.as_ref().ok()?.certified));
     let Some(height) = certified.filter(|height| *height > 0).min() else { return Ok(None) };
-    // `client.block` verifies the block against the genesis, so compare each replica's hash with
-    // the hash of this block.
+    // Fetch the block with `client.block`, which verifies it against the genesis. The verified
+    // block is the reference: every replica must report the same hash.
     let block = client.block(height).await?;
     let hashes = client.hashes_at(height).await;
     let mut found = Agreement { height, replicas: 0, of: 0 };

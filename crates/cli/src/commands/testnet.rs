@@ -18,7 +18,8 @@ use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How long `testnet down` waits until the supervisor has released its lock on the directory.
+/// The maximum time that `testnet down` waits for the supervisor process to unlock the testnet's
+/// directory.
 const RELEASE_LIMIT: Duration = Duration::from_secs(10);
 
 pub(crate) fn run(context: &Context, command: Command) -> Result {

@@ -69,10 +69,10 @@ class _Loop:
 
     def run(self, work: Coroutine[Any, Any, _Found]) -> _Found:
         ended = threading.Event()
-        # Pass the result through this list, not through the future. The result may be an outcome,
-        # whose `__del__` can emit `IgnoredOutcomeWarning` only on the caller's thread. If the
-        # future held the outcome, the loop's thread might drop the last reference. `__del__` would
-        # then run on the wrong thread.
+        # Pass the result through this list, not through the future. If the future held the result,
+        # the loop's thread might drop the last reference, and the result's `__del__` would run on
+        # that thread. An `Outcome` needs its `__del__` to run on the caller's thread, the only
+        # place where it can emit `IgnoredOutcomeWarning`.
         found: list[_Found] = []
 
         async def watched() -> None:
@@ -104,9 +104,10 @@ class _Loop:
         return found.pop()
 
     def suspend(self, finish: Callable[[], Coroutine[Any, Any, None]]) -> bool:
-        """Runs `finish` and stops the thread, if the loop is idle.
+        """If the event loop is idle, runs the coroutine `finish` and then stops the loop's thread.
 
-        Returns false if other work is running. New work restarts the thread.
+        If other work is running, does nothing and returns false. A stopped thread starts again when
+        new work arrives.
         """
         if self._loop is None:
             return True
@@ -210,9 +211,10 @@ class Client:
         forks.watch(self)
 
     def suspend(self) -> bool:
-        """Closes all connections before a fork, unless a call is running.
+        """Closes all connections, so that the process can fork.
 
-        Returns whether the connections are now closed. The next call reopens them.
+        Does nothing if a client call is running. Returns whether the connections are now closed.
+        The client reopens them when it is next used.
         """
         return self._loop.suspend(self._client.disconnect)
 

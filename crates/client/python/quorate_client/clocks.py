@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-# Once a quorum has answered, the client waits a little longer for stragglers. It multiplies the
-# time elapsed so far by `_STRAGGLER_FACTOR`, and clamps the result to the range
+# Once a quorum has answered, the client waits a little longer for slow gateways. The extra wait is
+# the time elapsed so far multiplied by `_STRAGGLER_FACTOR`, clamped to the range
 # `_STRAGGLER_WAIT_S`.
 _STRAGGLER_FACTOR, _STRAGGLER_WAIT_S = 4, (0.02, 0.5)
 # The client compares its clock with the median of the gateways' clocks. If the difference exceeds
@@ -26,7 +26,10 @@ def reported_ledger_time(times_ms: Iterable[int], faults: int) -> int:
 
 
 def straggler_wait(took: float) -> float:
-    """How long to wait for the other gateways after enough of them have answered in `took` seconds."""
+    """How much longer to wait for slow gateways, once enough gateways have answered.
+
+    `took` is the number of seconds that those answers took.
+    """
     shortest, longest = _STRAGGLER_WAIT_S
     return min(max(took * _STRAGGLER_FACTOR, shortest), longest)
 

@@ -1,7 +1,7 @@
 //! Splits a state tree into parts (T2). The parts are the 2^depth subtrees at a given depth, from
-//! left to right. The hashes of the parts determine the root of the tree. So a replica can check
-//! the list of hashes against a known root, and then check each part against its hash, whichever
-//! peer sends the part.
+//! left to right. The hashes of the parts determine the root of the tree. So a replica first checks
+//! the list of hashes against a known root. It can then fetch each part from any peer, and check
+//! the part against its hash.
 
 use super::{EMPTY, bit, key_hash, leaf_hash, node_hash};
 use crate::digest::sha256;

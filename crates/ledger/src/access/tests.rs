@@ -97,7 +97,8 @@ impl Council {
         self.ask(sender, Governance::Approve { proposal, ready: None }.to_payload()).1
     }
 
-    /// Proposes changes on a ledger where one approval is enough.
+    /// Proposes `changes` as operator 10. The ledger must require only one approval, so that the
+    /// proposal alone applies the changes.
     fn decide(&mut self, changes: Vec<AccessChange>) -> Result<(), Refusal> {
         self.propose(10, changes).1
     }
@@ -130,13 +131,13 @@ impl Council {
         }
     }
 
-    /// Creates a ledger whose membership may change so that it tolerates no Byzantine fault
-    /// (f = 0).
+    /// Creates a ledger that allows membership changes to f = 0. After such a change, the ledger
+    /// tolerates no Byzantine fault.
     fn crash_only(approvals: u16) -> Self {
         Self::of(Genesis { allow_crash_only: true, ..genesis() }, approvals, 3)
     }
 
-    /// The height of the block in which operator `id` left.
+    /// The height of the block in which `id` ceased to be an operator.
     fn left(&self, id: u8) -> Option<Seq> {
         let state = self.machine().state();
         let record = OperatorRecord::from_bytes(state.get(&StateKey::OperatorRecord(key(id)))?);
@@ -316,7 +317,7 @@ fn spare_keys_of_one_person_count_once() {
         council.decide_by([11, 12], vec![AccessChange::SetApprovals(4)]),
         Err(Refusal::TooFewOperators)
     );
-    // After the first key is removed, its owner can still act with the spare key.
+    // After key 10 is removed, its owner can still act as an operator with the spare key 15.
     assert_eq!(council.decide_by([11, 12], vec![AccessChange::RemoveOperator(key(10))]), Ok(()));
     assert_eq!(council.decide_by([15, 11], vec![add_client(20)]), Ok(()));
     assert!(council.writes(20));
@@ -346,7 +347,8 @@ fn a_replaced_key_writes_for_another_hour_and_never_again() {
     assert!(council.writes_at(1, end - 1));
     assert!(!council.writes_at(1, end));
     assert_eq!(council.machine().pending_work().obligation, None);
-    // If a batch has an earlier time than the last block, ledger time does not go back.
+    // A batch with an earlier timestamp does not make the old key valid again, because ledger time
+    // never goes back.
     assert!(!council.writes_at(1, CREATED));
     assert!(council.writes(21));
     let state = council.machine().state();
@@ -366,7 +368,8 @@ fn a_rotation_needs_the_signature_of_the_new_key() {
         Err(Refusal::BadProof),
         "the signature names the old key too"
     );
-    // In each block, replicas verify at most one rotation signature per client.
+    // In each block, replicas verify at most one rotation signature per client. So the second
+    // rotation below is refused, although its signature is valid.
     let payloads = [other, council.rotation(1, 21, false)];
     let both = payloads.map(|payload| council.transaction(1, governance::APP, payload));
     assert_eq!(council.run(both.into()), [Err(Refusal::BadProof), Err(Refusal::RotatedTooOften)]);
@@ -431,8 +434,9 @@ fn gateways_learn_with_the_block_who_may_write() {
     assert!(block.header.height > Seq::ZERO);
 }
 
-/// The genesis can list the same key as both a client and an operator. Rotating the client key must
-/// not disable the operator.
+/// The genesis can list the same key as both a client and an operator. As long as the key is an
+/// operator's, the ledger must refuse to rotate or freeze it as a client key, because that would
+/// also disable the operator.
 #[test]
 fn an_operator_cannot_end_its_own_key_by_replacing_it_as_a_client() {
     let mut council = Council::of(Genesis { clients: vec![named(9), named(10)], ..genesis() }, 1, 3);
@@ -454,8 +458,8 @@ fn a_replaced_key_of_a_client_without_name_never_returns() {
     assert!(!council.writes(1) && council.writes(21));
 }
 
-/// The ledger must refuse a malformed operator key, because nobody can sign with it. Otherwise that
-/// key could end up as the ledger's only operator.
+/// The ledger must refuse a malformed operator key. Nobody can sign with such a key, so if it
+/// became the only operator key, nobody could approve changes.
 #[test]
 fn the_ledger_refuses_keys_whose_signatures_prove_nothing() {
     let mut council = Council::new(1);
@@ -489,8 +493,8 @@ fn a_spare_key_approves_in_place_of_a_removed_key() {
     assert_eq!(council.approve(12, proposal), Ok(()));
     assert_eq!(council.approve(10, removal), Ok(()));
     assert_eq!(council.approve(15, removal), Ok(()), "a person may approve that its other key leaves");
-    // The approval made with the removed key does not count, so the key's owner can approve again
-    // with another key.
+    // Key 12 has now been removed, so its approval of `proposal` no longer counts. Its owner can
+    // therefore approve again, with the spare key 15.
     assert_eq!(council.approve(11, proposal), Ok(()));
     assert!(!council.writes(20));
     assert_eq!(council.approve(15, proposal), Ok(()));

@@ -198,8 +198,9 @@ fn the_count_of_extra_sessions_leaves_the_state_with_the_last_session() {
     assert_eq!((counts(&ledger), sessions_and_reviews(&ledger)), (0, (0, 0)));
 }
 
-/// A simple model of the rule in C1, with sets of numbers instead of windows. The model omits
-/// evictions, because the test ends before any session can time out.
+/// A reference implementation of the rule that decides which transaction numbers a session accepts
+/// (C1). For simplicity, it stores the set of all used numbers instead of a sliding window. The
+/// model omits evictions, because the test ends before any session can time out.
 #[derive(Default)]
 struct Model {
     used: BTreeMap<(u8, u64), BTreeSet<u64>>,

@@ -1,4 +1,5 @@
-//! Builds a tree of any size from a stream of leaves. Memory use stays within the cache's budget.
+//! Builds a state tree of any size from a stream of leaves. Memory use stays within the size limit
+//! of the tree's cache.
 
 use super::merkle::Change;
 use super::node::Link;
@@ -7,25 +8,27 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::io;
 
-/// The memory overhead of each entry in `unsorted`, beyond its key and value bytes.
+/// The memory overhead of each entry in `TreeBuilder::unsorted`, beyond its key and value bytes.
 const KEY_OVERHEAD_BYTES: usize = size_of::<Leaf>() + 16;
 
 /// Builds a tree from batches of leaves. If the batches arrive in ascending order of key hash, the
 /// builder writes almost every page of the Merkle tree only once.
 ///
-/// The B-tree needs the keys in key order, which is unrelated to hash order. So the builder
-/// collects keys in memory up to a limit, sorts them, and writes them as one *run*. At the end, it
-/// merges all runs into the B-tree.
+/// The tree also indexes its keys in a B-tree. That index needs the keys in key order, which is
+/// unrelated to hash order. So the builder collects keys in memory up to a limit, sorts them, and
+/// writes them as one *run*. At the end, it merges all runs into the B-tree.
 pub struct TreeBuilder {
     tree: Tree,
     unsorted: Vec<Leaf>,
     unsorted_bytes: usize,
-    /// Each run is a B-tree of its own.
+    /// A cursor for each run (sorted group of keys) written so far. Each run is stored as a
+    /// separate B-tree.
     runs: Vec<keys::Cursor>,
 }
 
 impl TreeBuilder {
-    /// Begins an empty tree that writes its pages to the same log as the tree `beside`.
+    /// Creates a builder for a new tree. The new tree writes its pages to the same page log as the
+    /// existing tree passed in `beside`.
     pub fn beside(beside: &Tree) -> Self {
         let tree = Tree { pages: beside.pages.clone(), ..Tree::default() };
         Self { tree, unsorted: Vec::new(), unsorted_bytes: 0, runs: Vec::new() }
@@ -70,7 +73,7 @@ impl TreeBuilder {
         Ok(())
     }
 
-    /// Returns the saved tree.
+    /// Merges all added leaves into one tree, saves the tree and returns it.
     ///
     /// # Errors
     /// If the disk fails.

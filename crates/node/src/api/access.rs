@@ -1,5 +1,5 @@
 //! Reports who may send transactions, who may read the ledger, and who may change these permissions
-//! (A).
+//! (section A of `docs/protocol.md`).
 
 use crate::api::access_log;
 use crate::api::reads::max_entries;
@@ -87,8 +87,9 @@ fn access(state: &State, list: Option<&List>) -> v1::Access {
     access
 }
 
-/// Calls `take` for each leaf in `page`. `take` returns `None` if the leaf does not belong in the
-/// list. This function returns the cursor for the next page, or an empty key after the last page.
+/// Scans the state leaves of the given `kind` to fill one page of a list. The callback `take` adds
+/// a leaf to the list, or returns `None` to skip the leaf. This function returns the cursor for the
+/// next page, or an empty key after the last page.
 fn each(
     state: &State,
     kind: &'static [u8; 2],
@@ -102,8 +103,9 @@ fn each(
             return last.to_vec();
         }
         if take(key, leaf).is_some() {
-            // An entry in the answer is larger than its leaf. Allow 256 bytes for the extra fields:
-            // the public key and, for some clients, the `KeyRecord`.
+            // Estimate the size of the response. Each entry holds the data of its state leaf, plus
+            // about 256 bytes of extra fields: the public key and, for some clients, the
+            // `KeyRecord`.
             (entries, bytes) = (entries + 1, bytes + leaf.len() + 256);
         }
         last = key;
@@ -122,8 +124,8 @@ pub(crate) fn spare_operator_keys(state: &State) -> Option<u32> {
     (!persons.is_empty()).then(|| spare_keys(persons.into_values().collect(), needed))
 }
 
-/// How many keys can be lost, in the worst case, while at least `needed` persons still have a key.
-/// `keys` says how many keys each person has.
+/// The largest number of keys that can be lost so that, whichever keys they are, at least `needed`
+/// persons still have a key. Each element of `keys` is the number of keys that one person has.
 fn spare_keys(mut keys: Vec<u32>, needed: usize) -> u32 {
     keys.sort_unstable();
     let fatal = (keys.len() + 1).saturating_sub(needed);

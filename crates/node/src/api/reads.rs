@@ -17,9 +17,8 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 use tonic::Status;
 
-/// Limits how many queries for lists, such as a list of keys, run at the same time. Each one gets
-/// its own thread, because it reads many pages from disk. On a shared thread, it would delay
-/// network tasks.
+/// Limits the number of concurrent list queries, such as a query for a list of keys. A list query
+/// reads many pages from disk, so it runs on its own thread, where it cannot delay network tasks.
 static LONG_READS: Semaphore = Semaphore::const_new(16);
 
 /// The maximum number of entries in an answer, given the request's `limit`. A `limit` of zero asks

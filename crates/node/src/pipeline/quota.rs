@@ -1,7 +1,8 @@
 //! Limits how many transactions per second one client key may submit through this node (C5).
 //!
-//! Active clients share the capacity of the ledger fairly even without this quota. The quota is an
-//! optional hard limit on top of that. It applies even if no other client submits transactions.
+//! Active clients share the capacity of the ledger fairly even without this quota. The quota is
+//! optional. Unlike fair sharing, it limits a client even when no other client is submitting
+//! transactions.
 
 use governor::clock::{Clock, MonotonicClock};
 use governor::state::keyed::HashMapStateStore;
@@ -13,14 +14,14 @@ use std::num::NonZeroU32;
 /// The limiter removes inactive client keys only when it holds more than this many keys in total.
 const MAX_INACTIVE: usize = 10_000;
 
-/// Counts the transactions of each key. Only transactions with valid signatures count, so no client
-/// can use up the quota of another.
+/// Counts the transactions of each client key. Only transactions with valid signatures count, so a
+/// client cannot use up another client's quota by forging the sender.
 pub(crate) struct ClientQuota {
     limiter: RateLimiter<PublicKey, HashMapStateStore<PublicKey>, MonotonicClock>,
-    /// Once the limiter has more keys than this, it forgets the inactive ones. That cleanup visits
-    /// every key, so it must be rare. The threshold therefore grows with the number of active
-    /// clients. With a fixed threshold, the active clients alone could exceed it, and every
-    /// transaction would trigger a cleanup.
+    /// The number of keys above which the limiter forgets its inactive keys. This cleanup visits
+    /// every key, so it must be rare. The threshold grows with the number of active clients. If it
+    /// were fixed, the active clients alone could exceed it, and every transaction would trigger a
+    /// cleanup.
     most: Cell<usize>,
 }
 

@@ -14,8 +14,8 @@ pub(crate) fn known(application: &str) -> Versions {
 }
 
 /// The version text that this program sends to its peers, such as `0.2.0 rules/2`. The text names
-/// the newest rules that the program knows. A text without `rules/` stands for version 1 of the
-/// rules.
+/// the newest rules that the program knows. If a peer's text has no `rules/`, that peer knows only
+/// version 1 of the rules.
 pub(crate) fn version_text(application: &str) -> String {
     let Versions { ledger, application: own } = known(application);
     let version = env!("CARGO_PKG_VERSION");
@@ -70,8 +70,8 @@ mod tests {
     fn the_version_text_names_the_rules_that_a_program_knows() {
         let text = version_text(operation::APP);
         assert_eq!(versions_in(&text), Versions { ledger: rules::NEWEST, application: rules::FIRST });
-        // A program that knows only version 1 of the rules sends its program version and nothing
-        // else.
+        // If the text contains only a release number, the sender knows only version 1 of the
+        // ledger's rules and of the application's rules.
         assert_eq!(versions_in("0.1.0"), Versions { ledger: 1, application: 1 });
         assert_eq!(versions_in("0.2.0 rules/2 my tokens/3"), Versions { ledger: 2, application: 3 });
     }

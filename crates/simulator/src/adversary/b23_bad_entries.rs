@@ -1,6 +1,6 @@
-//! Behaviour 23: the replica's VIEW-CHANGE names invalid prepared slots. An entry may be a
-//! duplicate, be out of order, come from a later view, lie beyond the window, or have too few
-//! PREPAREs.
+//! Behaviour 23: a faulty replica puts invalid entries into the list of prepared slots in its
+//! VIEW-CHANGE. An entry may be duplicated or out of order. It may also name too high a view, name
+//! a slot beyond the window, or have too few PREPAREs.
 
 use super::b20_empty_prepared::with_prepared;
 use super::{Behaviour, Held, Liar, at_once};

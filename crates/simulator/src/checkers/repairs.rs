@@ -1,12 +1,12 @@
-//! Property M5: a replica's answer to a STATUS stays within the byte budget (R1), however much the
-//! peer claims to be missing.
+//! Checks property M5: the messages that a replica resends in answer to a peer's STATUS stay within
+//! the byte budget (R1), even if the peer claims to lack many slots.
 
 use super::Violation;
 use quorate_codec::encode_message;
 use quorate_types::{Message, ReplicaId};
 
-/// A replica may finish resending a slot even if that exceeds the budget. The check therefore
-/// allows this many extra messages, for the slot's batch or block and its signed statements.
+/// How many messages a replica may send beyond its byte budget. A replica that has begun to resend
+/// a slot may send all of the slot's messages: its batch or block, and its signed statements.
 const LAST_SLOT_MESSAGES: usize = 3;
 /// The number of bytes in each message that do not count against the budget.
 const UNCOUNTED_BYTES: usize = 512;

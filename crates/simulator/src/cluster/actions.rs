@@ -135,7 +135,8 @@ impl Cluster {
         };
         process.state.index().add_block(&block);
         if steps::append_executed(&mut process.blocks, &block).is_err() {
-            // D3: a failed write ends the process before any other replica learns of the block.
+            // The block could not be written. The process exits now, before it reports the block to
+            // any other replica (D3).
             hit("a full disk stops a process");
             return self.exit(member);
         }
@@ -154,8 +155,8 @@ impl Cluster {
         self.done(member, at, Event::Executed(block));
     }
 
-    /// Delivers `event`, an execution result, to the core at virtual time `at`. Results stay in
-    /// order.
+    /// Delivers `event`, an execution result, to the core at virtual time `at`. The delivery waits
+    /// longer if an earlier result is still pending, so that results arrive in order.
     fn done(&mut self, member: ReplicaId, at: u64, event: Event) {
         let node = &mut self.nodes[member.index()];
         let incarnation = node.incarnation;
@@ -222,8 +223,9 @@ impl Cluster {
     fn cannot_read(&mut self, member: ReplicaId, error: &dyn std::fmt::Display) {
         self.checkers.unreadable(member, error);
         if let Some(process) = &mut self.nodes[member.index()].process {
-            // Mark the block store as damaged, so that the next startup scans all its files. If
-            // marking fails, the next process will detect the damage again.
+            // Mark the block store as damaged, so that the next startup scans all its files. A
+            // failure to write the mark is harmless: after its restart, the replica will detect the
+            // damage again.
             let _ = process.blocks.mark_damaged();
         }
         self.exit(member);
@@ -257,8 +259,8 @@ impl Cluster {
         let Some(process) = &self.nodes[member.index()].process else { return StoredOutcome::Pending };
         let asked = &asked.transaction;
         let links = self.genesis.parameters.most_links();
-        // A read can fail here on a faulty member. Replicas do not read sealed block files at
-        // startup, so damage in these files may not have been noticed yet.
+        // Reading a block may fail, but only if the member is faulty. A member can be running with
+        // a damaged sealed block file, because it does not read sealed files at startup.
         let unreadable = || {
             assert!(self.checkers.faulty.contains(&member), "{member} cannot read its blocks");
             StoredOutcome::Pending
@@ -272,9 +274,10 @@ impl Cluster {
                 (other.sender, other.session, other.number) == (asked.sender, asked.session, asked.number)
             });
             if took {
-                // The transaction may be void in this block, but that needs no check. Callers ask
-                // only about numbers that the ledger has already used. So if this block did not use
-                // the number, a later block did, and an outcome exists either way.
+                // There is no need to check whether the transaction is void in this block. Callers
+                // ask only about transaction numbers that the ledger has already used. If the
+                // transaction is void here, a later block used its number, so an outcome exists in
+                // either case.
                 let Ok(proof) = process.blocks.proof(height, links) else { return unreadable() };
                 return if proof.is_some() { StoredOutcome::Proven } else { StoredOutcome::Pending };
             }
@@ -283,7 +286,8 @@ impl Cluster {
         if process.blocks.first() > Seq::new(1) { StoredOutcome::Pruned } else { StoredOutcome::Pending }
     }
 
-    /// Whether every running honest member has pruned the block that holds the outcome of `asked`.
+    /// Whether every running honest member has pruned the block that holds the outcome of the
+    /// transaction `asked`.
     pub fn is_outcome_pruned(&self, asked: &SignedTransaction) -> bool {
         let honest = |member: &ReplicaId| self.is_up(*member) && !self.checkers.faulty.contains(member);
         ReplicaId::all(self.members.count())
@@ -298,6 +302,6 @@ pub enum StoredOutcome {
     Proven,
     /// The outcome is not in any stored block yet, or its block has no certificate.
     Pending,
-    /// No block in the store has the outcome, and the store has removed older blocks.
+    /// No stored block has the outcome, but it may have been in a block that the store has pruned.
     Pruned,
 }

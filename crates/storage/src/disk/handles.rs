@@ -10,9 +10,9 @@ use std::sync::Arc;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     Read,
-    /// Reads and writes an existing file.
+    /// Opens an existing file for reading and writing.
     Write,
-    /// Reads and writes a new file.
+    /// Creates a file, and opens it for reading and writing.
     Create,
 }
 

@@ -7,8 +7,8 @@ use quorate_types::genesis::address::{api_fault, peer_fault};
 use quorate_types::genesis::check_new_name;
 use quorate_types::{Genesis, LedgerTime, RegistryMode};
 
-/// How far in the future a genesis's creation time may be before it causes a warning. The tolerance
-/// allows for normal clock skew.
+/// A genesis causes a warning if its creation time is more than this many milliseconds in the
+/// future. The tolerance allows for normal clock skew.
 const CREATED_TOLERANCE_MS: u64 = 10_000;
 
 /// Returns a warning for each mistake in `genesis`. `now_ms` is this machine's current time.
@@ -21,8 +21,8 @@ pub(super) fn warnings(genesis: &Genesis, now_ms: u64, applications: &[String]) 
     }
     if !applications.contains(&genesis.app) {
         found.push(format!(
-            "this program has no application {}, only {}; a node can run only if its program contains the \
-             application, and names are case-sensitive",
+            "this program has no application {}, only {} (names are case-sensitive); a node cannot run \
+             this ledger unless its program contains the application",
             word(&genesis.app),
             applications.join(", ")
         ));

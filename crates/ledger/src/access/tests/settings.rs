@@ -96,8 +96,8 @@ fn a_failed_read_of_a_lease_makes_execution_return_the_error() {
     council.ledger.machine.shared_state().write().tree = builder.finish().unwrap();
     log.disk().reads = 0;
     log.disk().failing_reads = 0..1;
-    // `decide` calls `Machine::execute`, which panics if `try_execute` returns an error. So the
-    // expected panic shows that `try_execute` reported the failed read.
+    // The test checks that `Machine::try_execute` returns an error for the failed read. It expects
+    // a panic because `decide` goes through `Machine::execute`, which panics on that error.
     let _ = council.decide(vec![AccessChange::EndLease(b"job".to_vec())]);
 }
 
@@ -149,9 +149,10 @@ fn an_approved_but_impossible_proposal_is_tried_once_for_each_block() {
     let approve = || Governance::Approve { proposal, ready: None }.to_payload();
     let both = [11, 12].map(|id| council.transaction(id, governance::APP, approve()));
     assert_eq!(council.run(both.into()), [Err(Refusal::KeyInUse); 2]);
-    // One block holds the final approvals of `leave`, of `join`, and of `leave` again. The first
-    // fails, because too few operators would remain. The last succeeds, because `join` has added an
-    // operator by then.
+    // The proposal `leave` removes an operator, and the proposal `join` adds one. Each needs one
+    // more approval. In a single block, operator 12 approves `leave`, then `join`, then `leave`
+    // again. The first approval fails, because too few operators would remain. The third succeeds,
+    // because `join` has added an operator by then.
     let (leave, _) = council.propose(10, vec![AccessChange::RemoveOperator(key(12))]);
     assert_eq!(council.decide_by([10, 11], vec![AccessChange::SetApprovals(3)]), Ok(()));
     let (join, _) = council.propose(10, vec![add_operator(13)]);

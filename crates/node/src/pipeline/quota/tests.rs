@@ -30,7 +30,8 @@ fn inactive_clients_are_forgotten() {
     assert!(quota.limiter.len() <= MAX_INACTIVE + 1, "{}", quota.limiter.len());
 }
 
-/// If a cleanup finds few inactive clients, cleanups must become less frequent.
+/// The quota removes inactive clients whenever its table exceeds a threshold. If most clients are
+/// active, the threshold must grow, so that this costly cleanup runs rarely.
 #[test]
 fn many_active_clients_are_rarely_searched() {
     let an_hour = std::time::Duration::from_secs(3_600);

@@ -14,7 +14,8 @@ fn genesis_and_handovers() -> (TrustRoot, Vec<Handover>) {
     (TrustRoot::from_genesis(genesis).unwrap(), receipt.handovers)
 }
 
-/// A lying gateway must not damage the handovers that this node needs to start again.
+/// A node stores the handovers that it needs for a restart. A forged handover from a gateway must
+/// not overwrite a stored one.
 #[test]
 fn g2_an_invalid_handover_replaces_no_valid_one() {
     let directory = tempfile::tempdir().unwrap();
@@ -32,8 +33,9 @@ fn g2_an_invalid_handover_replaces_no_valid_one() {
     assert_eq!(first().as_ref(), handovers.first());
 }
 
-/// Public CAs issue certificates that are valid only for server authentication. A gateway that
-/// requires client certificates refuses a server-only certificate.
+/// Public CAs issue certificates that are valid only for server authentication. A node cannot use
+/// such a certificate to connect to a gateway that requires client certificates, and `refusal` must
+/// detect this problem in the node's configuration.
 #[test]
 fn a_certificate_for_servers_only_cannot_be_shown_to_gateways() {
     use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};

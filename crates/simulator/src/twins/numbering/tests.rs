@@ -3,8 +3,10 @@ use crate::partitions::Partition;
 use crate::twins::Variant;
 use std::collections::BTreeSet;
 
-/// The canonical form of `script`: the smallest script that `swaps` can produce from it. Equivalent
-/// scripts have the same canonical form.
+/// The canonical form of `script`, a sequence of network partitions. A *swap* exchanges the two
+/// copies of one or more twinned members, and so yields an equivalent script. This function applies
+/// each of `swaps` and returns the smallest result, so equivalent scripts have the same canonical
+/// form.
 fn class(script: &[Partition], swaps: &Swaps, members: usize, twins: usize) -> Vec<Partition> {
     let images = swaps
         .iter()
@@ -14,8 +16,8 @@ fn class(script: &[Partition], swaps: &Swaps, members: usize, twins: usize) -> V
 
 #[test]
 fn scripts_that_differ_by_swaps_have_one_number() {
-    // Enumerate all short scripts. Each consists of two partitions of five processes, and two of
-    // the processes are twins.
+    // Enumerate all scripts of two steps. Each step partitions the network of five processes. Two
+    // of the five are twins: they run as the same replica.
     let space = Space::new(4);
     let partitions = Partition::all(5, 3);
     let swaps: Swaps = [0, 1].into();
@@ -33,8 +35,9 @@ fn swaps_of_two_pairs_are_counted_too() {
     let classes: BTreeSet<_> =
         partitions.iter().map(|one| class(std::slice::from_ref(one), &swaps, 7, 2)).collect();
     assert_eq!(space.counts[&(1, swaps.clone())], classes.len() as u128);
-    // Burnside's lemma: count the scripts that each swap leaves unchanged. The average of these
-    // counts is the number of classes.
+    // Count the classes of equivalent scripts with Burnside's lemma. For each way to swap twins,
+    // count the scripts that it leaves unchanged. The number of classes is the average of these
+    // counts.
     let alone = |swap: u8| partitions.iter().filter(|one| swapped(one, swap, 7, 2) == **one).count() as u128;
     let kept: u128 = swaps.iter().map(|swap| alone(*swap).pow(9)).sum();
     assert_eq!(space.counts[&(9, swaps)], kept / 4);
@@ -50,7 +53,8 @@ fn neighbouring_numbers_are_different_scenarios_up_to_swaps() {
             let scenario = space.scenario(number);
             assert_eq!(scenario.twinned.len(), twins);
             assert!(scenario.views.iter().all(|phases| phases.len() == 3) && scenario.views.len() == 3);
-            // Compare canonical forms, so that scenarios that differ only by swaps count as equal.
+            // Two scenarios count as equal if they differ only in which copy of a twinned member is
+            // which. So reduce each scenario to a canonical form before comparing.
             let swaps: Swaps = match scenario.variant {
                 Variant::TwinRestarts | Variant::TwinForgets => {
                     (0..1u8 << twins).filter(|swap| swap & 1 == 0).collect()

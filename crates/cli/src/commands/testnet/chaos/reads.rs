@@ -36,7 +36,7 @@ pub(super) enum Promise {
     /// The answer includes every transaction that was acknowledged at least `max_age` before the
     /// read began.
     Fresh { max_age: Duration },
-    /// The answer is the state of one replica.
+    /// The answer comes from the state of one replica, and may be out of date.
     Local,
 }
 
@@ -140,8 +140,8 @@ impl Reader {
         }
         let keys = [StateKey::Kv(key)];
         let (promise, read) = if self.only.is_some() {
-            // Half of these reads demand a minimum height: the greatest height that any reader has
-            // seen so far.
+            // With probability 1/2, demand an answer that is at least as new as the highest block
+            // that any reader has seen so far.
             let seen = {
                 let reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
                 reads.iter().map(|read| read.height).max().filter(|_| self.random.bool()).unwrap_or_default()
@@ -198,7 +198,8 @@ pub(super) fn count_by_promise(reads: &[Read]) -> Result<String, String> {
     Ok(format!("{counts} reads match the ledger at their blocks, and are as new as promised"))
 }
 
-/// Converts the `current` reads into input for [`linearizable`](super::register::linearizable).
+/// Selects the reads with the promise [`Promise::Current`], and converts them into input for the
+/// check [`linearizable`](super::register::linearizable).
 pub(super) fn current(reads: &[Read]) -> impl Iterator<Item = Seen> {
     reads.iter().filter(|read| read.promise == Promise::Current).map(|read| Seen {
         key: read.key.clone(),
@@ -208,8 +209,9 @@ pub(super) fn current(reads: &[Read]) -> impl Iterator<Item = Seen> {
     })
 }
 
-/// Checks that the primary, replica `node`, answered reads while it was cut off. Without those
-/// answers, the run cannot show that a cut-off primary answers correctly.
+/// Checks that the primary (replica number `node`) answered some reads while it was cut off from
+/// the other replicas. If it answered none, the run has not tested whether an isolated primary
+/// answers correctly.
 pub(super) fn cut_off_answered(
     reads: &[Read],
     node: usize,
@@ -217,7 +219,7 @@ pub(super) fn cut_off_answered(
 ) -> Result<String, String> {
     let answered = reads.iter().filter(|read| read.by == Some(node) && during.contains(&read.asked)).count();
     match answered {
-        0 => Err(format!("node{node} was primary and cut off, and answered no read in that time")),
+        0 => Err(format!("node{node} answered no read while it was the primary and was cut off")),
         _ => Ok(format!(
             "a primary that was cut off answered {answered} reads in that time, and each answer met its \
              consistency level"
@@ -245,7 +247,8 @@ fn check_age(reads: &[Read], acknowledged: &[Acknowledged]) -> Result<(), String
             Promise::Fresh { max_age } => max_age + AGE_TOLERANCE,
             Promise::Proven { .. } | Promise::Local => continue,
         };
-        // If the read began less than `age` after the start of the run, any state is recent enough.
+        // The answer may be out of date by up to `age`. If the run had not lasted that long when
+        // the read began, no answer can be too old.
         let Some(since) = read.asked.checked_sub(age) else { continue };
         let before = answers.partition_point(|(answered, _)| *answered < since);
         let known = before.checked_sub(1).map_or(Seq::ZERO, |last| answers[last].1);
