@@ -67,8 +67,8 @@ impl DiskShim {
         disks
     }
 
-    /// Makes operations fail on files whose path contains `path`. With the fault `full`, writes
-    /// that extend a file fail. With `eio`, syncs fail.
+    /// Injects a disk fault for all files whose path contains `path`. If `fault` is "full", writes
+    /// that extend a file fail. If it is "eio", syncs fail.
     pub(crate) fn inject(&self, fault: &str, path: &str) {
         let draft = self.faults.join("draft");
         std::fs::write(&draft, path).unwrap();
@@ -108,10 +108,10 @@ impl DiskShim {
             }
             std::fs::remove_file(journal).unwrap();
         }
-        // The folder `names` contains one list for each simulated directory. The list records the
-        // directory's unsynced creations, renames and removals. The shim keeps each removed or
-        // replaced file as a link in `names`, so that the change can be undone. Sort the entries of
-        // `names`, so that each list comes before its links.
+        // Undo the changes to directories that were not synced. For each directory, the folder
+        // `self.names` holds a list of the files that were created, renamed or removed since the
+        // last sync. The folder also holds a link to each removed or replaced file, so that the
+        // file can be restored. Sorting puts each list before its links.
         let mut entries: Vec<PathBuf> =
             std::fs::read_dir(&self.names).unwrap().map(|entry| entry.unwrap().path()).collect();
         entries.sort();

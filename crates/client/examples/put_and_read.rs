@@ -18,7 +18,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let proven = client.kv().put("hello", "world").await?.committed()?;
     println!("{proven}");
     std::fs::write("receipt.json", proven.receipt.to_json())?;
-    println!("receipt.json proves it: quorate receipt verify receipt.json");
+    println!("to verify the write: quorate receipt verify receipt.json");
 
     let value = client.kv().value("hello").await?.ok_or("the key is absent")?;
     println!("hello = {}", String::from_utf8_lossy(&value));

@@ -13,14 +13,15 @@ use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// How many results of [`BlockState::first_stored`] a block caches. The cache helps because each
-/// write of the built-in application repeats the same few searches for expiries and leases.
+/// How many results of [`BlockState::first_stored`] are cached while a block executes. The cache
+/// helps because the built-in application repeats the same few searches, for expiries and leases,
+/// on every write.
 const REMEMBERED_SEARCHES: usize = 16;
 
 /// The state before a block, with the changes that the block has made so far.
 #[derive(Debug)]
 pub(crate) struct BlockState<'a> {
-    /// The ledger's own leaves.
+    /// The keys and values that belong to the ledger itself rather than to an application.
     leaves: &'a Leaves,
     tree: &'a Tree,
     changes: Changes,
@@ -28,9 +29,10 @@ pub(crate) struct BlockState<'a> {
     failure: OnceCell<io::Error>,
     /// Recent results of [`BlockState::first_stored`].
     searches: RefCell<BTreeMap<Vec<u8>, Option<Vec<u8>>>>,
-    /// Caches the first key that a lookup did not find in `tree`. Each write of the built-in
-    /// application looks up the same key, `KV_LEASE_REVIEW`. On a ledger without leases that key is
-    /// always absent, so the cache saves a search per write.
+    /// One key that is known to be absent from `tree`: the first that a lookup failed to find. This
+    /// cache saves one search per write on a ledger without leases. On such a ledger the key
+    /// `KV_LEASE_REVIEW` is always absent, yet the built-in application looks it up for every
+    /// write.
     absent: OnceCell<Vec<u8>>,
     /// The cached result of [`BlockState::persons`], computed on first use.
     persons: OnceCell<BTreeMap<PublicKey, i64>>,
@@ -56,7 +58,7 @@ impl<'a> BlockState<'a> {
         }
     }
 
-    /// The ledger's own leaves, without the changes of the block.
+    /// The keys and values that belong to the ledger itself, as they were before this block.
     pub(crate) fn leaves(&self) -> &'a Leaves {
         self.leaves
     }
@@ -75,8 +77,8 @@ impl<'a> BlockState<'a> {
     }
 
     /// Reads a key on behalf of the ledger itself. If the read fails, returns `None`, and
-    /// [`BlockState::into_changes`] later discards the block. An application's read unwinds on
-    /// failure. This method must not, because no caller would catch the panic.
+    /// [`BlockState::into_changes`] later discards the block. Unlike a read by an application, this
+    /// method must not panic on failure, because no caller would catch the panic.
     pub(crate) fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
         self.try_get(key).unwrap_or_else(|error| {
             self.failure.get_or_init(|| error);
@@ -98,9 +100,9 @@ impl<'a> BlockState<'a> {
         found
     }
 
-    /// Unwinds out of the application if `read` has failed, so that the application cannot mistake
-    /// the failure for an absent key. [`BlockState::into_changes`] reports the failure, even if the
-    /// application catches the unwind.
+    /// Unwraps the result of a read. If the read has failed, aborts the application's code with a
+    /// panic, so that the application cannot mistake the failure for an absent key.
+    /// [`BlockState::into_changes`] reports the failure, even if the application catches the panic.
     fn or_abort<T>(&self, read: io::Result<T>) -> T {
         read.unwrap_or_else(|error| {
             self.failure.get_or_init(|| error);
@@ -138,9 +140,9 @@ impl<'a> BlockState<'a> {
             if !proposals.iter().any(|kind| key.starts_with(kind)) {
                 self.refused.get_mut().clear();
             }
-            // Always record the removal of a lease (A8). A lease belongs to the application, so it
-            // is never in `self.leaves`. This method therefore cannot tell whether the lease
-            // existed before the block.
+            // A removal need not be recorded if the key did not exist before the block. But
+            // `self.leaves` can tell that only for the ledger's own keys. A lease is stored under
+            // an application key, so its removal is always recorded (A8).
             if value.is_some() || !StateKey::is_own(&key) || self.leaves.contains_key(&key) {
                 self.changes.insert(key, value);
             } else {
@@ -149,7 +151,8 @@ impl<'a> BlockState<'a> {
         }
     }
 
-    /// How many operator keys each person has, indexed by the person's first key.
+    /// Counts the operator keys that each person holds: one person may have spare keys. The map
+    /// identifies a person by that person's first key.
     pub(crate) fn persons(&self) -> &BTreeMap<PublicKey, i64> {
         self.persons.get_or_init(|| {
             let mut persons = BTreeMap::new();
@@ -163,10 +166,11 @@ impl<'a> BlockState<'a> {
         })
     }
 
-    /// Calls `make` to compute the changes of the approved `proposal`. If the changes are
-    /// impossible, this function caches the refusal, and later approvals in this block get the same
-    /// refusal at once. Without the cache, an operator could send many small approvals, and each
-    /// one would make all replicas try the changes again.
+    /// Calls `make` to compute the state changes for `proposal`, which has enough approvals from
+    /// operators. If `make` refuses the proposal, the refusal is cached, and later approvals in
+    /// this block reuse it. Without the cache, an operator could waste every replica's time by
+    /// approving the same proposal many times: an approval is cheap to send, but each would run
+    /// `make` again.
     pub(crate) fn make_approved(
         &self,
         proposal: TransactionId,
@@ -188,7 +192,7 @@ impl<'a> BlockState<'a> {
         self.rotations.insert(client)
     }
 
-    /// The changes of the block, unless a read has failed.
+    /// Returns the changes that the block has made, or the error if a read of the state has failed.
     pub(crate) fn into_changes(self) -> io::Result<Changes> {
         self.failure.into_inner().map_or(Ok(self.changes), Err)
     }
@@ -244,8 +248,9 @@ impl<'a> Namespace<'a> {
         self.get_full(&self.full_key(key))
     }
 
-    /// Registers a blind put of `key` (see `kv/blind_puts.rs`), and returns `true`. Returns `false`
-    /// instead if blind puts are disabled or this block has already changed `key`.
+    /// Registers a blind put of `key`, that is, a put that does not read the old value (see
+    /// `kv/blind_puts.rs`). Returns `false`, and registers nothing, if blind puts are disabled or
+    /// this block has already changed `key`.
     pub(crate) fn add_blind_put(&mut self, key: &[u8], flag_offset: usize) -> bool {
         let key = self.full_key(key);
         let is_unchanged = !self.changes.contains_key(&key) && !self.block.changes.contains_key(&key);
@@ -264,9 +269,9 @@ impl<'a> Namespace<'a> {
         self.changes.insert(self.full_key(key), None);
     }
 
-    /// The first key that is `from` or greater, with its value. The search time grows with the
-    /// logarithm of the number of keys, and with the number of keys after `from` that this block
-    /// has removed.
+    /// The first key that is `from` or greater, with its value. The search takes logarithmic time
+    /// in the number of keys. It repeats for each key that it must skip because this block has
+    /// removed the key.
     pub fn next(&self, from: &[u8]) -> Option<(Vec<u8>, Arc<[u8]>)> {
         let mut from = self.full_key(from);
         loop {
@@ -290,8 +295,8 @@ impl<'a> Namespace<'a> {
 }
 
 fn first_from<'a, T>(map: &'a BTreeMap<Vec<u8>, T>, from: &[u8]) -> Option<&'a [u8]> {
-    // Skip the search if all keys in the map are less than `from`. That is the usual case, since
-    // most maps of changes are small.
+    // Fast path: skip the search if all keys in the map are less than `from`. This is the usual
+    // case, because the map usually holds only a few changed keys.
     map.last_key_value().filter(|(last, _)| last.as_slice() >= from)?;
     let range = (Bound::Included(from), Bound::Unbounded);
     map.range::<[u8], _>(range).next().map(|(key, _)| key.as_slice())

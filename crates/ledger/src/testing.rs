@@ -103,8 +103,8 @@ impl Ledger {
         self.machine.state().snapshot()
     }
 
-    /// A valid request to raise the rules, with enough approvals and the declarations of all
-    /// members.
+    /// A valid request to switch `application` to the given version of its rules. Enough operators
+    /// have approved the request, and every member has signed a declaration that it is ready.
     pub(crate) fn raise_to(&self, application: &str, version: u32) -> Raise {
         let until = LedgerTime(self.time() + VALIDITY);
         let target = RaiseTarget { application: application.to_owned(), version, until };
@@ -123,7 +123,8 @@ impl Ledger {
         Raise { approvals: approvals.collect(), declarations: declarations.collect(), target }
     }
 
-    /// Executes a raise in a block of its own, as transaction `number` of client 9.
+    /// Executes `asked`, a request to raise the version of the rules, in a block of its own. Client
+    /// 9 sends the request, with the transaction number `number`.
     pub(crate) fn ask_to_raise(&mut self, number: u64, asked: &Raise) -> TransactionResult {
         let mut signed = self.transaction((9, 0, number), vec![]);
         signed.transaction.app = governance::APP.to_owned();

@@ -40,8 +40,8 @@ pub struct NodeSection {
     /// A file whose first line is the passphrase for the vote key and the transport key. Needed
     /// only if the keys are encrypted. Only the owner of this file may have access to it.
     pub key_passphrase_file: Option<PathBuf>,
-    /// Records every input of the protocol to a file in this directory, for `quorate debug replay`.
-    /// Each start of the node begins a new file.
+    /// A directory in which the node records every input to the protocol, so that
+    /// `quorate debug replay` can replay the inputs. Each start of the node begins a new file.
     pub record: Option<PathBuf>,
 }
 
@@ -144,7 +144,8 @@ impl Default for PeerSection {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct LogSection {
-    /// Levels in the syntax of `tracing`: `info`, `debug`, `quorate_node=debug`.
+    /// Which messages to log, as a filter in the syntax of the `tracing` crate. Examples: `info`,
+    /// `debug`, `quorate_node=debug`.
     pub level: String,
     pub format: LogFormat,
 }
@@ -181,7 +182,7 @@ pub struct StorageSection {
     /// How many blocks to keep below the local checkpoint. By default, the node keeps all blocks.
     /// It removes only whole files of blocks, so it may keep more blocks than requested.
     pub retain_blocks: Option<u64>,
-    /// The size of a block file in MiB. Values above 4,095 are capped at 4 GiB.
+    /// The size of a block file in MiB. A file is at most 4 GiB, even if this value is larger.
     pub block_file_mib: NonZeroU16,
     /// The node warns the operator when the data directory exceeds this size in MiB. Exceeding this
     /// limit never makes the node remove data.
@@ -223,8 +224,8 @@ pub struct TestnetSection {
     pub slow_log_sync_ms: u64,
     /// Makes a sync of the log fail after this many syncs have succeeded.
     pub fail_log_sync_after: Option<u64>,
-    /// Flips a bit of this key's value in memory, once the key exists. The replica's ledger then
-    /// differs from the ledgers of the other replicas.
+    /// The name of a key to corrupt. Once the key exists in the ledger, the replica flips a bit of
+    /// its value in memory. The replica's state then differs from that of the other replicas.
     pub corrupt_key: Option<String>,
 }
 
@@ -325,9 +326,9 @@ impl FileConfig {
         for path in [&mut node.dir, &mut node.genesis, &mut node.keys].into_iter().chain(named) {
             *path = base.join(&*path);
         }
-        // Users may mistype the `__` in a variable's name as `_`. That typo usually causes only a
-        // warning. But the typo is an error if it leaves a TLS setting unset, since the node would
-        // then serve clients without the intended protection.
+        // Users may type `_` for `__` in the name of an environment variable. The node usually only
+        // warns about this typo. But it refuses to start if the typo leaves a TLS setting unset,
+        // since it would then serve clients without the intended protection.
         let has_tls = config.api.tls_cert.is_some() && config.api.tls_key.is_some();
         let is_missed = |name: &String| match name.as_str() {
             "QUORATE_API_TLS_CERT" | "QUORATE_API_TLS_KEY" => !has_tls,
@@ -395,10 +396,10 @@ fn override_key(
     Err(wrong(first_error.unwrap_or_default()))
 }
 
-/// The possible interpretations of an environment variable's `text`. First comes a TOML value
-/// (number, boolean, list or table), then the plain string, then a comma-separated list. The caller
-/// uses the first interpretation that fits the key's type, so `0` is a number for `threads.verify`
-/// but a string for `node.name`.
+/// Returns the possible interpretations of `text`, the value of an environment variable. In order,
+/// they are: a TOML value (number, boolean, list or table), a plain string, and a comma-separated
+/// list. The caller uses the first interpretation that fits the key's type, so `0` is a number for
+/// `threads.verify` but a string for `node.name`.
 fn values(text: &str) -> impl Iterator<Item = toml::Value> {
     let structure = || {
         let document: toml::Table = toml::from_str(&format!("value = {text}")).ok()?;

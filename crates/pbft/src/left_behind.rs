@@ -3,7 +3,8 @@
 //!
 //! A replica can leave view v just before the other members accept the NEW-VIEW for v. That replica
 //! then waits in v+1 and casts no votes in v. Once the replica has waited for the maximum view
-//! timeout, the other members suspect v, so that all members meet in v+1.
+//! timeout, the other members also ask to leave v (they *suspect* v), so that all members meet in
+//! v+1.
 
 use crate::outbox::Outbox;
 use crate::replica::Replica;
@@ -14,13 +15,13 @@ use quorate_types::{Monotonic, Now, ReplicaId, Status, Suspicion, View};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The cap on how many views a replica may suspect because one particular member is waiting in the
-/// next view. Once the cap is reached, the replica may suspect only one more view per interval (see
-/// [`INTERVAL_TIMEOUTS`]). The cap limits the harm that a faulty member can do by pretending to
-/// wait.
+/// How many view changes a replica may ask for in quick succession because the same member is
+/// waiting in the next view. After that, the replica asks for at most one per interval (see
+/// [`INTERVAL_TIMEOUTS`]). Without this limit, a faulty member could force one view change after
+/// another by pretending to wait.
 const MAX_VIEW_CHANGES: u32 = 4;
-/// How long a replica waits between suspicions once it has reached `MAX_VIEW_CHANGES` for a member.
-/// The wait is given in multiples of the maximum view timeout.
+/// Once a replica has asked for `MAX_VIEW_CHANGES` view changes on behalf of one member, it asks
+/// for only one more per interval. This is the interval's length, in maximum view timeouts.
 const INTERVAL_TIMEOUTS: u32 = 16;
 
 /// The members that are waiting in the next view. Records each member's view and when its wait
@@ -28,14 +29,15 @@ const INTERVAL_TIMEOUTS: u32 = 16;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LeftBehind {
     waiting: BTreeMap<ReplicaId, (View, Monotonic)>,
-    /// For each member, how many views this replica has suspected on that member's behalf, and when
-    /// the current interval began. The count drops by one per interval.
+    /// The state of a rate limit for each member: a count, and the start of the current interval
+    /// (see [`INTERVAL_TIMEOUTS`]). The count rises by one whenever this replica asks for a view
+    /// change because the member is waiting. It drops by one per interval.
     suspected: BTreeMap<ReplicaId, (u32, Monotonic)>,
 }
 
 impl LeftBehind {
-    /// Whether this replica may suspect one more view on behalf of `member`. If so, adds the view
-    /// to the member's count.
+    /// Rate-limits the view changes that this replica asks for because `member` is waiting in the
+    /// next view. Returns whether one more is allowed now, and if so counts it against the limit.
     fn may_suspect_for(&mut self, member: ReplicaId, now: Monotonic, interval: Duration) -> bool {
         let (times, since) = self.suspected.get(&member).copied().unwrap_or((0, now));
         let passed = now.since(since).as_micros() / interval.as_micros().max(1);
@@ -79,7 +81,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Whether a member waits in the next view.
+    /// Whether any member has left the current view early and is waiting in the next one.
     pub(crate) fn anyone_is_left_behind(&self) -> bool {
         self.left_behind.waiting.values().any(|(view, _)| *view == self.view.number().next())
     }

@@ -16,11 +16,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How many ATTESTs or certificates a replica sends in answer to one STATUS. If a peer lacks more
-/// than that, it fetches certified blocks.
+/// The maximum number of ATTESTs or certificates that a replica sends in answer to one STATUS. A
+/// peer that is missing more catches up by fetching certified blocks instead.
 const ATTESTS_PER_STATUS: usize = 16;
 
-/// The bytes charged to the repair budget for each statement, header or certificate signature.
+/// The assumed size of a statement, a header or one signature of a certificate. A replica uses this
+/// size to limit how many bytes it resends to a peer (`repair_bytes`).
 pub(crate) const STATEMENT_BYTES: usize = 256;
 
 /// The minimum interval between two rounds of retransmission to the same peer.
@@ -58,10 +59,10 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// N9: whether this replica still needs PREPAREs for slot `seq`, which it has already executed.
-    /// It does if the current view re-proposed the slot and the slot is not yet prepared in this
-    /// view. Without the PREPAREs, this replica cannot send COMMIT. Other members may need that
-    /// COMMIT to execute the slot.
+    /// N9: whether this replica has yet to send a COMMIT in the current view for slot `seq`, which
+    /// it has already executed. If the NEW-VIEW re-proposed the slot, other members may need that
+    /// COMMIT to execute it. This replica can send the COMMIT only once it has collected enough
+    /// PREPAREs in this view.
     fn owes_commit(&self, seq: Seq, slot: &Slot) -> bool {
         let prepared =
             slot.prepared.as_ref().is_some_and(|certificate| certificate.view == self.view.number());
@@ -191,8 +192,8 @@ impl<S: Signer> Replica<S> {
             return;
         }
         let lacks_mine = status.view_changes & bit(self.me()) == 0;
-        // L1: a replica whose log has lost votes must not resend any vote, not even one that is
-        // still in its log. The check of `can_vote` enforces this rule.
+        // L1: `can_vote` is false if this replica's log has lost votes. The replica must then not
+        // resend any vote, not even a VIEW-CHANGE that is still in its log.
         if (status.view < self.view.number() || (waiting && lacks_mine))
             && self.can_vote()
             && let Some(own) = self.view.own_view_change().filter(|own| own.view() == self.view.number())
@@ -218,9 +219,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Sends peer `to` what it still needs to execute its next slots: this replica's own
-    /// statements, certificates and batches. When the byte budget runs out, finishes the current
-    /// slot and stops.
+    /// Sends peer `to` what it still needs to execute its next slots: certificates, batches and
+    /// this replica's own statements. Once `repair_bytes` bytes have been sent, finishes the
+    /// current slot and stops.
     fn repair_slots(&self, to: ReplicaId, status: &Status, out: &mut Outbox) {
         let mut budget = self.config.tuning.repair_bytes;
         let first = status.executed.next();
@@ -317,20 +318,22 @@ impl<S: Signer> Replica<S> {
         spent
     }
 
-    /// Whether this member is responsible for resending the proposal for slot `seq` to peer `to`. A
-    /// member with this duty is a relay. Each slot has f + 1 relays other than `to`, so at least
-    /// one relay is correct.
+    /// Whether this member is responsible for resending the proposal for slot `seq` to peer `to`.
+    /// For each slot, f + 1 members other than `to` have this duty, so at least one of them is
+    /// correct.
     fn relays(&self, to: ReplicaId, seq: Seq) -> bool {
         is_relay(self.me(), to, seq, self.n(), self.quorums().faults())
     }
 
-    /// Which PRE-PREPARE to resend:
-    /// - this replica's own, if it is primary;
-    /// - else the PRE-PREPARE in this replica's prepared certificate, if the replica has executed
-    ///   the slot. After a restart of all members, such certificates may hold the only copies of a
-    ///   dead primary's PRE-PREPARE;
-    /// - else the accepted one, if this replica is one of the slot's f + 1 relays. Without relays,
-    ///   a faulty primary could withhold its proposal from f correct members.
+    /// Chooses the PRE-PREPARE that this replica resends to `to` for slot `seq`. The first case
+    /// that applies decides:
+    /// - The primary resends its own PRE-PREPARE.
+    /// - A replica that has executed the slot resends the PRE-PREPARE from its prepared
+    ///   certificate. After a restart of all members, such certificates may hold the only copies of
+    ///   a dead primary's PRE-PREPARE.
+    /// - The f + 1 members that [`is_relay`] selects resend the PRE-PREPARE that they accepted. If
+    ///   no backup forwarded it, a faulty primary could withhold its proposal from f correct
+    ///   members.
     fn proposal_of(&self, to: ReplicaId, seq: Seq, slot: &Slot) -> Option<Proposal> {
         if self.is_reproposed(seq) {
             return None;
@@ -360,8 +363,8 @@ impl<S: Signer> Replica<S> {
         Some(Proposal { pre_prepare, batch: batch.batch().clone() })
     }
 
-    /// M8: sends a peer the certificates that it lacks. For a block without a certificate, sends
-    /// this replica's ATTEST.
+    /// M8: sends a peer the block certificates that it lacks. If this replica has no certificate
+    /// for one of those blocks either, it sends its own ATTEST instead.
     fn repair_attests(&mut self, now: Now, to: ReplicaId, status: &Status, out: &mut Outbox) {
         let mut seq = status.certified.next();
         let in_memory = self.attestations.certificates.contains_key(&seq)
@@ -385,9 +388,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Asks the host to send peer `to` stored blocks with their certificates. The replica has no
-    /// certificate in memory for a block that is old or was certified before a restart. Only the
-    /// block store has those certificates.
+    /// Asks the host to read blocks and their certificates from the block store and send them to
+    /// peer `to`. The core cannot send these certificates itself: it keeps none in memory for
+    /// blocks that are old or were certified before a restart.
     fn supply_certificates(&mut self, now: Now, to: ReplicaId, from: Seq, out: &mut Outbox) {
         const CERTIFICATES_INTERVAL: Duration = Duration::from_millis(500);
         let last = self.peers.supplied.get(&to).copied();

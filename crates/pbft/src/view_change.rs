@@ -46,8 +46,9 @@ impl<S: Signer> Replica<S> {
         (self.suspecting() >= blocking).then_some((next, ViewChangeReason::Suspicion))
     }
 
-    /// V5: the highest view v such that at least `blocking` other members have sent a VIEW-CHANGE
-    /// for v or above. Returns `None` unless v is above this replica's view.
+    /// V5: the view in which this replica should join the others. This is the highest view v for
+    /// which at least `blocking` (f + 1) other members have sent a VIEW-CHANGE to v or above.
+    /// Returns `None` if this replica has already reached v.
     fn joined_view(&self, blocking: usize) -> Option<View> {
         let mut views: Vec<View> = self
             .view
@@ -61,8 +62,8 @@ impl<S: Signer> Replica<S> {
         views.get(place).copied().filter(|view| *view > self.view.number())
     }
 
-    /// V1: how many members suspect the current view or have sent a VIEW-CHANGE for a higher one.
-    /// This replica counts if it suspects the view.
+    /// V1: how many members, including this replica, want to leave the current view. A member wants
+    /// to leave if it suspects the view's primary or has sent a VIEW-CHANGE for a higher view.
     fn suspecting(&self) -> usize {
         ReplicaId::all(self.n())
             .filter(|member| {
@@ -157,9 +158,9 @@ impl<S: Signer> Replica<S> {
             }
         }
         self.view.keep_view_change(view_change.clone());
-        // K2: adopts the checkpoint that the VIEW-CHANGE proves. This replica may be the next
-        // primary. With an older checkpoint, it might have to re-propose batches that other members
-        // have already dropped.
+        // K2: adopt the stable checkpoint whose certificate is in the VIEW-CHANGE. This matters if
+        // this replica becomes the next primary: starting from an older checkpoint, it might have
+        // to re-propose batches that the other members have already discarded.
         if let CheckpointProof::Checkpoint(certificate) = &view_change.checkpoint_proof {
             self.adopt_checkpoint(certificate.clone(), out);
         }
@@ -210,14 +211,14 @@ impl<S: Signer> Replica<S> {
         self.start_view_change(now, self.view.number().next(), ViewChangeReason::Timeout, out);
     }
 
-    /// V6: doubles the timeout if it was too short for the view that this replica is leaving. The
-    /// timeout looks too short if the NEW-VIEW came in time, but the request timer then expired
-    /// before anything new was executed. If the timeout stayed too short, slow members could keep
-    /// changing views forever.
+    /// V6: when this replica leaves a view, doubles the view timeout if it seems too short.
+    /// Otherwise slow members could keep changing views forever. The sign of a short timeout is
+    /// that the NEW-VIEW came in time, but the request timer then expired before any new slot was
+    /// executed.
     ///
-    /// The request timer also expires if a faulty primary opens its view and then orders nothing.
-    /// So one expiry is not enough to double the timeout. This replica doubles the timeout only if
-    /// the timer also expired in an earlier view, and no new slot has been executed since.
+    /// The same happens if a faulty primary sends its NEW-VIEW and then orders nothing. So this
+    /// replica doubles the timeout only if the timer also expired in an earlier view, and no new
+    /// slot has been executed since.
     fn judge_timeout(&mut self) {
         let Some(reproposed) = self.end_of_reproposals().filter(|_| self.view.is_active()) else { return };
         let timed_out = matches!(self.view.suspicion(), Some(Suspicion::RequestTimeout | Suspicion::BadTime));
@@ -228,8 +229,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// The last slot that the current view's NEW-VIEW re-proposes. If it re-proposes nothing,
-    /// returns the height of its checkpoint. Returns `None` if this replica lacks the NEW-VIEW.
+    /// The last slot that the current view's NEW-VIEW re-proposes. If the NEW-VIEW re-proposes
+    /// nothing, returns the height of the checkpoint from which the view starts. Returns `None` if
+    /// this replica lacks the NEW-VIEW.
     fn end_of_reproposals(&self) -> Option<Seq> {
         match &self.view.new_view()?.statement.statement {
             Statement::NewView { view, min, proposals, .. } if *view == self.view.number() => {

@@ -45,14 +45,14 @@ pub enum StateError {
     },
     /// A key's value does not match the state root. The field is the key's zero-based position in
     /// the request.
-    #[error("key {0} of the request has another value under the state root")]
+    #[error("the value given for key {0} of the request does not match the state root")]
     OtherValue(usize),
 }
 
 impl ProvenState {
-    /// Verifies that `keys` have the values in `leaves`. The caller must check the certificate's
-    /// signatures with [`TrustRoot::check_certificate`]. One check is enough for all answers that
-    /// share a certificate.
+    /// Verifies that `keys` have the values in `self.leaves`, but does not verify the certificate's
+    /// signatures. The caller must do that with [`TrustRoot::check_certificate`]. If several
+    /// answers share a certificate, the caller needs to check it only once.
     ///
     /// # Errors
     /// Returns the error from the first check that fails.
@@ -70,7 +70,7 @@ impl ProvenState {
         }
     }
 
-    /// Verifies that `keys` have the values in `leaves`, and also verifies the certificate's
+    /// Verifies that `keys` have the values in `self.leaves`, and also verifies the certificate's
     /// signatures.
     ///
     /// # Errors

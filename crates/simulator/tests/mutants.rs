@@ -42,8 +42,8 @@ fn scenario_holds(name: &str) -> bool {
     let path =
         PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/scenarios").join(format!("{name}.txt"));
     let recorded = std::fs::read_to_string(path).unwrap();
-    // A panic also counts as detecting the mutant, because a replica panics to stop itself from
-    // equivocating.
+    // A panic also means that the mutant was detected: a replica panics when it is about to sign
+    // two conflicting statements.
     catch_unwind(|| scenario::run(&recorded).is_ok_and(|now| now == recorded)).unwrap_or(false)
 }
 
@@ -88,14 +88,15 @@ fn keys_have_one_owner() -> bool {
     catch_unwind(epochs::no_key_in_use_joins).is_ok()
 }
 
-/// V10: the execution of other requests does not restart the request timer. Seeds seldom detect
-/// this mutant, because slow-primary detection (V12) usually changes the view anyway.
+/// V10: if the primary skips one request, that request must time out even though other requests
+/// keep executing. Random seeds seldom detect the mutant that breaks this rule, because the
+/// replicas usually replace such a primary anyway for being slow (V12).
 fn skipped_requests_change_the_view() -> bool {
     catch_unwind(censored::a_skipped_request_changes_the_view).is_ok()
 }
 
-/// K4: if a replica executes a block again and gets a different result, it does not attest the
-/// block.
+/// K4: checks that a replica does not attest a block if executing the block a second time gives a
+/// different result.
 fn changed_results_are_not_attested() -> bool {
     catch_unwind(memory::a_changed_result_is_not_attested).is_ok()
 }
@@ -112,7 +113,7 @@ fn stragglers_vote_again() -> bool {
     world.run(Duration::from_secs(1));
     world.submit(id(1));
     world.run(Duration::from_secs(1));
-    // The restarted primary leaves its view, and member 3 misses the NEW-VIEW.
+    // Restart the primary to cause a view change, and keep the NEW-VIEW from reaching member 3.
     world.cluster.crash(id(0));
     world.cluster.start(id(0));
     let is_left_behind = (0..3_000).any(|_| {
@@ -124,13 +125,13 @@ fn stragglers_vote_again() -> bool {
     world.status(3).active
 }
 
-/// N11: a holder stops relying on its lease before the lease expires on the ledger.
+/// N11: checks that the holder of a lease stops relying on it before it expires on the ledger.
 fn a_lease_has_one_holder() -> bool {
     run_seed(2).is_ok()
 }
 
 /// N11: the holder of a lease allows for clock skew. In this seed the primary backdates its
-/// proposals, and the holder's clock is off.
+/// proposals, and the holder's clock is wrong.
 fn holders_subtract_the_clock_difference() -> bool {
     run_seed(318).is_ok()
 }
@@ -146,10 +147,10 @@ fn a_quorum_answers_before_a_replica_signs() -> bool {
     run_seed(0).is_ok()
 }
 
-/// Section D: a replica sends a COMMIT only after the prepared certificate is durable. The mutant
-/// does not wait for the disk, so it sends both its COMMIT and its ATTEST too early. The checkers
-/// must catch the COMMIT, not just the later ATTEST. So this test asserts that the first violation
-/// concerns the COMMIT.
+/// Section D of `docs/protocol.md`: a replica sends a COMMIT only after the prepared certificate is
+/// durable. The mutant does not wait for the disk, so it sends both its COMMIT and its ATTEST too
+/// early. The checkers must catch the COMMIT, not just the later ATTEST. So this test asserts that
+/// the first violation concerns the COMMIT.
 fn commits_wait_for_their_certificates() -> bool {
     let Err(failure) = run_seed(0) else { return true };
     let what = failure.violation.what;
@@ -162,7 +163,8 @@ fn restarts_serve_no_old_reads() -> bool {
     run_seed(9).is_ok()
 }
 
-/// D4: at startup, a replica syncs the data that it reads.
+/// D4: at startup, a replica syncs the data that it reads from its files, because the previous
+/// process may have died before syncing that data.
 fn starts_make_durable_what_they_read() -> bool {
     [1, 8, 25, 39, 63].iter().all(|seed| catch_unwind(|| run_seed(*seed).is_ok()).unwrap_or(false))
 }
@@ -177,12 +179,14 @@ fn removals_change_no_view() -> bool {
     catch_unwind(removed_keys::removals_change_no_view).is_ok()
 }
 
-/// A7: an idle ledger makes a block when a replaced key expires.
+/// A7: after a client has replaced its key, the old key must expire even on an idle ledger. The
+/// ledger makes a block for that purpose.
 fn replaced_keys_end() -> bool {
     catch_unwind(removed_keys::replaced_keys_end).is_ok()
 }
 
-/// D1: after a crash at any write, the state store holds a complete checkpoint.
+/// D1: checks that the state store holds a complete checkpoint after a crash, whichever write the
+/// crash interrupts.
 fn crashes_damage_no_state() -> bool {
     catch_unwind(state_store::crashes_damage_no_state).is_ok()
 }
@@ -196,7 +200,7 @@ fn found_checkpoints_are_durable() -> bool {
         let tree =
             store.empty_tree().changed(&[(vec![1], Some(Arc::from([1])))].into()).unwrap().saved().unwrap();
         disk.fail_at(disk.operations() + operations);
-        // The process is killed at some point during this commit.
+        // The injected disk failure simulates a process that is killed partway through this commit.
         let _ = store.commit(
             StoredState { height: Seq::new(1), header_hash: Digest::ZERO, tree },
             None,
@@ -211,9 +215,9 @@ fn found_checkpoints_are_durable() -> bool {
 
 type Test = fn() -> bool;
 
-/// Pairs each mutant with the test that detects it. Mutant m26 has no effect on a cluster, so no
-/// simulation can detect it. The entry for m26 therefore uses a copy of a unit test in
-/// `crypto/src/digest/tests.rs`.
+/// Pairs each mutant with the test that detects it. `NullBatchIsEmptyBatch` does not change how a
+/// cluster behaves, so no simulation can detect that mutant. Its test is therefore a copy of a unit
+/// test in `crypto/src/digest/tests.rs`.
 const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::CountPrimaryPrepare, || scenario_holds("n5-primary-prepare-does-not-count")),
     (Mutant::ReproposeLowestView, || scenario_holds("v7-highest-view-wins")),
@@ -296,7 +300,8 @@ fn seeds_detect_messages_that_are_not_durable() {
     }
 }
 
-/// V6: if timeouts do not double, clients get no answers on a slow network.
+/// V6: the progress check must detect a mutant whose view timeout never doubles. With that mutant,
+/// clients on a slow network get no answers.
 #[test]
 fn the_healing_phase_notices_timeouts_that_do_not_double() {
     let notices = |seed: &u64| {

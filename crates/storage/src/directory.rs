@@ -43,13 +43,15 @@ struct Meta {
     /// only if the current epoch lists the directory's id (L2).
     #[serde(default)]
     recovered: bool,
-    /// The rules versions that a program must support to open the directory.
+    /// The versions of the ledger's and the applications' rules that a program must support to open
+    /// the directory.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     rules: Vec<RulesMark>,
 }
 
 impl Meta {
-    /// Sets `format` to the lowest version that supports the directory's contents.
+    /// Sets `self.format` to the oldest version of the on-disk format that can represent everything
+    /// in the directory.
     fn set_format(&mut self, has_state_store: bool) {
         self.format = match (has_state_store, self.rules.is_empty()) {
             (true, _) => limits::PAGED_STORE_FORMAT,
@@ -70,8 +72,8 @@ impl Meta {
     }
 }
 
-/// Reads META.toml. Syncs the directory first, because the previous process may have been killed
-/// before the file's name was durable.
+/// Reads META.toml. Syncs the directory first: the previous process may have been killed after it
+/// renamed the file into place, but before it synced the rename.
 fn read_meta<D: Disk>(disk: &mut D) -> io::Result<String> {
     disk.sync_directory()?;
     String::from_utf8(disk.read(META)?).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
@@ -82,13 +84,13 @@ pub(crate) fn parent_of(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Makes the names of the files in a folder durable.
+/// Syncs a folder, so that the creation, renaming or removal of its files survives a crash.
 fn sync_folder(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
 /// Creates a folder that only its owner may enter, whatever the umask is. Also creates the missing
-/// parents. The names of these folders are durable when this function returns.
+/// parents. Syncs the parent of each new folder, so that the new folders survive a crash.
 pub(crate) fn create_folder(path: &Path) -> io::Result<()> {
     create_with_mode(path, 0o700)
 }
@@ -127,7 +129,7 @@ pub enum DirectoryError {
     OfAnother {
         /// The directory.
         path: PathBuf,
-        /// What differs: the ledger or a key.
+        /// Names what does not match this node: the ledger or one of the keys.
         what: &'static str,
         /// The value recorded in the directory.
         found: String,
@@ -169,7 +171,8 @@ impl DirectoryError {
     }
 }
 
-/// The description of a data directory, which is readable even while a node uses the directory.
+/// What META.toml says about a data directory. This information can be read even while a node uses
+/// the directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreAt {
     /// The id of the directory.
@@ -296,9 +299,9 @@ impl DataDirectory {
         Ok(store)
     }
 
-    /// Opens and locks the data directory of this node. `identities` has an entry for each pair of
-    /// keys that the node holds. META.toml must match one entry. After a key rotation, META.toml
-    /// may still name the old keys.
+    /// Opens and locks the data directory of this node. The directory's META.toml must match one of
+    /// `identities`. Pass an identity for each pair of vote key and transport key that the node
+    /// holds, because after a key rotation META.toml may still name the old pair.
     ///
     /// # Errors
     /// If the directory is uninitialised, in use or damaged, belongs to another ledger or member,
@@ -395,9 +398,10 @@ impl DataDirectory {
         Ok(())
     }
 
-    /// Whether the member may vote with this directory. `named` is the directory id that the
-    /// current epoch lists for the member, and must be this directory's id (L2). If `named` is
-    /// `None`, the member may vote only with its original directory.
+    /// Whether the member may vote with this directory. If the current epoch lists a directory id
+    /// for the member, pass that id as `named`: the member may then vote only if the id is this
+    /// directory's (L2). If `named` is `None`, the member may vote only with its original
+    /// directory, not with one that was created to recover from a lost disk.
     pub fn may_vote(&self, named: Option<StoreId>) -> bool {
         named.map_or(!self.meta.recovered, |named| named == self.store)
     }
@@ -423,9 +427,10 @@ impl DataDirectory {
     }
 
     /// Locks the log folder to show other processes that a node is running. Dropping the returned
-    /// file releases the lock. The directory's main lock cannot serve this purpose. To test a lock,
-    /// another process must hold it briefly, and a node cannot start while the main lock is held.
-    /// Returns `None` if the file system cannot lock folders.
+    /// file releases the lock. Returns `None` if the file system cannot lock folders. The data
+    /// directory's own lock cannot serve this purpose. Another process can test a lock only by
+    /// taking it briefly, and holding the data directory's lock would make a node fail to start at
+    /// that moment.
     pub fn show_running(&self) -> Option<File> {
         File::open(self.log()).ok().filter(|log| log.lock_shared().is_ok())
     }
@@ -445,7 +450,8 @@ impl DataDirectory {
         Ok(path)
     }
 
-    /// Whether the directory keeps its state in the state store rather than in `state.redb`.
+    /// Whether the directory keeps its state in the state store rather than in `state.redb`, the
+    /// file that older versions used.
     pub fn has_state_store(&self) -> bool {
         self.meta.format == limits::PAGED_STORE_FORMAT
     }
@@ -469,8 +475,8 @@ impl DataDirectory {
         Ok(path)
     }
 
-    /// The folder that holds the parts received during a state transfer. This function creates the
-    /// folder if it is missing.
+    /// The folder for the parts of the state that the node downloads during a state transfer. This
+    /// function creates the folder if it is missing.
     ///
     /// # Errors
     /// If the disk fails.

@@ -1,5 +1,5 @@
-//! Behaviours 50 to 53 and 56: clients flood a gateway with transactions and read every answer.
-//! When a stream ends, the client opens another.
+//! Byzantine clients that flood a gateway with transactions (behaviours 50 to 53 and 56). Each
+//! client reads every answer, and opens a new gRPC stream whenever its stream ends.
 
 use crate::client::Place;
 use crate::report::Report;
@@ -14,9 +14,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// The number of invalid transactions that a flood signs in advance and then repeats. Repeating
-/// them keeps the attack cheap. If the client signed each transaction afresh, it would use as much
-/// CPU time as the gateway that it attacks.
+/// The number of invalid transactions that a flood signs in advance and then repeats. Signing each
+/// transaction afresh would cost the client as much CPU time as the attack costs the gateway.
 const SIGNED_IN_ADVANCE: u64 = 1_024;
 /// The number of sessions in one flood. An attack runs four floods at each of four gateways, so it
 /// uses 1,024 sessions in total. That total is the session limit for one client.
@@ -33,7 +32,7 @@ pub(crate) enum Flood {
     Junk,
     /// Behaviour 51: valid transactions from many sessions. The ledger executes every one.
     Good,
-    /// Behaviour 52: every second signature is invalid.
+    /// Behaviour 52: half of the transactions have an invalid signature.
     Half,
     /// Behaviour 53: valid transactions of almost the maximum size.
     Huge,
@@ -64,8 +63,9 @@ impl Flood {
     ) {
         let supply = Supply::new(self, place, random.any());
         loop {
-            // Signing a long queue of huge transactions would take seconds of CPU time from the
-            // replicas. The gateway reads no faster from a long queue than from a short one.
+            // Keep the queue short for huge transactions. Signing enough of them to fill a long
+            // queue would use seconds of CPU time that the replicas on this machine need, and the
+            // gateway would read them no faster.
             let (sender, receiver) = mpsc::channel(if self == Self::Huge { 4 } else { 256 });
             let stream = async {
                 let client = LedgerClient::connect(format!("http://{endpoint}")).await.ok()?;

@@ -38,9 +38,9 @@ struct RulesReport {
     known: BTreeMap<String, u32>,
 }
 
-/// Groups the rules versions in `statuses` by application. The ledger's own rules use the name
-/// [`raise::LEDGER`]. If a replica's status omits an application, assumes that the replica supports
-/// only the first version of that application's rules.
+/// Collects, for each application, the versions of its rules that the replicas report in
+/// `statuses`. The ledger's own rules are listed under the name [`raise::LEDGER`]. A replica that
+/// does not report an application is taken to support only the first version of its rules.
 fn reports(statuses: &[v1::Status]) -> BTreeMap<String, RulesReport> {
     let mut found = BTreeMap::from([(raise::LEDGER.to_owned(), RulesReport::default())]);
     for rules in statuses.iter().flat_map(|status| &status.rules) {
@@ -57,8 +57,9 @@ fn reports(statuses: &[v1::Status]) -> BTreeMap<String, RulesReport> {
     found
 }
 
-/// Returns the newest version that every member supports. If a member has not answered, returns the
-/// active version, so that the caller does not raise the rules.
+/// Returns the newest version of the rules that every member supports. If a member has not
+/// answered, returns the version that is already in force, so that the caller does not attempt an
+/// upgrade.
 fn known_by_all(report: &RulesReport, members: usize) -> u32 {
     let all = report.known.len() >= members;
     report.known.values().copied().min().filter(|_| all).unwrap_or(report.active)
@@ -118,7 +119,8 @@ fn in_words(application: &str, report: &RulesReport, members: usize) -> String {
     lines.join("\n")
 }
 
-/// Determines the next rules version, and the deadline for switching to it.
+/// Returns what the operators must approve: the next version of the rules, and the time at which
+/// their approvals expire.
 async fn target(client: &Client, raising: &Raising) -> Result<RaiseTarget> {
     let statuses = statuses(client).await;
     let application = raising.application.clone().unwrap_or_default();
@@ -131,7 +133,7 @@ async fn target(client: &Client, raising: &Raising) -> Result<RaiseTarget> {
                 .fix("leave --application out")
         } else {
             Failure::input(what, format!("the ledger's application is {}", known.join(", ")))
-                .fix("name this application, or leave --application out to raise the ledger's own rules")
+                .fix("use this name, or leave --application out to raise the ledger's own rules")
         }
     })?;
     // Estimate the current time from the replicas, since this machine's clock may be wrong. Ledger
@@ -224,8 +226,8 @@ async fn raise(context: &Context, approvals: &[String], raising: &Raising) -> Re
             ),
         )
         .fix(
-            "let the other operators approve the same raise as the first operator: quorate rules approve \
-             FIRST",
+            "ask the other operators to approve the same raise as the first operator: quorate rules \
+             approve FIRST",
         ));
     }
     let mut approvals: Vec<Approval> = given.into_iter().flat_map(|raise| raise.approvals).collect();
@@ -247,8 +249,9 @@ async fn raise(context: &Context, approvals: &[String], raising: &Raising) -> Re
     Ok(())
 }
 
-/// Returns a new client that tries to reach all members. If the existing `client` misses a member,
-/// the new client gets extra addresses from the ledger's state and from the genesis.
+/// Returns a new client that tries to reach all members. If some member does not answer the
+/// existing `client`, the new client also uses the addresses in the ledger's state and in the
+/// genesis.
 async fn client_of_all_members(context: &Context, client: &Client) -> Result<Client> {
     if statuses(client).await.len() >= usize::from(client.trust().members().count()) {
         return context.client(None).await;
@@ -271,8 +274,9 @@ async fn client_of_all_members(context: &Context, client: &Client) -> Result<Cli
     context.client(None).await
 }
 
-/// Asks every member to declare that it is ready for `target`. Then submits the transaction that
-/// raises the rules, with the declarations attached. Returns the height of the transaction's block.
+/// Asks every member for a signed declaration that it is ready for the version of the rules in
+/// `target`. Then submits the transaction that raises the rules, with the declarations attached.
+/// Returns the height of the transaction's block.
 pub(crate) async fn raise_with(client: &Client, target: &RaiseTarget, approvals: &[Approval]) -> Result<u64> {
     let members = client.trust().members().clone();
     let mut declared: BTreeMap<PublicKey, Declaration> = BTreeMap::new();
@@ -288,7 +292,7 @@ pub(crate) async fn raise_with(client: &Client, target: &RaiseTarget, approvals:
     let missing: Vec<&str> = missing.map(|(_, member)| member.name.as_str()).collect();
     if !missing.is_empty() {
         let why = if refusals.is_empty() {
-            "their client APIs are not among the gateways that were asked".to_owned()
+            "this command reached none of these members at its client API".to_owned()
         } else {
             refusals.join("; ")
         };
@@ -310,7 +314,7 @@ pub(crate) async fn raise_with(client: &Client, target: &RaiseTarget, approvals:
         Outcome::Committed(done) => Ok(done.verified.height.get()),
         Outcome::Failed(done) => Err(Failure::new(ErrorCode::RulesNotRaised)
             .txid(done.verified.id)
-            .why("--valid-for had expired, the members had changed, or another raise came first")),
+            .why("the approvals expired, the members changed, or another raise came first")),
         other => crate::commands::outcome::committed(other).map(|done| done.verified.height.get()),
     }
 }

@@ -1,9 +1,10 @@
-"""Leases: a lease gives a name to one holder at a time, for a lock or a leader election.
+"""Leases: named locks that expire. A lease has one holder at a time, so it can elect a leader.
 
 A lease ends when the ledger's time reaches its deadline, or when the holder releases it. The ledger
-decides who holds a lease. A holder that acts outside the ledger must watch its own clock, and stop
-before the ledger gives the name to another holder. The holder is safe if it stops no later than
-`Held.until`, provided that clocks differ by less than the ledger's `max-clock-skew`.
+decides who holds a lease. A holder may use the lease to protect work outside the ledger. It must
+then watch its own clock, and stop that work before the ledger grants the lease to another process.
+The holder is safe if it stops no later than `Held.until`, provided that clocks differ by less than
+the ledger's `max-clock-skew`.
 
 A lease can also end while the holder's machine is suspended. On Linux, the holder notices the
 suspension. But a process that was stopped, or whose virtual machine was paused, may keep working
@@ -32,15 +33,15 @@ from .trust import Trust
 # Ledger time may run ahead of real time by up to `_SKEW_FACTOR` * `max-clock-skew`. A holder
 # therefore stops at least that long before its lease would end.
 _SKEW_FACTOR = 4
-# A waiting candidate asks every `_POLL_INTERVAL_S` whether the name is free. After an attempt
-# without a final outcome, the candidate pauses for `_RETRY_DELAY_S`. It gives up after
+# A process that waits for a lease asks every `_POLL_INTERVAL_S` whether the lease is free. After an
+# attempt without a final outcome, the process pauses for `_RETRY_DELAY_S`. It gives up after
 # `_MAX_REFUSALS` refusals in a row.
 _POLL_INTERVAL_S, _RETRY_DELAY_S, _MAX_REFUSALS = 1.0, 0.2, 3
 _MAX_ABOUT_BYTES = 255
-# Every `_CLOCK_INTERVAL_S`, a holder checks whether the machine was suspended. The holder detects a
-# suspension by comparing two clocks. It cannot read both at the same instant, and the delay between
-# the readings looks like a short suspension. The holder therefore ignores differences below
-# `_SHORTEST_SUSPENSION_S`.
+# Every `_CLOCK_INTERVAL_S`, the holder of a lease checks whether the machine was suspended. It
+# compares two clocks, of which only one keeps running during a suspension. It cannot read both at
+# the same instant, and the delay between the readings looks like a short suspension. The holder
+# therefore ignores differences below `_SHORTEST_SUSPENSION_S`.
 _CLOCK_INTERVAL_S, _SHORTEST_SUSPENSION_S = 0.2, 0.05
 
 
@@ -55,8 +56,8 @@ class LeaseHeldError(QuorateError, TimeoutError):
 class LeaseLostError(QuorateError):
     """The lease could not be renewed in time, or another process has it.
 
-    With `AsyncClient`, the body of the `async with` statement was cancelled. With `Client`, the
-    body of the `with` statement ran to its end.
+    `AsyncClient` cancels the body of the `async with` statement before it raises this error.
+    `Client` raises it only after the body of the `with` statement has run to its end.
     """
 
 
@@ -74,9 +75,9 @@ _known_suspended_s = 0.0
 def _suspended() -> float:
     """The total time that this machine has spent suspended since boot, in seconds.
 
-    `time.monotonic` stands still during a suspension, but ledger time does not. Only Linux has a
-    clock from which the client can compute the time spent suspended. The result changes only when
-    the machine has been suspended again.
+    A holder needs this figure because `time.monotonic` stands still during a suspension, while the
+    lease's time keeps running. Only Linux has a clock that measures suspensions; elsewhere the
+    result is 0. Jitter is filtered out, so the result changes only after another suspension.
     """
     global _known_suspended_s
     clock = getattr(time, "CLOCK_BOOTTIME", None)
@@ -97,7 +98,7 @@ class _Ledger(Protocol):
 
 
 class Held:
-    """A lease that this process holds or wants."""
+    """A lease that this process holds or is trying to acquire."""
 
     def __init__(self, ledger: _Ledger, name: bytes, lasts: float, about: str) -> None:
         least, most = max(2 * _margin(ledger.trust.genesis), 1.0), 86_400.0
@@ -118,7 +119,7 @@ class Held:
         return self._until - max(0.0, _suspended() - self._suspended_before)
 
     def holds(self) -> bool:
-        """Whether the holder may still act, by this machine's clock."""
+        """Whether the holder may still rely on the lease, according to this machine's clock."""
         return time.monotonic() < self.until
 
     @property
@@ -135,9 +136,9 @@ class Held:
         if isinstance(outcome, Committed) and isinstance(lease := outcome.outputs[-1], Lease):
             self.fence = lease.fence
             margin = _margin(self._ledger.trust.genesis)
-            # The ledger counts the lease's duration from the block's time. If a lying primary
-            # backdates the block, the lease ends early. The holder's deadline must therefore also
-            # come before `expires_ms`, the end that the ledger recorded.
+            # The lease starts at the timestamp of the block that grants it. If a faulty primary
+            # backdates that block, the lease ends earlier than the requested duration suggests. So
+            # also cap the holder's deadline by `expires_ms`, the end that the ledger recorded.
             kept = lease.expires_ms / 1_000 - wall - margin / 2
             self._until = asked + min(self._lasts - max(margin, self._lasts / 5), kept)
             self._suspended_before = suspended
@@ -151,7 +152,7 @@ class Held:
         try:
             await self._take(wait)
         except BaseException:
-            # Even after an error, the ledger may have granted the lease. So release it.
+            # The ledger may have granted the lease despite the error, so release the lease.
             await self.give_back()
             raise
 
@@ -197,7 +198,7 @@ class Held:
                 ends_sooner(self.until)
 
     async def give_back(self) -> None:
-        """Releases the name, so that others can take it at once.
+        """Releases the lease, so that others can take it at once.
 
         If the release fails, the lease lasts until it expires.
         """
@@ -212,11 +213,11 @@ def _margin(genesis: Genesis) -> float:
 
 @contextlib.asynccontextmanager
 async def lock(ledger: _Ledger, name: bytes, lasts: float, about: str, wait: float | None) -> AsyncIterator[Held]:
-    """Runs the body while this process holds the lease. Cancels the body if the lease is lost."""
+    """Holds the lease during an `async with` block. Cancels the block if the lease is lost."""
     held = Held(ledger, name, lasts, about)
     await held.take(wait)
     try:
-        # The event loop and `held.until` use the same clock, `time.monotonic`.
+        # `held.until` can serve as the event loop's deadline, because both use `time.monotonic`.
         async with asyncio.timeout_at(held.until) as limit:
             watching = [
                 asyncio.ensure_future(held.keep(limit.reschedule)),

@@ -26,8 +26,9 @@ fn a_ledger_follows_the_first_rules_until_they_are_raised() {
     assert_eq!(ledger.ask_to_raise(2, &ledger.raise_to(raise::LEDGER, 2)), malformed());
 }
 
-/// Programs that predate raises reject every raise as malformed. Newer programs must produce the
-/// same result for a raise whose conditions are not met.
+/// Old programs do not know requests to raise the rules, and reject them as malformed. A newer
+/// program must give an invalid request that same result, or old and new replicas would compute
+/// different blocks.
 #[test]
 fn an_invalid_raise_has_the_result_of_a_malformed_payload() {
     let mut genesis = genesis();

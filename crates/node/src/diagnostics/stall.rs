@@ -5,13 +5,13 @@ use quorate_pbft::{SlotStep, Waits};
 use quorate_types::{ReplicaId, Seq};
 use std::time::{Duration, Instant};
 
-/// If requests wait this long and no block is executed, the node logs the first line about the
-/// stall.
+/// The node logs a stall once requests have been waiting this long without any block being
+/// executed.
 const STALL_LIMIT: Duration = Duration::from_secs(5);
 /// The time between two log lines about the same stall.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Watches for a stall: requests wait, and the last executed block stays the same.
+/// Detects a stall: a period in which requests are waiting but no block is executed.
 #[derive(Debug)]
 pub(crate) struct StallWatch {
     executed: Seq,
@@ -25,7 +25,8 @@ impl StallWatch {
         Self { executed: Seq::ZERO, since: now, logged: None }
     }
 
-    /// Returns how long the stall has lasted if a log line is due, and `None` otherwise.
+    /// If it is time to log a stall, returns how long the stall has lasted. Otherwise returns
+    /// `None`.
     pub(crate) fn look(&mut self, executed: Seq, waiting: bool, now: Instant) -> Option<Duration> {
         if executed != self.executed || !waiting {
             *self = Self { executed, since: now, logged: None };

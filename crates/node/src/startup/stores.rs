@@ -12,8 +12,9 @@ use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog};
 use quorate_types::{Genesis, LedgerId, Record};
 use std::sync::Arc;
 
-/// Continues with the stores that the previous epoch left open. If the log does not match the
-/// stores, closes them and returns `None`. The node must then recover the stores from disk.
+/// At the start of a new epoch, reuses the block store and the state store, which are still open
+/// from the previous epoch. If the log's `records` do not match the stores, closes the stores and
+/// returns `None`. The node must then recover them from disk.
 pub(crate) fn take_over(open: Stores, records: &[Record]) -> Option<Stores> {
     let fits = recovery::take_over(&open.blocks, &open.state, &open.machine, records);
     let height = open.machine.height();
@@ -21,7 +22,7 @@ pub(crate) fn take_over(open: Stores, records: &[Record]) -> Option<Stores> {
         tracing::info!(
             event = "state_kept",
             %height,
-            "the node keeps the state after block {height} open for the next epoch"
+            "the node starts the next epoch with its loaded state of block {height}"
         );
     } else {
         tracing::info!(

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 const STEP: Duration = Duration::from_millis(10);
 
-/// Member 3 misses the NEW-VIEW of view 1, so it leaves that view although the other members have
-/// entered it.
+/// Returns a cluster in which member 3 waits alone in view 2. It missed the NEW-VIEW for view 1 and
+/// timed out, while the other members entered view 1.
 fn one_left_behind() -> Cluster {
     let mut cluster = Cluster::new(4);
     cluster.request(1, transaction(1, 0));
@@ -41,7 +41,8 @@ fn v13_a_member_left_behind_votes_again_after_the_longest_timeout() {
     cluster.assert_safe();
 }
 
-/// After each view change the faulty member claims again that it waits in the next view.
+/// A faulty member keeps claiming that it is waiting in the next view. After the first few claims,
+/// a correct replica must only rarely ask for a view change on its behalf.
 #[test]
 fn v13_a_member_that_always_waits_changes_views_seldom() {
     let mut cluster = one_left_behind();

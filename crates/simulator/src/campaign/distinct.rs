@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// There are 2^`BITS` registers.
+/// How many leading bits of a hash select its HyperLogLog register. There are 2^`BITS` registers.
 const BITS: u32 = 14;
 
 /// An approximate counter of distinct hashes.

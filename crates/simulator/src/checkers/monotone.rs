@@ -1,8 +1,8 @@
-//! Properties S10 and S12: a replica has executed all blocks up to its local checkpoint. Its view,
-//! checkpoints and heights never decrease while its process runs.
+//! Checks two properties (S10 and S12). First, a replica has executed all blocks up to its local
+//! checkpoint. Second, its view, checkpoints and heights never decrease while its process runs.
 //!
-//! A restart may lose progress that was not durable. `auditor.rs` checks statements across
-//! restarts.
+//! These numbers may decrease at a restart, which loses any progress that was not yet on disk.
+//! `auditor.rs` checks the statements that a replica signs before and after a restart.
 
 use super::Violation;
 use quorate_pbft::ReplicaStatus;

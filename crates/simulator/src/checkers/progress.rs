@@ -1,6 +1,6 @@
 //! Properties L1 to L4: the cluster makes progress while a quorum is running and connected. All
-//! waiting transactions are answered, all replicas reach the same height within V6's time limit,
-//! and membership changes take effect. A run without faults has no view change.
+//! waiting transactions are answered, all replicas reach the same height within the time limit of
+//! clause V6, and membership changes take effect. A run without faults has no view change.
 
 use super::Violation;
 use quorate_types::{Parameters, Quorums};
@@ -36,8 +36,9 @@ pub(crate) fn within(
     Err(Violation { property, what })
 }
 
-/// K6, G1: how long a membership change may take when there is no client traffic. The primary
-/// proposes one empty block per tick until the next checkpoint. View changes may add to that time.
+/// K6, G1: how long a membership change may take when there is no client traffic. The change takes
+/// effect at the next checkpoint. To reach that checkpoint, the primary proposes one empty block
+/// per tick. The bound also allows time for view changes.
 pub(crate) fn bound_of_changes(quorums: Quorums, parameters: &Parameters, slowest_clock: u64) -> Duration {
     let ticks = (parameters.checkpoint_every + 1) * parameters.tick_ms * 1_000 / slowest_clock.max(1);
     Duration::from_millis(ticks) + bound(quorums, parameters, slowest_clock)
@@ -49,10 +50,10 @@ pub(crate) fn kept_waiting(bound: Duration, position: &str) -> Violation {
     Violation { property: "L4 changes take effect", what }
 }
 
-/// V13: how soon a replica must vote again after leaving its view too early. The replica may wait
-/// alone in the next view for one timeout. The other members may then need another timeout to
-/// change views. To leave a margin, the bound is four timeouts. A timeout here means the maximum
-/// view timeout, measured on the slowest clock.
+/// V13: how soon a replica must vote again after it alone has moved to the next view. The bound is
+/// four times the maximum view timeout, measured on the slowest clock. The other members may take
+/// one timeout before they decide to follow the replica, and another to change views. The remaining
+/// two timeouts are a margin.
 pub(crate) fn bound_of_votes(parameters: &Parameters, slowest_clock: u64) -> Duration {
     Duration::from_millis(4 * parameters.view_timeout_max_ms * 1_000 / slowest_clock.max(1))
 }

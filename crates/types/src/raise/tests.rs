@@ -25,10 +25,11 @@ fn a_raise_round_trips_and_other_bytes_are_errors() {
     assert!(Raise::from_payload(&[bytes, vec![0]].concat()).is_err());
 }
 
-/// A raise must not decode as a [`Governance`] payload. Backups verify the signatures in every
-/// `Governance` payload before ordering. Suppose that a raise were a `Governance` payload. A
-/// correct primary with an older program could not verify the raise, and might propose an invalid
-/// one. Backups with a newer program would then refuse a correct primary's batch.
+/// A raise (a request to switch to a newer version of the rules) must not decode as a
+/// [`Governance`] payload, because backups refuse a batch if such a payload has invalid signatures.
+/// A correct primary that runs an older program cannot verify a raise, so it might propose an
+/// invalid one. If raises were `Governance` payloads, backups with a newer program would refuse
+/// that batch, although the primary is correct.
 #[test]
 fn a_raise_is_no_governance_payload() {
     assert!(Governance::from_payload(&raise().to_payload()).is_err());

@@ -15,13 +15,13 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 
 pub(super) const MEMBERS: usize = 4;
-/// The "changed member". The benchmark rotates this member's cryptographic keys, and damages and
-/// removes its files.
+/// The index of the member on which the benchmark experiments. The benchmark rotates this member's
+/// cryptographic keys, and damages and removes its files.
 pub(super) const CHANGED: usize = 3;
 /// The command-line options for signing as the operator.
 const AS_OPERATOR: [&str; 4] = ["--key", "keys/operator.pem", "--timeout", "60s"];
-/// Members prune only whole block files. This setting makes the files small. So once the benchmark
-/// has written all keys, the members can soon prune the blocks with those writes.
+/// Makes block files small. Once the benchmark has written all keys, the members should soon prune
+/// the blocks with those writes, but they can prune only whole files.
 const SMALL_BLOCK_FILES: &str = "block-file-mib = 1";
 
 pub(super) struct Ledger<'p> {
@@ -95,7 +95,7 @@ impl<'p> Ledger<'p> {
         })
     }
 
-    /// Stops the changed member's process with SIGTERM.
+    /// Stops `child`, the process of member [`CHANGED`], with SIGTERM.
     pub(super) fn terminate(&self, mut child: Running) -> Result<(), String> {
         self.note_peak(CHANGED, child.0.id());
         send(child.0.id(), Signal::SIGTERM)?;
@@ -126,7 +126,7 @@ impl<'p> Ledger<'p> {
         self.net.stop(member)
     }
 
-    /// Starts `member` unless it runs. Returns whether the member was down.
+    /// Starts `member` if it is not running. Returns whether the member was down.
     pub(super) fn revive(&self, member: usize) -> Result<bool, String> {
         if let Ok(pid) = self.net.pid(member) {
             self.note_peak(member, pid);
@@ -174,8 +174,8 @@ impl<'p> Ledger<'p> {
             .ok_or_else(|| "no member answers".to_owned())
     }
 
-    /// Rotates a member's cryptographic keys while one client writes. Returns the longest gap
-    /// between commits.
+    /// Measures how long commits pause while a member's cryptographic keys are rotated. One client
+    /// writes throughout, and the result is the longest gap between two of its commits.
     pub(super) fn pause(&self, written: Contents) -> Result<f64, String> {
         let Self { net, runtime, client, .. } = self;
         let (epoch, limit) = (net.status_of(0, "epoch")?, self.plan.step_limit());
@@ -204,7 +204,8 @@ impl<'p> Ledger<'p> {
         })
     }
 
-    /// Stops the changed member, and replaces its data directory with one that `command` creates.
+    /// Stops member [`CHANGED`], deletes its data directory, and runs `command` to create a new
+    /// one.
     pub(super) fn replace_data(&self, command: &[&str]) -> Result<(), String> {
         self.stop(CHANGED)?;
         let data = self.net.path(CHANGED, "data");
@@ -212,13 +213,15 @@ impl<'p> Ledger<'p> {
         self.net.run(&[command, &["--dir", &format!("node{CHANGED}")]].concat()).map(drop)
     }
 
-    /// Wipes the changed member. Returns how many seconds the member then takes to catch up.
+    /// Gives member [`CHANGED`] an empty data directory. Returns how many seconds the member then
+    /// takes to catch up.
     pub(super) fn refill(&self) -> Result<f64, String> {
         self.replace_data(&["node", "recover"])?;
         self.catch_up()
     }
 
-    /// Starts the changed member unless it runs. Returns how many seconds it takes to catch up.
+    /// Starts member [`CHANGED`] if it is not running. Returns how many seconds it takes to catch
+    /// up.
     pub(super) fn catch_up(&self) -> Result<f64, String> {
         let (height, start) = (self.height()?, Instant::now());
         self.revive(CHANGED)?;
@@ -228,7 +231,8 @@ impl<'p> Ledger<'p> {
         Ok(start.elapsed().as_secs_f64())
     }
 
-    /// Lets the wiped member vote again.
+    /// Has the operator admit the new data directory of member [`CHANGED`], and waits until the
+    /// member votes again.
     pub(super) fn admit(&self) -> Result<(), String> {
         let node = format!("node{CHANGED}");
         self.net.run(&[&["node", "recover", "--dir", &node], &AS_OPERATOR[..]].concat())?;

@@ -41,7 +41,7 @@ fn in_file(context: &Context, path: &Path) -> Result<PublicKey> {
         Failure::new(ErrorCode::BadKey)
             .what(format!("{} has no public key", path.display()))
             .why("the file must contain only the text qpk1..., or an Ed25519 key in PEM form")
-            .fix("let the owner of the key run: quorate key show FILE")
+            .fix("ask the key's owner to run: quorate key show FILE")
     })
 }
 

@@ -11,7 +11,8 @@ use quorate_types::{AccessChange, KeyRecord, LedgerTime, NamedKey, PublicKey, Re
 /// changes.
 const MAX_TOLD: usize = 3;
 
-/// Returns the keys whose names the caller must look up, because `changes` does not name them.
+/// Returns the public keys that appear in `changes` without their owner's name. The caller looks up
+/// these names in order to print them.
 pub(super) fn keys_in(changes: &[AccessChange]) -> impl Iterator<Item = PublicKey> {
     changes.iter().filter_map(|change| match change {
         AccessChange::RemoveClient(key)
@@ -120,7 +121,8 @@ pub(super) fn of_client(client: &ClientKey, now: LedgerTime) -> Standing {
     changed.unwrap_or_else(|| standing("active", "active"))
 }
 
-/// Derives the state of a key from its proven `rights`.
+/// The state of a key, such as active, frozen or unregistered, according to the ledger's entries in
+/// `rights`.
 pub(super) fn of_key(rights: &KeyRights) -> Standing {
     if let Some(changed) = rights.record.as_ref().and_then(|record| of_record(record, rights.time)) {
         return changed;

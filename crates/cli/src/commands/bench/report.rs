@@ -37,7 +37,8 @@ impl Replicas {
     /// Number of blocks that were executed during the measurement.
     fn blocks(&self) -> u64 {
         let newest = |all: &[v1::Status]| all.iter().map(|status| status.executed).max().unwrap_or(0);
-        // If no replica answers any more, `after` is empty, and the result is 0.
+        // The subtraction saturates because `self.after` is empty if no replica reported its status
+        // at the end of the measurement.
         newest(&self.after).saturating_sub(newest(&self.before))
     }
 }
@@ -57,7 +58,7 @@ pub(super) fn report(
     }
     context.output.data(&document, || text(&document));
     if replicas.after.is_empty() {
-        context.output.note("no replica answers any more, so the blocks and the CPU time are unknown");
+        context.output.note("no replica answers any more, so block count and CPU time are unknown");
     }
     if measured.committed.load(Ordering::Relaxed) == 0 {
         let most = measured.others().iter().max_by_key(|(_, count)| **count).and_then(|(code, _)| *code);
@@ -66,7 +67,7 @@ pub(super) fn report(
                 .what(format!("no transaction committed while measuring: {}", code.text().what)),
             None => Failure::new(ErrorCode::NoQuorum)
                 .what("no transaction finished while measuring")
-                .why("too few replicas answer, or the time was too short")
+                .why("too few replicas answer, or the run was too short")
                 .fix("find missing replicas: quorate status")
                 .fix("measure longer: --duration 10s"),
         });

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 /// A command that ran for at least this long restarts without a pause.
 const LONG_RUN: Duration = Duration::from_secs(10);
-/// The pause after the command's first quick failure. Each further quick failure doubles the pause.
+/// The pause before a restart if the command failed after running for less than [`LONG_RUN`]. The
+/// pause doubles each time that this happens again in a row.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 

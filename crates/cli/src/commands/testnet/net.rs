@@ -24,7 +24,7 @@ pub(super) fn need_links(dir: &Path) -> Result {
         .what("the links of this testnet cannot be disturbed")
         .why("the testnet was started without --links")
         .fix(format!(
-            "start it again: quorate testnet down {0}; quorate testnet up {0} --links",
+            "restart the testnet: quorate testnet down {0}; quorate testnet up {0} --links",
             dir.display()
         )))
 }
@@ -68,12 +68,13 @@ pub(super) fn heal(context: &Context, dir: &Path) -> Result {
 }
 
 /// Parses groups of replicas, such as `0,1|2,3`, and returns the directed links between the groups.
-/// `|` selects both directions. `>` selects only the links from the left group to the right one.
+/// If `|` separates the groups, the result has the links in both directions. If `>` does, it has
+/// only the links from the left group to the right one.
 pub(super) fn between(text: &str, count: usize) -> Result<Directions, String> {
     let group = |text: &str| -> Result<Vec<usize>, String> {
         let numbers = text.split(',').map(|number| match replica(number)? {
             number if number < count => Ok(number),
-            number => Err(format!("there is no replica {number}; there are 0 to {}", count - 1)),
+            number => Err(format!("there is no replica {number}; choose from 0 to {}", count - 1)),
         });
         numbers.collect()
     };

@@ -28,8 +28,9 @@ proptest! {
         prop_assert_eq!(root_of(&parts(depth, &model)), root_of(&parts(0, &model)));
     }
 
-    /// A lying peer cannot change the hash of a part without changing the root. Only one lie goes
-    /// undetected: the peer can present a single-leaf part as a [`Part::Many`] with the same hash.
+    /// If a peer lies about the hash of a part (a subtree), the parts no longer hash to the right
+    /// root. The root does not reveal a lie that keeps the hash. The only such lie is to present a
+    /// single-leaf part as a [`Part::Many`].
     #[test]
     fn parts_that_differ_in_a_hash_have_another_root(
         model in model(),

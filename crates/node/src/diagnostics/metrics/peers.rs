@@ -14,7 +14,8 @@ impl Metrics {
         let peers: BTreeSet<String> = peers.map(str::to_owned).collect();
         let mut known = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
         known.difference(&peers).for_each(|left| self.forget_peer(left));
-        // The network restarts its traffic counters in each epoch, so reset the matching metrics.
+        // The network layer counts traffic from zero in each epoch, so reset the metrics that
+        // mirror its counters.
         self.peer_messages.clear();
         self.peer_bytes.clear();
         self.peer_unsent.clear();
@@ -42,8 +43,8 @@ impl Metrics {
         self.evidence.get_or_create(&PeerLabel { peer: peer.to_owned() }).inc();
     }
 
-    /// Sets how many nodes are using the keys of `peer` and competing for its connection. `nodes`
-    /// is two during a conflict and zero otherwise.
+    /// Sets the gauge that shows whether several nodes are connecting with the keys of the same
+    /// member, `peer`. `nodes` is 2 while they are, and 0 otherwise.
     pub(crate) fn rivals(&self, peer: &str, nodes: usize) {
         let label = PeerLabel { peer: peer.to_owned() };
         self.peer_rivals.get_or_create(&label).set(i64::try_from(nodes).unwrap_or(i64::MAX));

@@ -63,7 +63,8 @@ fn m8_a_missing_certificate_does_not_hold_up_later_blocks() {
 }
 
 /// A replica that lacks one block's certificate keeps the certificates of earlier and later blocks
-/// in memory. Their number must still stay within the bound in `Replica::sizes`.
+/// in memory. Checks that the number of kept certificates stays within the bound that
+/// `Replica::sizes` reports.
 #[test]
 fn m8_certificates_stay_bounded_while_one_is_missing() {
     let mut cluster = Cluster::new(4);
@@ -84,9 +85,9 @@ fn m8_certificates_stay_bounded_while_one_is_missing() {
     cluster.assert_safe();
 }
 
-/// K2, R1: in the log, this replica's CHECKPOINTs come before the certificate that proves the
-/// checkpoint. After replaying that log, the replica must treat the checkpoint as stable and stop
-/// collecting votes for it.
+/// K2, R1: a replica restarts from a log that holds its own CHECKPOINT vote, followed by the
+/// certificate for the same checkpoint. After replaying the log, the replica must treat the
+/// checkpoint as stable and stop collecting votes for it.
 #[test]
 fn k2_a_restart_forgets_checkpoints_that_were_proven() {
     let mut cluster = Cluster::new(4);
@@ -94,8 +95,8 @@ fn k2_a_restart_forgets_checkpoints_that_were_proven() {
         cluster.request(0, transaction(1, number));
         cluster.deliver_all();
     }
-    // Recreate the log as it was before truncation at the local checkpoint, when it still held the
-    // CHECKPOINT and its certificate.
+    // The replica has already truncated its log at the local checkpoint. Put the CHECKPOINT and its
+    // certificate back, to recreate the log as it was before the truncation.
     let checkpoint = signed(3, Statement::Checkpoint { seq: Seq::new(4), header: Digest([9; 32]) });
     let log = &mut cluster.nodes[3].log.durable;
     let Record::Anchor { epoch, view, active, stable_checkpoint: CheckpointProof::Checkpoint(proof), .. } =
@@ -148,8 +149,9 @@ fn r1_answers_to_fetches_are_bounded() {
     assert_eq!(cluster.hand(3, 0, fetch()), Verdict::Accepted, "the budget is new in the next interval");
 }
 
-/// The first three members have filled the window, and member 3 has received nothing from them. The
-/// CHECKPOINTs of the primary are lost, so no checkpoint becomes stable at members 1 and 2.
+/// Returns a cluster in which members 0 to 2 have executed every slot of the window, while member 3
+/// has received nothing. The CHECKPOINTs of the primary are lost, so no checkpoint becomes stable
+/// at members 1 and 2.
 fn window_filled_without_one() -> Cluster {
     let mut cluster = Cluster::new(4);
     let checkpoint = |message: &Message| matches!(message, Message::Vote(signed) if signed.statement.kind() == StatementKind::Checkpoint);
@@ -160,11 +162,11 @@ fn window_filled_without_one() -> Cluster {
     cluster
 }
 
-/// A quorum has executed a full window above its stable checkpoint. Then the primary dies for good
-/// and the others restart. After that, members 1 and 2 hold a prepared certificate for each
-/// committed slot, but no commit certificate. To move the window, they need a CHECKPOINT from
-/// member 3. But member 3 has received no proposal, so members 1 and 2 must first resend the
-/// proposals to member 3.
+/// Members 0 to 2 have executed every slot of the window. Then member 0, the primary, crashes
+/// permanently, and members 1 and 2 restart. After that, members 1 and 2 hold a prepared
+/// certificate for each committed slot, but no commit certificate. To move the window, they need a
+/// CHECKPOINT from member 3. But member 3 has received no proposal, so members 1 and 2 must first
+/// resend the proposals to member 3.
 #[test]
 fn r1_executed_slots_reach_a_member_after_their_primary_died() {
     let mut cluster = window_filled_without_one();
@@ -186,10 +188,11 @@ fn r1_executed_slots_reach_a_member_after_their_primary_died() {
     cluster.assert_safe();
 }
 
-/// As in the test above, but the faulty primary has sent member 3 a conflicting proposal for the
-/// first slot. Member 3 can vote for the batch that the others executed only after a NEW-VIEW
-/// re-proposes that batch. A view change is therefore needed, and members 1 and 2 must suspect the
-/// view although they have executed every slot.
+/// Members 1 and 2 have executed a full window, and need a CHECKPOINT from member 3 to move it.
+/// Before it crashed, the faulty primary sent member 3 a conflicting proposal for the first slot.
+/// Member 3 can vote for the batch that the others executed only after a NEW-VIEW re-proposes that
+/// batch. A view change is therefore needed, and members 1 and 2 must suspect the view although
+/// they have executed every slot.
 #[test]
 fn v10_a_window_that_stays_full_ends_the_view() {
     let mut cluster = window_filled_without_one();

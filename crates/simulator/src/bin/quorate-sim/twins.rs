@@ -49,7 +49,7 @@ impl Total {
             (self.convicted, "with a twinned member whose own statements prove that it equivocated"),
             (self.view_change, "with a view change"),
             (self.ended, "in which all scripted views ended within the time limit"),
-            (self.amnesia, "in which a copy learned that its log lacks votes signed with its key"),
+            (self.amnesia, "in which a twin found that its log lacks votes signed with its key"),
         ] {
             print_text(&format!(
                 "{count} {what} ({:.1} %)\n",

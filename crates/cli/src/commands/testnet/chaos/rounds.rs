@@ -64,9 +64,9 @@ impl Chaos<'_> {
             let first = events.is_empty();
             let (mut disturbances, lasts) = self.draw(&mut random, schedule.faults, first);
             if first {
-                // The first round cuts off the primary. Until the primary notices that it is cut
-                // off, it may answer reads. Those answers must still meet the requested consistency
-                // level.
+                // The first round cuts the primary off from its peers. The primary may go on
+                // answering reads until it notices. The round tests that these answers still meet
+                // the consistency level that the client asked for.
                 let primary = self.primary().await.unwrap_or_default();
                 let count = self.testnet.node.len();
                 disturbances = vec![Disturbance::of(Kind::Alone, primary, count, &mut random)];
@@ -92,7 +92,8 @@ impl Chaos<'_> {
     }
 
     /// Disturbs replicas for a while, ends the disturbances, and waits until all replicas have
-    /// recovered. If `first` is true, `disturbances` must cut off the primary.
+    /// recovered. `first` marks the first round, in which `disturbances[0]` must cut the primary
+    /// off from its peers.
     async fn round(
         &self,
         disturbances: Vec<Disturbance>,
@@ -107,9 +108,9 @@ impl Chaos<'_> {
         let at = begin.elapsed();
         tokio::time::sleep(lasts).await;
         if first {
-            // This round tests the answers of the cut-off primary, so wait until the primary has
-            // answered a read. The wait can be long, because the primary refuses reads that need a
-            // newer state than its own.
+            // The first round cuts the primary off from its peers, to test how it then answers
+            // reads. So keep it cut off until it has answered one. That can take long, because the
+            // primary refuses reads that need a newer state than its own.
             self.readers.answered(disturbances[0].node, at).await;
         }
         let lasts = begin.elapsed() - at;
@@ -165,8 +166,8 @@ impl Chaos<'_> {
         .await
     }
 
-    /// Waits until all replicas have the same last block and its certificate. Call this after the
-    /// clients have stopped, since each transaction makes a new block.
+    /// Waits until all replicas have the same last block and its certificate. Call this only after
+    /// the clients have stopped: while they send transactions, the last block keeps changing.
     pub(super) async fn settle(&self) -> Result<Duration> {
         self.until("all replicas had the same last block", |all| {
             all.windows(2).all(|pair| pair[0].executed == pair[1].executed)
