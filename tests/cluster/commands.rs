@@ -48,8 +48,8 @@ fn every_command_runs_against_a_live_testnet() {
     let put = net.json(&["kv", "put", "a", "1", "--receipt", "receipt.json"]);
     let txid = put["txid"].as_str().unwrap();
     run.insert("kv put".to_owned());
-    // `lease end` needs a lease to end. So run it inside `quorate lock`, which holds the lease
-    // `job`.
+    // `lease end` works only on an existing lease. So run it inside `quorate lock`, which acquires
+    // a lease named `job`.
     net.succeed(&["lock", "job", "--", env!("CARGO_BIN_EXE_quorate"), "lease", "end", "job"]);
     run.insert("lease end".to_owned());
     for (command, arguments) in [
@@ -139,7 +139,7 @@ fn every_command_runs_against_a_live_testnet() {
     // Mark the remaining commands as tested, because other tests run them. by_hand.rs runs
     // `node init` and `node run`. recording.rs runs `debug replay` and `debug show`.
     run.extend(["node init", "node run", "debug replay", "debug show"].map(str::to_owned));
-    // members.rs tests changes of members.
+    // The tests in members.rs run the commands that change the membership.
     let changes = [
         "member add",
         "member address",
@@ -151,15 +151,15 @@ fn every_command_runs_against_a_live_testnet() {
         "node recover",
     ];
     run.extend(changes.map(str::to_owned));
-    // rules.rs tests raising the rules version and downgrading a node.
+    // The tests in rules.rs raise the rules version and downgrade a node.
     run.extend(["rules raise", "node downgrade"].map(str::to_owned));
     // The tests of `quorate-examples` cover `app get`.
     run.insert("app get".to_owned());
-    // locks.rs tests leases.
+    // The tests in locks.rs cover leases.
     run.insert("lease show".to_owned());
-    // consortium.rs and released_clients.rs test several operators.
+    // The tests in consortium.rs and released_clients.rs cover ledgers with several operators.
     run.extend(["operator approve", "operator withdraw"].map(str::to_owned));
-    // backup.rs tests backups.
+    // The tests in backup.rs cover the `backup` commands.
     run.extend(["backup create", "backup restore", "backup verify"].map(str::to_owned));
     assert_eq!(run, commands(&place), "every command is run, and no other");
 }

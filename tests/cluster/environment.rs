@@ -53,8 +53,8 @@ fn a_restart_runs_the_program_that_was_built_meanwhile() {
     let built = std::path::Path::new(env!("CARGO_BIN_EXE_quorate"));
     let build = || {
         let _ = std::fs::remove_file(&program);
-        // A hard link is faster than a copy, but impossible if the two directories are on different
-        // disks.
+        // Try a hard link first, because it is faster than a copy. Linking fails if the two
+        // directories are on different disks.
         std::fs::hard_link(built, &program).or_else(|_| std::fs::copy(built, &program).map(|_| ())).unwrap();
     };
     build();

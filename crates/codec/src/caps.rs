@@ -8,7 +8,8 @@ use quorate_types::{
     StateSlice, Statement, ViewChange, limits,
 };
 
-/// The caps derived from the ledger's parameters and an epoch's membership.
+/// Upper limits on the sizes of messages and their lists. The limits follow from the ledger's
+/// parameters and an epoch's members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caps {
     members: usize,
@@ -62,8 +63,8 @@ impl Caps {
 
     /// How many bytes of encoded leaves fit into a [`Message::StateLeaves`].
     pub fn part_bytes(&self) -> usize {
-        // Subtract the rest of the message. Its variant, height and part index take 16 bytes. The
-        // entry count of the leaf list takes `LENGTH_BYTES`.
+        // Subtract the message's other fields: 16 bytes for the variant tag, height and part index,
+        // and `LENGTH_BYTES` for the number of leaves.
         self.frame - 16 - LENGTH_BYTES
     }
 

@@ -1,6 +1,6 @@
 //! A hand of poker without a dealer. Each player commits to a secret and later reveals it. The
-//! combined secrets seed the shuffle. At least one secret must be random, and must stay hidden
-//! until `deal` closes the table to new players. Then no player can predict or choose the cards.
+//! combined secrets seed the shuffle. No player can predict or choose the cards, provided that at
+//! least one secret is random and stays hidden until `deal` closes the table to new players.
 //!
 //! The game has two limitations. All cards become visible at the same time, so there is no betting.
 //! And the last player to reveal a secret can compute the cards before the others. That player can
@@ -17,8 +17,9 @@ const PLAYER_LIMIT: usize = 8;
 
 /// The application takes these text payloads, and outputs the table as JSON:
 ///
-/// - `join TABLE HASH` takes a seat, with the SHA-256 of a secret in hex.
-/// - `deal TABLE` closes the table. Then the players reveal their secrets.
+/// - `join TABLE HASH` seats the sender at the table. `HASH` is the SHA-256 of the player's secret,
+///   in hex.
+/// - `deal TABLE` closes the table to new players. Then the players reveal their secrets.
 /// - `reveal TABLE SECRET` reveals the text that was hashed. After the last secret, every player
 ///   gets five cards, and the best hand wins.
 /// - `settle TABLE` ends the hand, at the earliest a minute after `deal`. Players who have not
@@ -152,7 +153,7 @@ impl Table {
     }
 }
 
-/// A value from 2 to 14 (ace), and a suit from 0 to 3.
+/// A playing card. Its value is 2 to 14, where 14 is the ace. Its suit is 0 to 3.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Card {
     value: u8,

@@ -1,6 +1,6 @@
-//! Commits a slot once it has q COMMITs or a commit certificate (N7, N8). Passes committed slots to
-//! execution in order (N9). `send_commit`, which sends this replica's own COMMIT, is in
-//! `agreement.rs`.
+//! Commits a slot once this replica has q COMMITs or a commit certificate (N7, N8). Passes
+//! committed slots to execution in order (N9). `send_commit`, which sends this replica's own
+//! COMMIT, is in `agreement.rs`.
 
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
@@ -29,8 +29,9 @@ impl<S: Signer> Replica<S> {
         self.commit_slot(certificate, out);
     }
 
-    /// N7, N8: commits the slot. Records the commit certificate, unless the log has a prepared
-    /// certificate for the same batch.
+    /// N7, N8: commits the slot. Before this replica may send an ATTEST, its log must hold a
+    /// certificate for the batch (table D). So this function logs the commit certificate, unless
+    /// the log already has a prepared certificate for the same batch.
     fn commit_slot(&mut self, certificate: CommitCertificate, out: &mut Outbox) {
         let (seq, digest) = (certificate.seq, certificate.digest);
         if self.contradicts_committed(seq, digest, out) {
@@ -53,8 +54,8 @@ impl<S: Signer> Replica<S> {
     }
 
     /// The view in which slot `seq` was committed. Returns `None` if this replica has no commit
-    /// certificate for the slot. That includes a slot that was committed through a certified block,
-    /// because a block certificate names no view.
+    /// certificate for the slot. The result is also `None` if this replica knows of the commit only
+    /// from a block certificate, which names no view.
     ///
     /// Callers need the view when they see a different batch prepared for the slot. The two batches
     /// do not contradict each other if the prepared one is from an earlier view than the commit
@@ -67,11 +68,11 @@ impl<S: Signer> Replica<S> {
     /// N9: whether the NEW-VIEW for `view` proposes a different batch for a slot that this replica
     /// has executed. If so, this replica does not enter the view.
     ///
-    /// If the slot is known to have been committed before `view`, more than f members are faulty,
-    /// and this replica also halts. Otherwise the replica does not halt, because the mismatch has
-    /// two explanations that need at most f faulty members. Either the slot was committed in a view
-    /// after `view`. Or it was committed in `view` itself, whose faulty primary sent two different
-    /// NEW-VIEWs.
+    /// This replica also halts if it knows that the slot was committed in a view before `view`,
+    /// because the mismatch then proves that more than f members are faulty. Otherwise it keeps
+    /// running, because the mismatch can arise with at most f faulty members. The slot may have
+    /// been committed in a view after `view`. It may also have been committed in `view` itself, if
+    /// that view's primary is faulty and sent two different NEW-VIEWs.
     pub(crate) fn reproposes_another(
         &mut self,
         view: View,

@@ -29,7 +29,8 @@ pub(crate) fn is_equivocation(first: &SignedStatement, second: &SignedStatement)
 
 impl<S: Signer> Replica<S> {
     /// Keeps and broadcasts the proof in `pair`, unless this replica already has proof that the
-    /// same member equivocated. Suspects the view if its primary is the offender.
+    /// same member equivocated. If that member is the current primary, this replica also suspects
+    /// the primary, which can lead to a view change.
     pub(crate) fn report_equivocation(
         &mut self,
         pair: (SignedStatement, SignedStatement),

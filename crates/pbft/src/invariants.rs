@@ -6,8 +6,8 @@ use quorate_types::limits;
 use quorate_types::mutants::{Mutant, mutant};
 
 impl<S: Signer> Replica<S> {
-    /// Checks the ordering invariant of [`Progress`](crate::progress::Progress). Debug builds also
-    /// check the size of every collection.
+    /// Checks that the heights in [`Progress`](crate::progress::Progress) are in the required
+    /// order. Debug builds also check that no collection exceeds its size limit.
     ///
     /// # Panics
     /// If an invariant is violated. A violation indicates a bug in this replica, so the replica
@@ -20,8 +20,8 @@ impl<S: Signer> Replica<S> {
             Mutant::ExecuteBeyondEpoch,
         ];
         if broken_on_purpose.into_iter().any(mutant) {
-            // These deliberately injected bugs break the invariants. The simulator's checkers must
-            // detect the bugs without the help of this function.
+            // Skip the checks. These mutants would make them panic, but the tests must show that
+            // the simulator's own checkers detect each mutant.
             return;
         }
         self.progress.check(self.window_end(), self.catching_up);
@@ -33,18 +33,19 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// The name, size and upper bound of each collection that peers' messages can grow (S).
+    /// Lists the collections that grow when peers send messages (S). Each item is a collection's
+    /// name, its current size and its upper bound.
     pub fn sizes(&self) -> impl Iterator<Item = (&'static str, usize, usize)> + use<S> {
         let window = usize::try_from(self.config.parameters.window).unwrap_or(usize::MAX);
         let every = usize::try_from(self.config.parameters.checkpoint_every).unwrap_or(usize::MAX);
         let n = usize::from(self.n());
         // The maximum number of slots that a replica keeps above its local checkpoint. The bound
-        // covers six windows of votes and, during a catch-up, the blocks from four FETCH responses.
-        // The blocks of two responses may be waiting for execution. The blocks of two more may be
-        // executed already, because the local checkpoint can lag behind execution. The local
-        // checkpoint can lag by one response if only the last block of that response has a
-        // certificate. It can lag by a second response if the replica restarted before the blocks
-        // were durable.
+        // allows for six windows of votes. For a replica that is catching up, it also allows for
+        // the blocks of four FETCH responses. Two of these responses may be waiting for execution.
+        // The other two may be executed but still above the local checkpoint, which can lag behind
+        // execution for two reasons. First, a response may have no certificate before its last
+        // block. Second, the replica may have restarted before the blocks of a response were
+        // durable.
         let held = 6 * window + 4 * limits::FETCH_BLOCKS;
         let attests =
             self.attestations.tallies.values().map(std::collections::BTreeMap::len).max().unwrap_or(0);

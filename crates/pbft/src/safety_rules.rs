@@ -3,27 +3,28 @@
 //! Every vote goes through [`SafetyRules::sign`], which panics rather than sign a vote that
 //! contradicts an earlier one. Such a vote would be a bug in this replica. A peer cannot trigger
 //! the panic, because callers validate every number from a peer before the number reaches this
-//! module. `sign` also records PREPARE, COMMIT and CHECKPOINT. For other kinds of vote, the caller
-//! writes the necessary records. Sending a vote is always up to the caller.
+//! module. For a PREPARE, COMMIT or CHECKPOINT, `sign` also writes the log record. For other kinds
+//! of vote, the caller writes the necessary log records. Sending a vote is always up to the caller.
 //!
 //! Messages that are not votes are signed in the node crate. `node/src/api/members.rs` signs
 //! READ-MARKs (X1) and READYs (G3). `node/src/api/rules.rs` signs the declaration that a member
 //! knows the next version of the ledger's rules.
 //!
-//! The rules to audit:
+//! This module enforces these limits on what a replica signs:
 //! - one digest for each (view, slot, kind);
 //! - no PRE-PREPARE, PREPARE or COMMIT in a view that this replica has left for a higher one (N10);
 //! - one VIEW-CHANGE for each view (V2);
 //! - one ATTEST and one CHECKPOINT for each slot;
 //! - in an executed slot, votes only for the digest that was executed (N9);
 //! - no new PRE-PREPARE or PREPARE in a slot and view that this replica reserved before a restart
-//!   (D7). The replica may only repeat a vote that is in the log.
+//!   (D7). For that slot and view, the replica may only repeat a vote that is in the log.
 //!
-//! Why D7 is safe: a prepared certificate has the primary's PRE-PREPARE and PREPAREs of q−1
+//! D7 lets a member send a PRE-PREPARE or PREPARE before that vote is in the log. This is safe for
+//! the following reason. A prepared certificate has the primary's PRE-PREPARE and PREPAREs of q−1
 //! backups. If two certificates of one view and slot named different digests, some correct member
-//! would have signed votes for both digests. But no correct member signs both. Within one run, a
-//! member remembers its votes. After a restart, its log may lack a vote that it sent. But before
-//! sending an unlogged vote, the member logged a reservation for that slot and view. The
+//! would have signed votes for both digests. But no correct member signs both. While a member is
+//! running, it remembers its votes. After a restart, its log may lack a vote that it sent. But
+//! before sending an unlogged vote, the member logged a reservation for that slot and view. The
 //! reservation stops the member from voting again in the same slot and view.
 //!
 //! D7 does not weaken view changes. A COMMIT still waits until the prepared certificate and the
@@ -61,7 +62,8 @@ pub(crate) struct SafetyRules<S> {
     new_view: Option<SignedStatement>,
     /// N9: the digests of executed slots above the local checkpoint.
     executed: BTreeMap<Seq, Digest>,
-    /// D7: the latest reservation of this run.
+    /// D7: the latest reservation made since this replica started. In reserved slots, the replica
+    /// may send a PRE-PREPARE or PREPARE before that vote is in the log.
     reserved: Option<Reservation>,
     /// D7: the latest reservation from before the restart. In the reserved slots, this replica may
     /// have signed votes that never reached the log.
@@ -87,9 +89,9 @@ impl<S: Signer> SafetyRules<S> {
     }
 
     /// D2: signs a statement. If this replica has signed the same statement before, returns the
-    /// same bytes. Adds the record of a PREPARE, COMMIT or CHECKPOINT to `out`. The caller then
-    /// adds the effect that sends the vote. For a PRE-PREPARE, VIEW-CHANGE or NEW-VIEW, the caller
-    /// must record the whole message. ATTEST needs no record (table D).
+    /// same bytes. For a PREPARE, COMMIT or CHECKPOINT, adds the log record to `out`. For a
+    /// PRE-PREPARE, VIEW-CHANGE or NEW-VIEW, the caller must log the whole message. An ATTEST needs
+    /// no log record (table D). In every case, the caller sends the vote.
     ///
     /// # Panics
     /// If the statement violates a rule. That would be a bug in this replica.
@@ -127,7 +129,7 @@ impl<S: Signer> SafetyRules<S> {
         of_this_view.map_or(Seq::ZERO, |reservation| reservation.up_to)
     }
 
-    /// The latest reservation made by this run or any earlier one.
+    /// This replica's latest reservation, even if it was made before a restart.
     pub(crate) fn reservation(&self) -> Option<Reservation> {
         self.reserved.max(self.inherited)
     }
@@ -145,8 +147,8 @@ impl<S: Signer> SafetyRules<S> {
             && !mutant(Mutant::PrepareReservedSlots)
     }
 
-    /// D7: whether an earlier run may have sent `signed` before the statement was durable. If so,
-    /// the log may lack the statement.
+    /// D7: whether `signed` may be missing from the log although this replica sent it before a
+    /// restart. That can happen in reserved slots, where a vote is sent before it is durable.
     pub(crate) fn may_lack(&self, signed: &SignedStatement) -> bool {
         self.inherited.is_some_and(|inherited| inherited.covers(signed))
     }
@@ -290,8 +292,8 @@ impl<S: Signer> SafetyRules<S> {
         self.signed_before(statement).is_some()
     }
 
-    /// Forgets the votes of the slots up to `settled`, in which voting is over. ATTESTs stay,
-    /// because peers may ask for them (M8).
+    /// Forgets the votes for all slots up to `settled`, because voting on these slots is over.
+    /// Keeps the ATTESTs, because peers may ask for them (M8).
     pub(crate) fn forget_settled(&mut self, settled: Seq) {
         self.votes.retain(|(seq, kind), _| *kind == StatementKind::Attest || *seq > settled);
     }
@@ -304,7 +306,8 @@ impl<S: Signer> SafetyRules<S> {
         self.executed.retain(|seq, _| *seq > local_checkpoint);
     }
 
-    /// K3: the votes that a compaction of the log must keep, in order.
+    /// K3: the votes that must stay in the log when it is compacted. These are the PREPAREs,
+    /// COMMITs and CHECKPOINTs above slot `settled`, in slot order.
     pub(crate) fn votes_above(&self, settled: Seq) -> impl Iterator<Item = &SignedStatement> {
         self.votes
             .iter()

@@ -1,10 +1,10 @@
 //! Replaces this replica's state with a state fetched from peers (T1, T3, T4).
 //!
 //! The host fetches the state and checks it. The replica installs only a state whose height is at
-//! or below the stable checkpoint. No member votes at or below that checkpoint any more, so the
-//! replica may forget its own votes in the slots that it skips. If the replica restarts before the
-//! state is installed, the log still names the stable checkpoint, so the replica can resume
-//! catching up.
+//! or below the stable checkpoint. The installation skips slots, and the replica forgets its own
+//! votes in them. That is safe, because no member votes at or below the stable checkpoint any more.
+//! If the replica restarts before the state is installed, the log still names the stable
+//! checkpoint, so the replica can resume catching up.
 
 use crate::outbox::{Effect, Outbox, Report};
 use crate::replica::Replica;
@@ -20,8 +20,9 @@ pub struct Installed {
     pub seq: Seq,
     pub header_hash: Digest,
     pub time: LedgerTime,
-    /// The ledger time at which the state needs another block, if any (K6). Also names the epoch's
-    /// last slot once a membership change has determined that slot (G1).
+    /// Why the ledger needs further blocks even without new transactions. The state may schedule a
+    /// change, such as a key's expiry (K6). A membership change may also have fixed the last slot
+    /// of the epoch (G1).
     pub pending_work: PendingWork,
     /// The verified certificate for `header_hash`.
     pub certificate: BlockCertificate,
@@ -37,8 +38,9 @@ impl Installed {
 }
 
 impl<S: Signer> Replica<S> {
-    /// T3: the host has fetched the state after block `seq`. Returns `TooFarAhead` if `seq` is
-    /// above the stable checkpoint. The host then offers the state again after the next checkpoint.
+    /// T3: called when the host has fetched from peers the state as of block `seq`. Returns
+    /// `TooFarAhead` if `seq` is above the stable checkpoint. In that case, the host tries again
+    /// with the same state after the next checkpoint.
     pub(crate) fn on_state_fetched(&mut self, seq: Seq, out: &mut Outbox) -> Verdict {
         if self.halted || self.installing.is_some() {
             return Verdict::Ignored(Ignored::NotVoting);
@@ -50,8 +52,8 @@ impl<S: Signer> Replica<S> {
             return Verdict::Ignored(Ignored::TooFarAhead);
         }
         self.installing = Some(seq);
-        // Before performing this effect, the host waits until the stable checkpoint is durable in
-        // the log (D1). It also finishes executing all previously queued slots.
+        // The host does not install the state at once. It first waits until the stable checkpoint
+        // is durable in the log (D1), and until all slots queued so far are executed.
         out.push(Effect::InstallState { seq });
         Verdict::Accepted
     }
@@ -72,8 +74,8 @@ impl<S: Signer> Replica<S> {
         self.progress.install(seq, time);
         self.apply_pending_work(pending_work, out);
         self.headers.insert(seq, header_hash);
-        // K2: keeping the certificate lets the installed state become the local checkpoint, even if
-        // the stable checkpoint is higher by now.
+        // K2: the installed state needs its own certificate to become the local checkpoint. Keep
+        // that certificate, because the stable checkpoint may have moved to a higher block by now.
         self.attestations.start_at(seq.previous());
         self.keep_certificate(certificate, out);
         // Empty the pool, because this replica cannot know which requests were executed in the

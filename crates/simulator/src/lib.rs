@@ -1,16 +1,16 @@
-//! Simulates whole Quorate clusters from a seed. The real engine, ledger and storage code runs with
-//! virtual time, a virtual network and virtual disks.
+//! Simulates whole Quorate clusters. A seed determines all random choices in a run. The real
+//! engine, ledger and storage code runs with virtual time, a virtual network and virtual disks.
 //!
 //! - [`Cluster`] holds the replicas, the messages in flight and the clock. A run gives the same
 //!   result on every machine.
-//! - [`draw`] derives a configuration from a seed. [`seed`] runs a cluster with this configuration,
-//!   first with faults and then without, and checks the properties.
+//! - [`draw`] derives a configuration from a seed. The [`seed`] module runs a cluster with this
+//!   configuration, first with faults and then without, and checks safety and liveness.
 //! - [`scenario`] runs a script of events and records their effects, so that tests can be text
 //!   files.
 //! - [`adversary`] makes Byzantine replicas. Each behaviour has its own file.
 //! - [`twins`] runs two copies of some members, under scripted partitions.
-//! - [`Costs`] says how long signatures, messages and transactions take. With these costs, a run
-//!   estimates the throughput of a cluster of any size.
+//! - [`Costs`] sets the simulated time needed to process a signature, a message or a transaction.
+//!   With these costs, a run estimates the throughput of a cluster of any size.
 //! - [`checkers`] check the safety and liveness properties. Each file covers one topic.
 
 pub mod adversary;

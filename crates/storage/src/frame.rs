@@ -1,4 +1,5 @@
-//! Frames in files: length ‖ mark ‖ payload ‖ checksum.
+//! Reads and writes frames, the checksummed records in a file. A frame has the layout
+//! `length ‖ mark ‖ payload ‖ checksum`.
 //!
 //! The checksum covers the ledger, the file's number and the frame's offset. So a frame is valid
 //! only in its own ledger and file, and at its own offset (D4). The mark is the position up to
@@ -13,7 +14,8 @@ use quorate_types::LedgerId;
 /// The size of a frame without its payload: 4 bytes of length, 8 of mark and 16 of checksum.
 pub(crate) const OVERHEAD: usize = 28;
 
-/// The size of the frame at the start of `bytes`, according to its unchecked length field.
+/// The size of the frame at the start of `bytes`, according to its length field. The checksum is
+/// not verified, so the size may be wrong.
 pub(crate) fn claimed_size(bytes: &[u8]) -> Option<usize> {
     OVERHEAD.checked_add(u32::from_be_bytes(*bytes.first_chunk()?) as usize)
 }
@@ -133,11 +135,11 @@ impl FrameBinding {
         (length == payload.len() && self.checksum(offset, head, payload) == checksum).then_some(payload)
     }
 
-    /// Returns the highest mark of any intact frame that begins after `offset`. Frames with a mark
-    /// below `least` are skipped without computing their checksums. These frames can only be old
-    /// content in a reused file. A client could have crafted that content so that a large frame
-    /// seems to begin at every offset. Hashing all those apparent frames would take a very long
-    /// time.
+    /// Returns the highest mark of any intact frame that begins after `offset`. Skips frames whose
+    /// mark is below `least`, because they can only be left over from an earlier use of the file.
+    /// Their checksums are not even computed, to guard against an attack: the leftover bytes may
+    /// come from a client, who could craft them so that a large frame seems to begin at every
+    /// offset. Hashing all those apparent frames would take a very long time.
     pub(crate) fn highest_mark_after(
         &self,
         bytes: &[u8],

@@ -37,7 +37,7 @@ pub enum RecoveryError {
     /// The state is damaged.
     #[error("{0}")]
     State(String),
-    /// The program cannot use the genesis, or does not know the ledger's rules.
+    /// This program cannot use the genesis, or does not know the ledger's version of the rules.
     #[error("{0}")]
     Ledger(LedgerError),
     /// The stores contradict each other in a way that no crash can cause.
@@ -81,15 +81,18 @@ pub enum Opened {
     /// A crash had interrupted the installation of a fetched state, and recovery has completed the
     /// installation (T3).
     Installed,
-    /// The blocks were damaged and have been set aside. The block store resumes at the first height
-    /// above the stored state. The string describes the damage.
+    /// The blocks were damaged and have been taken out of use: their files were renamed to
+    /// `*.damaged`. The block store resumes at the first height above the stored state. The string
+    /// describes the damage.
     SetAside(String),
 }
 
-/// Opens a replica's block store. The local checkpoint in the log's `records` and the height of the
-/// state in `store` determine which blocks must have been durable. If a durable block is damaged or
-/// missing, and the stored state has a proof, this function sets all blocks aside. The block store
-/// then resumes at the first height above the stored state.
+/// Opens a replica's block store. Expects to find every block that had been synced to disk. It
+/// works out the height of the last synced block from the local checkpoint in the log (`records`)
+/// and from the state in `store`. If an expected block is damaged or missing, the replica can still
+/// continue from the stored state, provided that the state has a proof. This function then renames
+/// all block files to `*.damaged`, and the block store resumes at the first height above the stored
+/// state.
 ///
 /// `opening` is the height of the last block before the log's epoch; see
 /// [`crate::Handovers::opening`].
@@ -105,9 +108,10 @@ pub fn open_blocks<D: Disk>(
 ) -> Result<(BlockStore<D>, Opened), RecoveryError> {
     let local = local_checkpoint_in(records);
     let position = store.position().unwrap_or(Seq::ZERO);
-    // A crash can interrupt the installation of a fetched state (T3). The block store is then
-    // intact, but ends below the state's height. So for a fetched state, require only the blocks up
-    // to the local checkpoint.
+    // Normally all blocks up to the stored state's height must be on disk. The exception is a state
+    // that was fetched from peers: if a crash interrupted its installation (T3), an intact block
+    // store ends below that height. So with a fetched state, only the blocks up to the local
+    // checkpoint must be on disk.
     let durable = if was_fetched(records, opening, position) { local } else { local.max(position) };
     let open = |durable| disk().and_then(|disk| BlockStore::open_with(disk, ledger, file_bytes, durable));
     let (mut blocks, aside) = match open(durable) {
@@ -132,10 +136,11 @@ pub fn open_blocks<D: Disk>(
 /// computed locally. When a replica computes a state itself, it logs the local checkpoint before it
 /// stores the state (K2). So a stored state above the local checkpoint was fetched.
 ///
-/// A replica that has missed the end of an epoch has no local checkpoint to compare with, because
-/// its log belongs to a later epoch. In this case, the function compares `position` with `opening`,
-/// the last block before the log's epoch (G2). The replica missed the end of the earlier epoch, so
-/// it never executed block `opening` itself. Therefore a state at or above `opening` was fetched.
+/// That comparison does not work if the replica has missed the end of an epoch. Its log then
+/// belongs to a later epoch and has no local checkpoint yet. In this case, the function compares
+/// `position` with `opening`, the last block before the log's epoch (G2). The replica missed the
+/// end of the earlier epoch, so it never executed block `opening` itself. Therefore a state at or
+/// above `opening` was fetched.
 fn was_fetched(records: &[Record], opening: Seq, position: Seq) -> bool {
     match local_checkpoint_in(records) {
         Seq::ZERO if opening > Seq::ZERO => position >= opening,
@@ -165,7 +170,8 @@ fn finish_install<D: Disk>(blocks: &mut BlockStore<D>, store: &StateStore) -> Re
 pub struct Replayed {
     /// The machine.
     pub machine: Machine,
-    /// The heights of the blocks that [`replay`] has set aside because they are disputed.
+    /// The heights of the blocks that [`replay`] has taken out of use, because executing the first
+    /// of them again gave a different header.
     pub disputed: Option<Disputed>,
 }
 
@@ -173,8 +179,8 @@ pub struct Replayed {
 /// these blocks to the index. `local` is the local checkpoint, and `certificate` proves it.
 ///
 /// If a block's recomputed header differs from its stored header, one of the two executions was
-/// wrong. If no certificate proves the stored header, this function sets aside that block and all
-/// later ones. The replica then fetches these blocks again from the members (K4).
+/// wrong. If no certificate proves the stored header, this function takes that block and all later
+/// ones out of use. The replica then fetches these blocks again from the members (K4).
 ///
 /// # Errors
 /// If a store cannot be read, or if a recomputed header differs from the certified one.
@@ -236,8 +242,8 @@ fn execute_again<D: Disk>(
             return Ok(Again::Differs(height));
         }
         store.index().add_block(&executed);
-        // Commit the state at each checkpoint up to `local`. Committing frees old pages, and lets
-        // an interrupted replay resume at that checkpoint.
+        // Save the state to disk at each checkpoint, up to the local checkpoint. Saving frees old
+        // pages of the state store, and lets an interrupted replay resume at that checkpoint.
         if height <= local
             && height.is_checkpoint(ledger.1.parameters.checkpoint_every)
             && let Some(state) = machine.take_checkpoint(height).map_err(RecoveryError::of_state)?
@@ -249,7 +255,8 @@ fn execute_again<D: Disk>(
     Ok(Again::Same(machine))
 }
 
-/// Loads a machine from the stored state, or from the genesis if no state is stored.
+/// Builds the ledger's state machine from the stored state, or from the genesis if no state is
+/// stored.
 fn stored_machine<D: Disk>(
     (program, genesis): (&Program, &Genesis),
     blocks: &BlockStore<D>,
@@ -282,9 +289,9 @@ fn stored_machine<D: Disk>(
 ///
 /// # Errors
 /// If a record fails verification, or the blocks end below the local checkpoint. Also fails if a
-/// stored block is more than `window` blocks above the log's stable checkpoint. A replica executes
-/// such a block only after it has logged a later checkpoint. If the log lacks that checkpoint, the
-/// end of the log has been lost (D4).
+/// stored block is more than `window` blocks above the log's stable checkpoint. That case means
+/// that the end of the log has been lost (D4), because the replica must have logged a later
+/// checkpoint before it executed the block.
 pub fn recover<D: Disk>(
     members: &Members,
     window: u64,
@@ -349,8 +356,9 @@ pub fn local_checkpoint_in(records: &[Record]) -> Seq {
     })
 }
 
-/// Checks that the end of the log is not lost. An intact log has a stable checkpoint at most
-/// `window` blocks below `executed` (N2, K2).
+/// Checks that the end of the log is not lost. A replica executes at most `window` blocks beyond
+/// the stable checkpoint in its log (N2, K2). If the last executed block, `executed`, is higher
+/// than that, the log must have lost a later checkpoint.
 fn not_cut_short(records: &[Record], executed: Seq, window: u64) -> Result<(), RecoveryError> {
     let end = stable_checkpoint_in(records).plus(window);
     if executed <= end {

@@ -1,13 +1,13 @@
 //! Versions of the rules by which replicas execute transactions.
 //!
 //! A ledger's rules version is part of its state, so all replicas switch to a new version at the
-//! same block. A program knows all versions up to [`NEWEST`]. It executes each old block under the
-//! version that applied to that block. The limits on sessions and validity times come from the
+//! same block. This program knows all versions up to [`NEWEST`]. It executes each old block under
+//! the version that applied to that block. The limits on sessions and validity times come from the
 //! genesis. All other execution limits are in the version's [`RuleSet`].
 //!
 //! A published rule set never changes, not even to correct a mistake, since replicas re-execute old
-//! blocks. To add an operation, change a limit or correct a mistake, add a version to `TABLE` and a
-//! line to `docs/upgrading.md`.
+//! blocks. So every new operation, changed limit or correction needs a new version. Add that
+//! version to `TABLE`, and describe it in `docs/upgrading.md`.
 //!
 //! The checks that replicas make before ordering a transaction must not depend on the rules
 //! version. Replicas reach a new version at different moments. If the checks depended on the
@@ -16,7 +16,8 @@
 
 use std::ops::RangeInclusive;
 
-/// The version that a ledger follows if its state has no version.
+/// The first version of the rules. A ledger follows it as long as the ledger's state records no
+/// version.
 pub const FIRST: u32 = 1;
 
 /// The newest version that this program knows.
@@ -29,7 +30,8 @@ pub struct RuleSet {
     pub version: u32,
     /// A summary that tells operators what is new in this version.
     pub summary: &'static str,
-    /// The highest kind byte that a `kv` operation may have. Kinds are numbered from 1.
+    /// The kinds of `kv` operation are numbered from 1. This version allows the kinds up to this
+    /// number.
     pub last_operation_kind: u8,
     /// The maximum number of operations in a transaction. The limit bounds the execution time.
     pub max_operations: usize,
@@ -39,7 +41,7 @@ pub struct RuleSet {
     pub max_topic_bytes: usize,
     /// The maximum length of a lease's name, in bytes.
     pub max_lease_name_bytes: usize,
-    /// The maximum length of a lease holder's description of itself, in bytes.
+    /// The maximum length, in bytes, of the text with which a lease's holder describes itself.
     pub max_lease_about_bytes: usize,
     /// The shortest and the longest duration of a lease, in milliseconds of ledger time.
     pub lease_ms: RangeInclusive<u64>,
@@ -52,24 +54,25 @@ pub struct RuleSet {
     /// with the block. The outputs need their own limit, because even a small batch of `get`s can
     /// return many long values.
     pub max_block_output_bytes: usize,
-    /// Every transaction may output this many bytes, even after the block has used up
-    /// `max_block_output_bytes`. This size fits the outputs of `max_operations` operations, as long
-    /// as none of them returns a value.
+    /// The output size, in bytes, that every transaction is guaranteed, even after its block has
+    /// used up `max_block_output_bytes`. It is enough for a transaction with `max_operations`
+    /// operations, as long as none of them returns a value.
     pub min_output_bytes: usize,
-    /// The maximum number of sessions that one block checks for eviction. The limit is twice the
-    /// number of sessions that one block can open, so that the checks keep up with new sessions.
+    /// While executing a block, a replica checks whether old sessions can be removed from the
+    /// state. It checks at most this many sessions per block. The limit is twice the number of
+    /// sessions that one block can open, so that the checks keep up with new sessions.
     pub max_session_reviews: usize,
-    /// How many membership proposals may wait for approvals at the same time. Each waiting proposal
-    /// occupies a leaf of the state.
+    /// How many membership proposals may wait for approvals at the same time. The limit keeps the
+    /// state small, because each waiting proposal is stored there.
     pub max_proposals: usize,
-    /// How long a proposal stays open for approval, in milliseconds of ledger time.
+    /// How long a proposed change stays open for approval, in milliseconds of ledger time.
     pub proposal_lasts_ms: u64,
     /// How many times in a row a member may change its data directory (L2). A member needs no
     /// approval for the change, yet each change starts a new epoch. The limit exists because each
     /// epoch adds work for every client that verifies the ledger.
     pub recoveries_in_a_row: u64,
-    /// The wait between data directory changes once a member has used up `recoveries_in_a_row`, in
-    /// milliseconds of ledger time.
+    /// Once it has changed its data directory `recoveries_in_a_row` times in a row, a member must
+    /// wait this long before each further change. In milliseconds of ledger time.
     pub recovery_interval_ms: u64,
     /// The maximum length of a member's name, in bytes.
     pub max_member_name_bytes: usize,
@@ -77,7 +80,8 @@ pub struct RuleSet {
     pub max_address_bytes: usize,
     /// How many leases each write checks for expiry. The write removes the expired ones.
     pub lease_reviews_per_write: usize,
-    /// The rate limit on sessions that a sender opens beyond `sessions-per-client`.
+    /// Limits how fast a sender may open extra sessions, once it has reached the genesis limit
+    /// `sessions-per-client`.
     pub extra_sessions: Option<ExtraSessions>,
     /// The rules for changing clients and operators. `None` if this version allows no such changes.
     pub access: Option<AccessRules>,
@@ -86,12 +90,12 @@ pub struct RuleSet {
 /// The rules for changing clients, operators and settings on a running ledger (A).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AccessRules {
-    /// The maximum number of changes in one proposal.
+    /// The maximum number of changes that an operator may put into one proposal.
     pub max_changes: usize,
     /// The maximum number of pending proposals per operator.
     pub max_proposals_each: usize,
-    /// The maximum number of operators, enforced whenever an operator is added. Each spare key
-    /// counts as an operator.
+    /// The maximum number of operators, enforced whenever an operator is added. If an operator has
+    /// spare keys, each of them counts as one more operator.
     pub max_operators: usize,
     /// How long a client must wait between two key rotations, in milliseconds of ledger time.
     pub rotation_interval_ms: u64,
@@ -106,14 +110,15 @@ pub struct AccessRules {
     pub shortest_cap_ms: u64,
 }
 
-/// The rate limit on sessions that a sender opens beyond `sessions-per-client`. The sender may open
-/// `burst` such sessions at once, and then one every `interval_ms`.
+/// Limits how fast a sender may open extra sessions, once it has reached the genesis limit
+/// `sessions-per-client`. The sender may open `burst` extra sessions at once, and then one every
+/// `interval_ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExtraSessions {
     /// How many sessions beyond `sessions-per-client` a sender may open at once.
     pub burst: u64,
-    /// The wait between new sessions once a sender has used up `burst`, in milliseconds of ledger
-    /// time.
+    /// After opening `burst` extra sessions, a sender must wait this long before each further one.
+    /// In milliseconds of ledger time.
     pub interval_ms: u64,
 }
 
@@ -147,8 +152,8 @@ const VERSION_1: RuleSet = RuleSet {
 const VERSION_2: RuleSet = RuleSet {
     version: 2,
     summary: "ended leases leave the state; a key may open sessions beyond its limit, one every ten seconds",
-    // Each write can add one lease. To remove expired leases faster than new leases arrive, each
-    // write must check at least two.
+    // A write can add one lease. So a write must check at least two leases for expiry, or expired
+    // leases could not be removed faster than new ones arrive.
     lease_reviews_per_write: 2,
     extra_sessions: Some(ExtraSessions { burst: 1_024, interval_ms: 10_000 }),
     ..VERSION_1
@@ -165,8 +170,9 @@ const VERSION_3: RuleSet = RuleSet {
         // rotate again. A client therefore has at most two valid keys at any time.
         rotation_interval_ms: 3_600_000,
         replaced_key_lasts_ms: 3_600_000,
-        // This limit exceeds the number of key rotations that fit into one block, so expired keys
-        // cannot accumulate.
+        // Each key rotation leaves an old key that must later be removed from the state. With this
+        // limit, a block can remove more keys than a block can rotate, so expired keys cannot
+        // accumulate.
         max_key_ends: 4_000,
         shortest_cap_ms: 1_000,
     }),
@@ -193,7 +199,8 @@ const TABLE: &[RuleSet] = &[
 ];
 
 impl RuleSet {
-    /// Whether `kv` accepts the same operations under this version and under `other`.
+    /// Whether the `kv` application accepts the same operations under this version and under
+    /// `other`.
     pub fn accepts_same_operations(&self, other: &Self) -> bool {
         let of = |rules: &Self| {
             let names = [rules.max_key_bytes, rules.max_topic_bytes, rules.max_lease_name_bytes];

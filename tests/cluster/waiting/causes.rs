@@ -10,8 +10,9 @@ fn why(net: &Net<'_>) -> (i32, Value) {
     (output.status.code().unwrap(), serde_json::from_slice(&output.stdout).unwrap_or_default())
 }
 
-/// Waits until `why` reports exactly the `expected` pairs of replica and phase. Returns the exit
-/// code and the JSON document of `why`.
+/// Waits until the findings of `quorate why` are exactly `expected`. Each pair is a finding's
+/// `replica` and `phase`, such as `("node2", "down")`. Returns the command's exit code and JSON
+/// document.
 fn until_found(net: &Net<'_>, expected: &[(&str, &str)]) -> (i32, Value) {
     until(&format!("{expected:?} is found"), || found(&why(net).1) == expected);
     why(net)
@@ -58,8 +59,8 @@ fn replicas_that_are_down_are_named_with_the_blocked_slots() {
     net.succeed(&["testnet", "kill", "3"]);
     let put = Waiting::put(&net);
     // The two remaining replicas may stay in their view, or suspect the primary and wait in vain
-    // for a new view. In both cases `why` names the two missing replicas, and the protocol phase
-    // that is stuck without them.
+    // for a new view. In both cases `quorate why` must name the two missing replicas, and the
+    // protocol phase that is stuck without them.
     let blocked = || {
         let (exit, document) = why(&net);
         let found = found(&document);
@@ -91,8 +92,8 @@ fn a_frozen_replica_and_one_that_may_not_vote_yet_are_named() {
     net.succeed(&["testnet", "kill", "2"]);
     net.succeed(&["testnet", "kill", "3"]);
     net.succeed(&["testnet", "start", "3"]);
-    // Node3 stays in the phase `starting`: it needs two answers to its HELLO, and only node0 can
-    // answer.
+    // Node3 stays in the phase `starting`. Before a restarted replica may vote, two peers must
+    // answer its HELLO message (D6), but only node0 is able to answer.
     until_found(&net, &[("node1", "down"), ("node2", "down"), ("node3", "starting")]);
     let (_, document) = why(&net);
     let cause = document["findings"][2]["cause"].as_str().unwrap();
@@ -102,7 +103,7 @@ fn a_frozen_replica_and_one_that_may_not_vote_yet_are_named() {
     until_found(&net, &[]);
 }
 
-/// `why` names the links that fail, even if a replica fails at the same time.
+/// `quorate why` names the broken links, even if a replica fails at the same time.
 #[test]
 fn links_that_fail_are_named() {
     let place = Place::waiting(48);
@@ -124,14 +125,14 @@ fn links_that_fail_are_named() {
     net.succeed(&["testnet", "heal"]);
     net.succeed(&["testnet", "partition", "3>0"]);
     until_found(&net, &[("node0", "link")]);
-    // Pause a replica as well.
+    // Pause a replica while the link is still broken. Both problems must be reported.
     net.succeed(&["testnet", "pause", "2"]);
     until_found(&net, &[("node2", "down"), ("node0", "link")]);
     net.succeed(&["testnet", "resume", "2"]);
     net.succeed(&["testnet", "heal"]);
     until_found(&net, &[]);
-    // Cut the replicas into two halves, so that nothing commits. `why` names the four links between
-    // the halves, and the missing votes.
+    // Cut the replicas into two halves, so that nothing commits. `quorate why` must report the
+    // missing votes and the four broken links between the halves.
     net.succeed(&["testnet", "partition", "0,1|2,3"]);
     let put = Waiting::put(&net);
     let blocked = || {
@@ -146,9 +147,9 @@ fn links_that_fail_are_named() {
     drop(put);
 }
 
-/// A testnet fault, with the steps that cause and undo it. `why` must report the replicas and
-/// phases in `found`. The first finding's explanation must contain `cause`, and its advice must
-/// contain `action`.
+/// A testnet fault, with the steps that cause and undo it. `found` lists the findings that
+/// `quorate why` must report, as pairs of replica and phase. The first finding's explanation must
+/// contain `cause`, and its advice must contain `action`.
 struct Fault {
     what: &'static str,
     done: fn(&Net<'_>),
@@ -307,8 +308,8 @@ const FAULTS: [Fault; 12] = [
     },
 ];
 
-/// `why` reports each fault with its cause and a suggested action. The report disappears once the
-/// test has undone the fault.
+/// `quorate why` reports each fault with its cause and a suggested action. The report disappears
+/// once the test has undone the fault.
 #[test]
 fn twelve_faults_are_named() {
     let place = Place::waiting(58);
@@ -348,7 +349,8 @@ fn a_replica_that_forgot_its_votes_is_named() {
     copy(&data, &old);
     net.succeed(&["testnet", "start", "1"]);
     until("node1 votes again", || net.run(&["-q", "status"]).status.success());
-    // Make node1 cast votes that the old copy lacks: with node2 down, every commit needs node1.
+    // Make node1 cast new votes, so that the copy of its data directory becomes outdated. While
+    // node2 is down, no write can commit without node1's votes.
     net.succeed(&["testnet", "kill", "2"]);
     for number in 0..3 {
         net.json(&["kv", "put", "a", &number.to_string()]);

@@ -1,5 +1,5 @@
 //! The Byzantine member, called the liar. It signs two conflicting digests for every view and slot
-//! within the row's bounds. It also builds certificates from other members' messages. The model
+//! that the model explores. It also builds certificates from other members' messages. The model
 //! assumes that the liar has sent every message it can sign. Each replica may or may not receive
 //! each message.
 
@@ -55,7 +55,8 @@ pub(crate) fn batch_messages(context: &mut Context) -> Vec<EnvelopeId> {
         .collect()
 }
 
-/// All messages that the liar can send after receiving the envelopes in `pool`.
+/// All messages that the liar (the model's Byzantine replica) can send after receiving the
+/// envelopes in `pool`.
 pub(crate) fn lies(context: &mut Context, pool: &[EnvelopeId]) -> Vec<EnvelopeId> {
     let Some(liar) = context.row.liar.map(ReplicaId::new) else { return Vec::new() };
     let known = KnownSignatures::gather(context, liar, pool);
@@ -158,8 +159,8 @@ impl KnownSignatures {
     }
 
     /// The prepared certificates that the liar can build for slot `seq` in views below `before`.
-    /// There is at most one per view and digest. Each certificate uses the first q−1 votes. The
-    /// model does not explore other subsets of the votes.
+    /// There is at most one per view and digest. Each certificate uses the first q−1 PREPAREs from
+    /// backups. The model does not try other subsets of the PREPAREs.
     fn certificates(&self, context: &Context, seq: Seq, before: View) -> Vec<PreparedCertificate> {
         let strong = context.members.quorums().strong();
         let provable = self.proposals.iter().filter(|((view, of, _), _)| *of == seq && *view < before);

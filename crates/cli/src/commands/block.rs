@@ -1,4 +1,5 @@
-//! `quorate block`: shows blocks, each checked against the genesis.
+//! `quorate block`: shows blocks. Each block is verified first, with the genesis as the root of
+//! trust.
 
 use crate::args::Block;
 use crate::commands::outcome::{fail_text, void_text};
@@ -89,9 +90,9 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
     Ok(())
 }
 
-/// Returns the first height of the next page, or `None` if there are no more blocks. `begins_there`
-/// is true if the user gave `--from`. The next page holds newer blocks if `begins_there` is true,
-/// and older blocks otherwise.
+/// Returns the first height of the next page, or `None` if there are no more blocks. If the user
+/// gave `--from` (`begins_there` is true), the listing continues with newer blocks. Otherwise it
+/// continues with older blocks.
 fn further(from: u64, begins_there: bool, limit: u64, newest: u64) -> Option<u64> {
     if begins_there {
         Some(from.saturating_add(limit)).filter(|next| *next <= newest)

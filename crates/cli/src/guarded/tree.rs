@@ -75,9 +75,9 @@ pub(super) fn has_children(spared: &[Pid]) -> bool {
     loop {
         match waitpid(ANY_CHILD, Some(WaitPidFlag::WNOHANG)) {
             Err(Errno::ECHILD) => return false,
-            // At least one child is alive. If `spared` is empty, the answer is yes. Otherwise, look
-            // in /proc for a child outside `spared`. Use /proc only when necessary, because it may
-            // hide children that belong to other users.
+            // At least one child is alive. If `spared` is empty, that child cannot be a spared one.
+            // Otherwise, search /proc for a child that is not in `spared`. Use /proc only when
+            // necessary, because it may hide children that belong to other users.
             Ok(WaitStatus::StillAlive) => {
                 return spared.is_empty() || children().iter().any(|child| !spared.contains(child));
             }

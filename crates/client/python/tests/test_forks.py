@@ -1,4 +1,4 @@
-"""Processes that fork after they have made a client. These tests need no ledger."""
+"""Tests a client in a process that forks after creating it. These tests need no ledger."""
 
 from __future__ import annotations
 
@@ -38,7 +38,8 @@ def refuses():
 try:
     ledger.get_current("a")
 except ClientError as error:
-    # The program keeps the exception. Its traceback must not keep the connection alive.
+    # Hold on to the exception during the forks, as a real program might. The test checks that the
+    # exception's traceback does not keep the connection alive.
     kept = error
 fork(works)
 fork(works)

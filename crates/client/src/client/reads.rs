@@ -21,14 +21,15 @@ impl Client {
     }
 
     /// Reads `keys` from the state as of a certified block. The block header proves each key's
-    /// value or absence. The read needs no transaction. Later blocks may have changed the keys.
+    /// value or absence. The client submits no transaction for this read. The values can be out of
+    /// date, because later blocks may have changed them.
     ///
     /// An idle ledger makes no blocks, so even its newest block can be older than `freshness`
     /// allows. In that case, the client falls back to [`Client::read_current`] (X2).
     ///
     /// # Errors
-    /// If no gateway has a block that is new enough, no answer verifies, or `keys` is empty or has
-    /// more than 64 entries.
+    /// If no gateway has a block that is new enough, or no answer passes verification. Also fails
+    /// if `keys` is empty or has more than 64 entries.
     pub async fn read_proven(
         &self,
         keys: &[StateKey<'_>],
@@ -46,12 +47,13 @@ impl Client {
         }
     }
 
-    /// Reads keys from a state that includes every write that was acknowledged to any client before
-    /// this call. The read is linearizable and proven, and costs no transaction.
+    /// Reads the current values of `keys`, with proofs. The read is linearizable: it sees every
+    /// write that was acknowledged to any client before this call. The client submits no
+    /// transaction for this read.
     ///
     /// The client first asks a quorum of members which block they executed last. It must therefore
-    /// be able to reach a quorum of gateways. Concurrent reads on the same client share these
-    /// requests.
+    /// be able to reach a quorum of gateways. If several reads run concurrently on the same client,
+    /// they share one round of these requests.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::ClientError> {
@@ -66,8 +68,9 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// If the client knows too few gateways, too few answer within its timeout, no gateway proves a
-    /// state that is new enough, or `keys` is empty or has more than 64 entries.
+    /// If the client knows too few gateways for a quorum, or too few of them answer within its
+    /// timeout. Also fails if no gateway proves a state that is new enough, or if `keys` is empty
+    /// or has more than 64 entries.
     pub async fn read_current(&self, keys: &[StateKey<'_>]) -> Result<ProvenRead, ClientError> {
         check_keys(keys)?;
         self.with_quorum(self.current_reads.read(keys)).await
@@ -98,7 +101,7 @@ impl Client {
         self.in_time(read_topic(&self.pool, (topic, from), height)).await
     }
 
-    /// Returns the read index (X1). The state at that height includes every write acknowledged
+    /// Returns the read index (X1): a height whose state includes every write that was acknowledged
     /// before this call.
     pub(super) async fn read_index(&self) -> Result<u64, ClientError> {
         self.with_quorum(async { Ok(read_index(&self.pool, false).await) }).await

@@ -1,8 +1,9 @@
 //! The entries of one topic.
 //!
-//! Nodes know which transaction appended each entry. The client asks a gateway for that
-//! transaction's id, and then for its receipt. The receipt proves the entry and its index. Indexes
-//! are consecutive, so the client notices if a gateway leaves out an entry.
+//! Nodes know which transaction appended each entry. To read an entry, the client asks a gateway
+//! for the id of that transaction, and then fetches the transaction's receipt. The receipt proves
+//! the entry and its index. Indexes are consecutive, so the client notices if a gateway leaves out
+//! an entry.
 
 use super::{PastWrite, WriteKind};
 use crate::client::Client;
@@ -29,7 +30,7 @@ const RECEIPT_WAIT: Duration = Duration::from_secs(2);
 pub struct TopicHistory {
     client: Client,
     topic: Vec<u8>,
-    /// The exclusive end index of the next page; `None` until the first call of
+    /// The next page holds the entries just below this index; `None` until the first call of
     /// [`TopicHistory::next`].
     end: Option<u64>,
     before: u64,
@@ -44,8 +45,8 @@ impl TopicHistory {
         Self { client, topic, end: None, before: u64::MAX, page: PAGE, found, is_over: false }
     }
 
-    /// Leaves out the entry at index `entry` and all later ones. To resume an earlier history, pass
-    /// the index of the last entry that you have.
+    /// Leaves out the entry at index `entry` and all later ones. To continue where you stopped
+    /// reading, pass the index of the oldest entry that you have received.
     #[must_use]
     pub fn before(mut self, entry: u64) -> Self {
         self.before = entry;
@@ -84,8 +85,8 @@ impl TopicHistory {
         }
     }
 
-    /// The index of the last entry that [`TopicHistory::next`] returned. The history can end at an
-    /// index above 0. In that case, no reachable gateway keeps the older entries.
+    /// The index of the last entry that [`TopicHistory::next`] returned. If this index is above 0
+    /// when the history ends, all reachable gateways have pruned the older entries.
     pub fn complete_from(&self) -> u64 {
         let unread = self.found.front().and_then(|next| next.entry).map(|next| next + 1);
         unread.or(self.end).unwrap_or(u64::MAX)

@@ -1,4 +1,4 @@
-//! Whole lists of keys, and whole topics.
+//! Reads all keys with a given prefix, or all entries of a topic.
 //!
 //! The client reads each list page by page from a single gateway. The client first asks a quorum
 //! for the height of the ledger, and then refuses answers from any state below that height. Nothing
@@ -18,13 +18,14 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// The pause before the client asks all gateways again. The client retries only if no gateway sent
-/// the list and at least one was behind.
+/// the list and at least one gateway had not yet reached the required height.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// How many entries the client asks for at once.
 #[expect(clippy::cast_possible_truncation, reason = "the limit is 1,000")]
 const LIMIT: u32 = limits::MAX_LIST_ENTRIES as u32;
-/// The client reads at most this many pages of expiring keys. Only a lying gateway sends more.
+/// The maximum number of pages that the client reads when it lists the keys with an expiry time.
+/// Only a lying gateway sends more.
 const MAX_EXPIRING_PAGES: usize = 100_000;
 
 /// A key with its value, from [`crate::Kv::list`].
@@ -65,8 +66,9 @@ pub struct TopicEntry {
 enum List<'a> {
     /// All keys with this prefix.
     Keys(&'a [u8]),
-    /// A range of a topic's entries. The fields are the topic, the first index, and the topic's
-    /// state leaf. The range ends at the length recorded in the leaf.
+    /// A range of a topic's entries. The fields are the topic's name, the index of the first entry,
+    /// and the topic's leaf in the state tree. The leaf records the topic's length, which is where
+    /// the range ends.
     Topic(&'a [u8], u64, TopicLeaf),
 }
 
@@ -93,9 +95,9 @@ pub(crate) async fn read_all_keys(
     Ok(answer.entries.into_iter().map(key_value).collect())
 }
 
-/// Returns the keys that start with `prefix` and are due to expire, each with its proven value. The
-/// answers may come from states at different heights, so this function also returns the lowest of
-/// those heights.
+/// Returns the keys that start with `prefix` and have an expiry time, each with its proven value.
+/// The answers may come from states at different heights, so this function also returns the lowest
+/// of those heights.
 pub(super) async fn read_expiring(
     pool: &Pool,
     prefix: &[u8],
@@ -189,9 +191,9 @@ async fn read_from(gateway: &Gateway, list: &List<'_>, height: u64) -> Result<Re
         }
         let is_last = match list {
             List::Keys(_) => {
-                // A page that ends with the empty key is also the last page. The empty key sorts
-                // first, so it is the only key on the page. The page had room for more keys, so the
-                // gateway has no more.
+                // Also stop if the page ends with the empty key. That key sorts first, so the page
+                // holds nothing else. If the gateway had further keys, it would have put them on
+                // this page.
                 page.more == Some(false) || page.entries.last().is_none_or(|last| last.key.is_empty())
             }
             List::Topic(_, from, leaf) => {
@@ -217,7 +219,7 @@ async fn read_from(gateway: &Gateway, list: &List<'_>, height: u64) -> Result<Re
     }
 }
 
-/// The request for the entries after those in `whole`.
+/// Builds the request for the next page. `whole` holds the entries received so far.
 fn next_page(list: &List<'_>, whole: &ReadLocalResponse) -> Query {
     match list {
         List::Keys(prefix) => {
@@ -231,9 +233,11 @@ fn next_page(list: &List<'_>, whole: &ReadLocalResponse) -> Query {
     }
 }
 
-/// Checks the list `whole`, which the client has assembled from pages. Not every list can be proven
-/// complete. For a topic, also drops from `whole` any entries that were appended after the client
-/// read the topic's leaf.
+/// Checks the list `whole`, which the client has assembled from pages. A list of keys must be
+/// sorted and match the prefix, but nothing proves that it is complete. A topic's entries must have
+/// the requested indexes. If they begin at index 0, they must also match the hash in the topic's
+/// leaf. For a topic, this function also drops from `whole` any entries that were appended after
+/// the client read the topic's leaf.
 fn check(list: &List<'_>, whole: &mut ReadLocalResponse) -> Result<(), &'static str> {
     match list {
         List::Keys(prefix) => {
@@ -272,8 +276,8 @@ mod tests {
         }
     }
 
-    /// The hash in the certified state covers every entry, so no gateway can change an entry or
-    /// leave one out.
+    /// The certified state holds a running hash over all entries of a topic, so no gateway can
+    /// change an entry or leave one out.
     #[test]
     fn a_changed_entry_of_a_topic_is_noticed() {
         let mut leaf = TopicLeaf::EMPTY;

@@ -23,8 +23,8 @@ proptest! {
         own in layer(),
         from in prop::collection::vec(0u8..4, 0..3),
     ) {
-        // The application must not see keys of other namespaces, which sort before and after its
-        // own keys.
+        // Add keys of other namespaces that sort before and after the application's own keys. The
+        // application must not see them.
         let neighbours: Changes = [vec![3, b'a', b'p'], vec![3, b'a', b'p', b'q'], vec![4]]
             .map(|key| (key, Some(Arc::from([1]))))
             .into();

@@ -23,8 +23,9 @@ impl Shared {
             Err(error) if is_damage(&error) => error,
             Err(error) => disk_failed("state", &error),
         };
-        // If the epoch has just ended, the directory is closed and the store cannot be marked as
-        // damaged. A later read will then find the damage again.
+        // Mark the store as damaged, so that the next startup repairs it. This step is skipped if
+        // the epoch has just ended, because the data directory is then closed. Skipping is
+        // harmless: a later read will find the damage again.
         let marked = self
             .directory
             .with(|directory| mark_damaged(&RealDisk::open(&directory.state()?)?, &error.to_string()));
@@ -34,10 +35,11 @@ impl Shared {
         }
     }
 
-    /// K4: checks the stored state in the background, after this replica has diverged. If the check
-    /// finds damage, marks the store for repair. Checksums alone could miss the damage, so the
-    /// check recomputes the tree's hashes. If faulty memory changed a page before its checksum was
-    /// computed, the checksum is valid and a restart notices nothing.
+    /// K4: checks the stored state in the background, after this replica has computed a header that
+    /// differs from the certified one. If the check finds damage, it marks the store for repair.
+    /// The check recomputes the hashes of the state tree, because page checksums can miss damage:
+    /// if faulty memory changed a page before its checksum was computed, the checksum is valid, and
+    /// even a restart notices nothing.
     pub(crate) fn check_stored_state(&self) {
         let stored = self.state_store.with(|store| store.stored());
         let disk = self.directory.with(|directory| RealDisk::open(&directory.state()?));
@@ -51,8 +53,8 @@ impl Shared {
         });
     }
 
-    /// Runs `work` on the block store. If `work` finds damage, marks the store and requests a new
-    /// run. That run checks all block files before it begins.
+    /// Runs `work` on the block store. If `work` finds damage, marks the store as damaged and asks
+    /// the node to restart its replica. The restart checks all block files.
     pub(crate) fn with_blocks<T>(
         &self,
         work: impl FnOnce(&mut BlockStore<RealDisk>) -> io::Result<T>,
@@ -78,7 +80,8 @@ impl Shared {
         self.needs_repair.send_replace(true);
     }
 
-    /// Resolves once the node must and can repair its blocks, but not before `earliest`.
+    /// Waits until a repair of the blocks has been requested and `can_repair` allows it. Does not
+    /// return before the time `earliest`.
     pub(crate) async fn repair_is_due(&self, earliest: Instant) {
         let _ = self.needs_repair.subscribe().wait_for(|needs| *needs).await;
         tokio::time::sleep_until(earliest.into()).await;
@@ -92,11 +95,11 @@ impl Shared {
     }
 }
 
-/// Whether a replica can repair its blocks now. A repair sets the blocks aside, and the replica
-/// continues from its stored state. `proven` is the height of that state, or zero if the state has
-/// no proof. The stored state must be at least as new as the local checkpoint. Returns `false`
-/// during catch-up, when the replica might not store such a state. Also returns `false` for a
-/// halted replica, which must wait for its operator.
+/// Whether a replica can repair its blocks now. A repair takes all stored blocks out of use, and
+/// the replica then continues from its stored state. So the stored state must have a proof and be
+/// at least as new as the local checkpoint. `proven` is the height of the stored state, or zero if
+/// it has no proof. Returns `false` while the replica is catching up, because its stored state may
+/// then be too old. Also returns `false` for a halted replica, which must wait for its operator.
 fn can_repair(status: &ReplicaStatus, proven: Seq) -> bool {
     let is_behind = status.phase == Phase::CatchingUp || status.executed < status.stable_checkpoint;
     status.phase != Phase::Halted && !is_behind && proven >= status.local_checkpoint

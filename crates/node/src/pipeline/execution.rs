@@ -24,8 +24,9 @@ pub(crate) struct Stores {
     pub(crate) machine: Machine,
 }
 
-/// Runs until [`ExecutionInput::Stop`]. The stores stay open until then, because no other thread
-/// closes them. Returns the stores, with all blocks durable.
+/// The loop of the execution thread. It runs until it receives [`ExecutionInput::Stop`], and then
+/// returns the stores, with all blocks durable. The loop can rely on the stores being open, because
+/// no other thread closes them.
 pub(crate) fn run(
     mut machine: Machine,
     shared: &Arc<Shared>,
@@ -85,10 +86,10 @@ pub(crate) fn run(
     None
 }
 
-/// Whether this epoch can skip storing the state at height `seq`. Returns `true` if `seq` is the
-/// epoch's last block. The next epoch starts from that block's state, and stores the state in the
-/// background. Storing the state now would delay the next epoch and pause commits. A removed member
-/// does not run the next epoch, so it must store the state now.
+/// Whether this replica can put off storing the state at height `seq` until the next epoch. It can
+/// if `seq` is this epoch's last block. The replica starts the next epoch from that block's state,
+/// and then stores the state in the background. Storing the state now would delay the next epoch
+/// and pause commits. A removed member does not run the next epoch, so it must store the state now.
 fn is_left_to_next_epoch(machine: &Machine, shared: &Shared, seq: Seq) -> bool {
     let next = machine.members(shared.trust.members().epoch().next());
     let me = shared.member_name(shared.me);
@@ -113,7 +114,7 @@ fn execute(
     block
 }
 
-/// Replaces the executed state with a fetched one (T3).
+/// Replaces this replica's state with a state fetched from peers (T3).
 fn install(
     machine: &mut Machine,
     shared: &Shared,
@@ -154,8 +155,8 @@ fn read_blocks(shared: &Shared, to: ReplicaId, from: Seq) -> Option<Event> {
     }
 }
 
-/// Logs the transactions that failed because the application panicked. The status of the node shows
-/// the last panic.
+/// Logs the transactions that failed because the application panicked. Also saves the last panic,
+/// so that the node can show it in its status.
 fn report_panics(shared: &Shared, block: &ExecutedBlock) {
     for ApplicationPanic { transaction, message } in &block.panics {
         let (height, application) = (block.header.height, &shared.trust.genesis().app);

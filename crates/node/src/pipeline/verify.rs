@@ -20,7 +20,8 @@ use std::time::{Duration, Instant};
 /// The approximate limit on signatures per batch. Each item waits until its whole batch is
 /// verified, so the limit bounds that delay.
 const BATCH_SIGNATURES: usize = 256;
-/// Hashing this many bytes takes about as long as verifying one signature.
+/// Converts a transaction's size into verification cost: hashing this many bytes takes about as
+/// long as verifying one signature.
 const BYTES_PER_SIGNATURE: usize = 8 * 1024;
 /// If at least this many items remain in the queue after a worker takes a batch, another worker may
 /// take the next batch in parallel.
@@ -28,9 +29,9 @@ const ITEMS_PER_WORKER: usize = 64;
 /// A worker passes its results to the core thread only when fewer than this many inputs wait in
 /// that thread's queue.
 const CORE_QUEUE_LIMIT: usize = 64;
-/// The cache of verified signatures forgets old entries one *generation* at a time. This is the
-/// number of signatures in a generation. One generation can hold the votes for several windows of
-/// slots.
+/// The number of signatures in one *generation* of the cache of verified signatures. A generation
+/// is a group of entries that the cache evicts together. This size is enough for the votes on
+/// several windows of slots.
 const CACHE_SIGNATURES: usize = 65_536;
 
 impl Unverified {
@@ -127,8 +128,8 @@ struct Worker {
 }
 
 impl Worker {
-    /// Verifies a batch with one call of the verifier. Leaves out messages that became useless
-    /// while they waited.
+    /// Verifies a batch with one call of the verifier. Drops, without verifying them, the messages
+    /// that became obsolete while they were queued.
     fn check(&self, batch: Vec<(Source, Unverified)>) -> Checked {
         let status = self.shared.status();
         let (mut peers, mut messages) = (Vec::new(), Vec::new());
@@ -193,7 +194,8 @@ pub(crate) struct CoreVerification {
     worker: Worker,
     waker: Arc<CoreWaker>,
     /// When the core thread may resume verification. Set only while all queued items come from
-    /// sources on probation.
+    /// sources on probation. These sources recently sent an invalid signature, so their items have
+    /// to wait.
     rests_until: Option<Instant>,
 }
 
@@ -218,8 +220,9 @@ impl CoreVerification {
         }
     }
 
-    /// If all queued items come from sources on probation, returns the time until the items may be
-    /// verified. The core thread may sleep for that long.
+    /// How long the core thread may sleep before the next item may be verified. Returns `Some` only
+    /// if all queued items come from sources on probation, which recently sent an invalid
+    /// signature.
     pub(crate) fn rest(&self) -> Option<Duration> {
         self.rests_until.map(|until| until.saturating_duration_since(Instant::now()))
     }

@@ -77,7 +77,7 @@ fn a_key_that_is_listed_twice_is_named_with_its_owners() {
 }
 
 /// Existing ledgers may have names with control characters, so the parser accepts such names. But
-/// nobody can choose such a name for a new ledger or member.
+/// control characters are refused in the name of a new ledger or member.
 #[test]
 fn a_name_with_control_characters_is_read_but_not_chosen() {
     let mut genesis = example(4);

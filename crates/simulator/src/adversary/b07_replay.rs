@@ -1,4 +1,4 @@
-//! Behaviour 7: the replica sends old messages again, from earlier views and slots.
+//! Behaviour 7: the Byzantine replica resends messages from earlier views and slots.
 
 use super::{Behaviour, Held, Liar};
 use quorate_types::{Message, ReplicaId};

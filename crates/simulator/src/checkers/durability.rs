@@ -15,8 +15,8 @@ const PROPERTY: &str = "D durable before sent";
 /// `message`. For a COMMIT, the log must also hold the prepared certificate and the batch.
 pub(crate) fn holds(from: ReplicaId, message: &Message, records: &[Record]) -> Result<(), Violation> {
     let Some(signed) = own_statement(from, message) else { return Ok(()) };
-    // Slots at or below the stable checkpoint need no record. A restarted replica neither votes in
-    // those slots nor lists them in a VIEW-CHANGE (N2, V2).
+    // A vote for a slot at or below the stable checkpoint need not be in the log, because a
+    // restarted replica neither votes in those slots nor lists them in a VIEW-CHANGE (N2, V2).
     let behind = |seq: Seq| records.iter().any(|record| checkpoint(record) >= Some(seq.get()));
     let vote = !matches!(signed.statement, Statement::Attest { .. });
     let over = vote && signed.statement.seq().is_some_and(behind);
@@ -37,19 +37,20 @@ pub(crate) fn holds(from: ReplicaId, message: &Message, records: &[Record]) -> R
     Err(Violation { property: PROPERTY, what })
 }
 
-/// Returns the name of a record that a COMMIT needs and the log lacks, if any. Besides the vote
-/// itself, a COMMIT needs two records: its prepared certificate and its batch (table D).
+/// Before a replica sends a COMMIT, its log must hold the slot's prepared certificate and batch as
+/// well as the vote (table D). If the certificate or the batch is missing, this function returns
+/// its name.
 ///
 /// A replica logs the certificate and the batch only once, so both records may be older than the
 /// COMMIT. For example, a replica may log them before it is allowed to vote, and send its COMMIT
-/// later. The log may hold the batch in a proposal of any view, in a certified block, or in a
-/// record of its own. The null batch needs no record.
+/// later. The batch may be logged as part of a proposal from any view, as part of a certified
+/// block, or as a separate record. The null batch needs no record.
 ///
 /// If the slot was prepared again in a higher view, a compacted log holds only the certificate of
 /// the higher view. That certificate is enough for the old COMMIT too, because the replica's
 /// VIEW-CHANGEs still report the slot as prepared (V2). The log still holds the batches of both
 /// views. At or below the stable checkpoint a COMMIT needs no record, so [`holds`] does not call
-/// this function.
+/// this function for those slots.
 fn lacking_for_commit(signed: &SignedStatement, records: &[Record]) -> Option<&'static str> {
     let Statement::Commit { view, seq, digest } = signed.statement else { return None };
     let certifies = |record: &Record| match record {
@@ -61,10 +62,11 @@ fn lacking_for_commit(signed: &SignedStatement, records: &[Record]) -> Option<&'
     if !records.iter().rev().any(certifies) {
         return Some("prepared certificate");
     }
-    // This check runs for every COMMIT and must be cheap. So it first looks for a logged proposal
-    // or block that names the digest, and assumes that the batch in that record matches. If no
-    // record names the digest, the check hashes the batch records. `holds_batches` is stricter: it
-    // hashes the batches in proposals too, but runs only for a sample of messages.
+    // Find the COMMIT's batch in the log. This search runs for every COMMIT, so it avoids hashing
+    // where it can. If a logged proposal or block has the COMMIT's digest, the search trusts that
+    // the record holds the right batch. Only otherwise does it hash the separately logged batches.
+    // `holds_batches` is stricter: it hashes the batches in proposals too, but runs only for a
+    // sample of messages.
     let names = |record: &Record| match record {
         Record::Proposal(proposal) => match proposal.pre_prepare.statement {
             Statement::PrePrepare { seq: of, digest: named, .. } => (of, named) == (seq, digest),
@@ -85,10 +87,10 @@ fn lacking_for_commit(signed: &SignedStatement, records: &[Record]) -> Option<&'
     (!held).then_some("batch")
 }
 
-/// Checks that the batches named in `message` are durable too. This applies to PRE-PREPARE, PREPARE
-/// and COMMIT (table D), and to each slot that a NEW-VIEW proposes (V7). Null batches and slots at
-/// or below the stable checkpoint are exempt. So are slots beyond the end of the epoch, because
-/// they never execute (G2).
+/// Checks that the batches named in `message` are durable too. The check covers the batch of a
+/// PRE-PREPARE, PREPARE or COMMIT (table D), and each batch that a NEW-VIEW proposes (V7). Null
+/// batches and slots at or below the stable checkpoint are exempt. So are slots beyond the end of
+/// the epoch, because they never execute (G2).
 pub(crate) fn holds_batches(
     from: ReplicaId,
     message: &Message,
@@ -121,8 +123,8 @@ fn holds_batch(
         Record::Batch(batch) => is_it(batch),
         Record::Block(block) => block.block.header.batch_digest == digest,
         Record::Reserved(reservation) => reservation.covers(signed),
-        // Slots at or below a certified checkpoint need no batches, because the replica can fetch
-        // their blocks from peers (V7, T1).
+        // The log need not hold the batch if the slot is at or below a certified checkpoint,
+        // because the replica can fetch the slot's block from peers (V7, T1).
         other => checkpoint(other) >= Some(seq.get()),
     });
     if held || digest == null_batch_digest() {
@@ -165,8 +167,9 @@ fn contradiction(statement: &Statement) -> Option<Statement> {
     }
 }
 
-/// Checks that `restarted`, a replica recovered from the sender's disk, refuses to contradict
-/// `message`. A replica that restarts in a later epoch is exempt (M1, G2).
+/// Checks that the sender of `message` would refuse to contradict it after a crash. `restarted` is
+/// a copy of the sender, recovered from the sender's disk. A replica that restarts in a later epoch
+/// is exempt (M1, G2).
 pub(crate) fn refuses_to_contradict(
     from: ReplicaId,
     message: &Message,
@@ -217,7 +220,7 @@ fn allows(record: &Record, signed: &SignedStatement) -> bool {
     | Statement::NewView { view, .. } = signed.statement
         && view_of(record) > Some(view)
     {
-        // `record` is from a higher view, so the statement needs no record of its own. After a
+        // `record` is from a higher view, so the statement itself need not be in the log. After a
         // crash, the replica would restart in that higher view, and would send no more
         // PRE-PREPAREs, PREPAREs or NEW-VIEWs for the old view (N10, V7).
         return true;
@@ -233,16 +236,17 @@ fn allows(record: &Record, signed: &SignedStatement) -> bool {
             Statement::Prepare { .. } | Statement::Commit { .. } | Statement::Checkpoint { .. },
             Record::Vote(vote),
         ) => vote == signed,
-        // The slot was prepared again in a higher view, so the old COMMIT needs no vote record.
-        // After a crash the replica starts in the higher view, and its VIEW-CHANGEs still report
-        // the slot as prepared (V2, N10).
+        // If the log shows that the slot was prepared again in a higher view, the older COMMIT need
+        // not be in the log. After a crash the replica starts in the higher view, and its
+        // VIEW-CHANGEs still report the slot as prepared (V2, N10).
         (Statement::Commit { view, seq, .. }, Record::Prepared(later)) => {
             later.seq == *seq && later.view > *view
         }
         (Statement::Attest { seq, .. }, record) => covers(record, *seq),
         (Statement::ViewChange { .. }, Record::ViewChange(view_change)) => view_change.statement == *signed,
-        // A VIEW-CHANGE needs no record once the replica has entered that view or a higher one. The
-        // replica will never sign another VIEW-CHANGE for that view (V2).
+        // A VIEW-CHANGE need not be in the log if the log shows that the replica has entered the
+        // requested view or a higher one. The replica cannot contradict itself then, because it
+        // will never sign another VIEW-CHANGE for that view (V2).
         (Statement::ViewChange { view, .. }, Record::NewView(new_view)) => new_view.view() >= *view,
         (Statement::ViewChange { view, .. }, Record::Anchor { view: at, active, .. }) => {
             at > view || (at == view && *active)
@@ -284,8 +288,9 @@ fn checkpoint(record: &Record) -> Option<u64> {
     stable_checkpoint(record).max(local_checkpoint(record))
 }
 
-/// Table D: an ATTEST needs the prepared certificate, the commit certificate or the block
-/// certificate of its slot.
+/// Whether a replica may send an ATTEST for slot `seq` once `record` is durable (table D). The
+/// record must be the slot's prepared certificate, commit certificate or block certificate, or a
+/// local checkpoint at or above `seq`.
 fn covers(record: &Record, seq: Seq) -> bool {
     match record {
         Record::Prepared(certificate) => certificate.seq == seq,

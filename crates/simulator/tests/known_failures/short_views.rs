@@ -33,9 +33,9 @@ pub(crate) fn are_ordered_after(delay_ms: u64) -> bool {
     world.answered > 0
 }
 
-/// Restarts the first primary to force a view change, and drops the proposals of the next `silent`
-/// primaries. Waits until a client gets an answer, then returns a member's view timeout in
-/// milliseconds.
+/// Restarts the first primary to force a view change, and drops the proposals of the following
+/// primaries. `silent` is the number of primaries whose proposals are dropped. Waits until a client
+/// gets an answer, then returns a member's view timeout in milliseconds.
 pub(crate) fn timeout_after(silent: u16) -> u64 {
     let mut world = World::new(4, small(), 1);
     world.submit(id(3));

@@ -15,10 +15,11 @@ pub(super) const NAME: &str = "base";
 pub struct Base {
     /// The base block's header.
     pub header: Header,
-    /// The base block's own certificate, never that of a later block.
+    /// The certificate for exactly this block. Elsewhere, a later block's certificate can prove a
+    /// block, but not here.
     pub certificate: BlockCertificate,
     /// The number of the first block file in use. The store removes earlier files right after it
-    /// has written the base, or at the next start.
+    /// has written the base. If a crash prevents that, the store removes them at the next start.
     pub(super) first_file: u64,
 }
 

@@ -30,8 +30,9 @@ impl<D: Disk> BlockStore<D> {
             self.write_again(end, durable)?;
         }
         if torn {
-            // Cut off the torn tail before the store writes new frames at `offset`. Otherwise a
-            // power cut could leave old frames from the tail behind the new frames.
+            // Remove the torn tail (the remains of an interrupted write) before the store writes
+            // new frames at `offset`. Otherwise, after a power cut, the new frames could be
+            // followed by old frames from that tail.
             self.disk.truncate(&name_of(self.file), self.offset as u64)?;
         }
         if files.contains(&self.file) {
@@ -51,8 +52,9 @@ impl<D: Disk> BlockStore<D> {
         self.sealed.last().map_or(oldest_kept(&self.base), |head| head.end.file + 1)
     }
 
-    /// Loads the `Head` of each file in `files` into `sealed`. Stops at the first head that is
-    /// missing, is invalid, or does not follow the previous head.
+    /// For each block file in `files`, reads the `Head` (the summary in its `*.places` file) into
+    /// `self.sealed`. Stops at the first head that is missing or invalid, or that does not continue
+    /// where the previous head ended.
     fn read_heads(&mut self, files: &[u64]) {
         self.sealed.clear();
         for &file in files {
@@ -63,8 +65,9 @@ impl<D: Disk> BlockStore<D> {
         }
     }
 
-    /// Scans each unsealed file in `files` without changing it. Returns whether the scan stopped at
-    /// a torn tail.
+    /// Scans each block file in `files` that is unsealed, which means that no `*.places` file lists
+    /// its blocks. Changes no file. Returns whether the scan stopped at a torn tail (the remains of
+    /// an interrupted write).
     fn scan_unsealed(&mut self, files: &[u64], durable: Seq) -> io::Result<bool> {
         self.blocks.clear();
         self.closed.clear();
@@ -77,7 +80,8 @@ impl<D: Disk> BlockStore<D> {
                 break;
             }
         }
-        // The last file is not closed, because the store keeps appending to it.
+        // `closed` lists only the files that are complete. Remove the last file from the list,
+        // because the store keeps appending to it.
         self.closed.pop_back();
         if self.tip() >= durable {
             return Ok(torn);
@@ -94,7 +98,7 @@ impl<D: Disk> BlockStore<D> {
     }
 
     /// Records the position of each intact frame in `file`. Moves the store's write position past
-    /// the last intact frame. Returns whether more bytes follow.
+    /// the last intact frame. Returns whether the file has unusable bytes after that frame.
     fn scan(&mut self, file: u64) -> io::Result<bool> {
         let mut reader = FrameReader::new(&self.disk, self.ledger, file, 0)?;
         (self.file, self.offset) = (file, 0);
@@ -104,11 +108,13 @@ impl<D: Disk> BlockStore<D> {
                 Ok(Entry::Block(stored)) if stored.block.header.height == self.tip().next() => {
                     self.blocks.push_back(BlockLocation { block: place, certificate: None });
                 }
-                // A certificate is always written after its block. So a certificate above the tip
-                // means that earlier frames are lost, perhaps at the end of the previous file. The
-                // scan then stops, because the remaining frames are unusable.
+                // A certificate is always written after its block. So a certificate for a block
+                // that the scan has not yet found means that earlier frames are lost, perhaps at
+                // the end of the previous file. The scan then stops, because the remaining frames
+                // are unusable.
                 Ok(Entry::Certificate(certificate)) if certificate.height <= self.tip() => {
-                    // The store keeps no location in memory for a removed or sealed block.
+                    // `at` returns `None` if the block was pruned or is in a sealed file. The store
+                    // keeps no locations in memory for those blocks.
                     if let Some(at) = self.at(certificate.height) {
                         self.blocks[at].certificate = Some(place);
                     }
@@ -121,10 +127,10 @@ impl<D: Disk> BlockStore<D> {
     }
 
     /// Writes the frames of block file `end.file` again, so that a sync makes them durable. Skips
-    /// the blocks up to height `durable`, and stops at `end.offset`. The previous process may have
-    /// been killed before it synced the file, or its sync may have failed. After a failed sync the
-    /// operating system treats the unwritten pages as clean, so simply syncing again would write
-    /// nothing.
+    /// the blocks up to height `durable`, and stops at `end.offset`. The frames may not be on disk
+    /// yet: the previous process may have been killed before it synced the file, or its sync may
+    /// have failed. After a failed sync the operating system treats the unwritten pages as clean,
+    /// so simply syncing again would write nothing.
     fn write_again(&mut self, end: Position, durable: Seq) -> io::Result<()> {
         if mutant(Mutant::TrustUnsyncedBlocks) {
             return Ok(());
@@ -140,7 +146,8 @@ impl<D: Disk> BlockStore<D> {
         while offset < end.offset {
             // The reader verifies each frame again, because the content may have changed since the
             // scan. The scan may have read a cached page that never reached the disk, and the
-            // operating system may have evicted that page.
+            // operating system may since have evicted that page. This second read would then return
+            // different bytes from the disk.
             let changed = || io::Error::other(format!("block file {name} changed while the store read it"));
             bytes.extend_from_slice(reader.next(&self.disk)?.ok_or_else(changed)?.bytes);
             if bytes.len() >= WINDOW_BYTES.min(end.offset - offset) {

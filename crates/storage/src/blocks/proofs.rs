@@ -1,4 +1,5 @@
-//! Blocks with their proofs (M8), for receipts and for peers.
+//! Builds the proofs of stored blocks (M8). The proofs go into receipts, and to peers that fetch
+//! blocks.
 
 use super::BlockStore;
 use crate::disk::Disk;
@@ -36,9 +37,10 @@ impl<D: Disk> BlockStore<D> {
         Ok(at.map(|at| next.plus(at as u64)))
     }
 
-    /// The proof of a block (M8): its own certificate, or the certificate of the next certified
-    /// block together with the headers in between. `None` if no certificate follows within
-    /// `most_links` headers.
+    /// Returns the proof of the block at `height` (M8). If the block has its own certificate, that
+    /// is the proof. Otherwise the proof is the next certificate of a later block, plus the headers
+    /// that link the two blocks. Returns `None` if there is no certificate within `most_links`
+    /// blocks.
     ///
     /// # Errors
     /// If the disk fails or is damaged.

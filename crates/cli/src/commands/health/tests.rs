@@ -1,6 +1,6 @@
 use super::*;
 
-/// The answer of a replica that is connected to all others.
+/// The status response of a replica that is connected to all others.
 fn answer(member: u32, state: &str) -> (String, Result<v1::Status, String>) {
     let peers = (0..4).filter(|peer| *peer != member).map(|peer| v1::PeerStatus {
         member: peer,
@@ -30,8 +30,8 @@ fn replicas_that_reach_all_others_are_not_healthy_if_too_few_vote() {
     assert!(lines.lines().all(|line| line.starts_with("not healthy: ")), "{lines}");
     answers[2] = answer(2, "normal");
     assert_eq!(why(&answers), None);
-    // An orchestrator may ask just one replica, so one answer can be enough to show a quorum. The
-    // check assumes that the replica's connected peers are voting.
+    // The health check must also work with the answer of a single replica, because an orchestrator
+    // may ask only one. The check then counts that replica's connected peers as voting.
     assert_eq!(why(&answers[..1]), None);
 }
 

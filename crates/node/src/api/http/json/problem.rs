@@ -55,8 +55,8 @@ impl Problem {
         Self { status: StatusCode::UNAUTHORIZED.as_u16(), detail: why.into(), ..problem }
     }
 
-    /// This replica has removed the block that the answer needs, or joined the ledger after that
-    /// block.
+    /// The error for a request that needs a block which this replica lacks. The replica has either
+    /// pruned the block or joined the ledger after it.
     pub(super) fn pruned(detail: impl Into<String>) -> Self {
         let problem = Self::from(ErrorCode::Pruned);
         Self { status: StatusCode::NOT_FOUND.as_u16(), detail: detail.into(), ..problem }
@@ -146,7 +146,7 @@ impl From<JsonRejection> for Problem {
     }
 }
 
-/// Like axum's extractor, but its error is a [`Problem`].
+/// Extracts a JSON request body like `axum::Json`, but reports a failure as a [`Problem`].
 #[derive(FromRequest)]
 #[from_request(via(axum::Json), rejection(Problem))]
 pub(super) struct Json<T>(pub(super) T);
