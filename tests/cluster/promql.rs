@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 type Labels = BTreeMap<String, String>;
 type Vector = Vec<(Labels, f64)>;
 
-/// All metrics at the time `at`, which is in seconds. Each sample carries a metric name and labels.
+/// The metrics collected in one scrape. `at` is the time of the scrape, in seconds. Each sample
+/// carries a metric name and labels.
 pub(crate) struct Scrape {
     pub(crate) at: f64,
     pub(crate) samples: Vec<(String, Labels, f64)>,
@@ -150,8 +151,8 @@ impl<'t> Parser<'t> {
         self.called(word, &by.unwrap_or_default(), arguments)
     }
 
-    /// The samples of the metric `name`, either from the last scrape or from a range such as `[5m]`
-    /// that ends at the last scrape.
+    /// Returns the samples of the metric `name` from the last scrape. If the query gives a range
+    /// such as `[5m]`, returns the samples from that period, up to the last scrape.
     fn selected(&mut self, name: &str) -> Value {
         let wanted = if self.takes("{") { labels_of(self.word(&['}'])) } else { Labels::new() };
         if !wanted.is_empty() {

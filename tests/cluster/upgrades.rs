@@ -1,5 +1,5 @@
-//! Upgrades testnets in which programs of several versions run together. `QUORATE_OLD` is the path
-//! of the binary built from commit 244d9de, which supports only version 1 of the rules.
+//! Tests upgrades, on testnets whose replicas run different versions of the program. `QUORATE_OLD`
+//! is the path of the binary built from commit 244d9de, which supports only version 1 of the rules.
 //! `QUORATE_NEXT` is the path of a binary that supports one more rules version than this build. To
 //! build both binaries and run the tests:
 //!
@@ -79,7 +79,8 @@ impl<'p> Mixed<'p> {
         replica.wait().unwrap();
     }
 
-    /// Starts a replica that must exit on its own, and returns its exit status.
+    /// Starts a replica that is expected to exit by itself. Waits for the exit, and returns the
+    /// exit status.
     fn ends(&mut self, node: usize, which: &str) -> ExitStatus {
         self.run(node, which);
         self.replicas[node].take().unwrap().wait().unwrap()
@@ -100,7 +101,8 @@ impl<'p> Mixed<'p> {
         same_in_all(&self.net, "view")
     }
 
-    /// Checks that all ledgers are equal and replay to the same headers.
+    /// Checks that all replicas have the same blocks, and that executing these blocks again
+    /// produces the same headers.
     fn verify_ledger(mut self) {
         until("all replicas have the same blocks", || all_equal(&self.net));
         (0..4).for_each(|node| self.stop(node));
@@ -137,8 +139,9 @@ async fn client(mixed: &Mixed<'_>) -> Client {
     builder.key_file(dir.join("keys/client.pem")).unwrap().connect().await.unwrap()
 }
 
-/// A transaction tries to raise the rules version with missing or invalid signatures. Both program
-/// versions treat it as malformed, so their ledgers stay equal.
+/// A transaction tries to raise the rules version, but the required signatures are missing or
+/// invalid. Checks that the old and the new program both treat the transaction as malformed, so
+/// that their replicas do not diverge.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of an older version: see the top of this file"]
 async fn an_early_raise_does_not_fork_the_ledger() {
@@ -188,11 +191,11 @@ async fn an_early_raise_does_not_fork_the_ledger() {
     }
 }
 
-/// Before, during and after the upgrade, a client sends an operation and a key that only the next
-/// rules version allows. These transactions get into blocks while some replicas still run the older
-/// program. (A real ledger must cope with that, because a Byzantine primary can propose any
-/// transaction.) Both programs must compute the same result: the transactions fail until the rules
-/// version is raised.
+/// Before, during and after the upgrade, a client sends two transactions that only the next version
+/// of the ledger's rules allows: one uses a new operation, and the other a longer key. These
+/// transactions get into blocks while some replicas still run the older program. (A real ledger
+/// must cope with that, because a Byzantine primary can propose any transaction.) Both programs
+/// must compute the same result: the transactions fail until the rules version is raised.
 #[test]
 #[ignore = "needs the program of a newer version: see the top of this file"]
 fn operations_of_the_next_rules_fail_until_the_raise() {
@@ -230,8 +233,8 @@ fn operations_of_the_next_rules_fail_until_the_raise() {
     assert_eq!(mixed.net.fail(&["verify", "node0", "--replay"], 9)["code"], "Q0808");
 }
 
-/// A member can go back to the old program until it declares itself ready for the new rules. The
-/// declaration stops binding the member once the attempt to raise the rules version has failed and
+/// A member can go back to the old program until it declares itself ready for the new rules. If the
+/// attempt to raise the rules version then fails, the member can go back again once the attempt has
 /// expired.
 #[test]
 #[ignore = "needs the program of an older version: see the top of this file"]
@@ -241,7 +244,8 @@ fn a_member_can_downgrade_until_it_has_declared_itself_ready() {
     let load = load(&mixed);
     mixed.upgrade(0, OLD);
     mixed.upgrade(0, THIS);
-    // Node3 runs the old program and cannot declare itself ready, so the raise fails.
+    // Node3 runs the old program and cannot declare itself ready for the new rules, so
+    // `rules raise` fails.
     assert_eq!(mixed.net.fail(&["rules", "raise", "--valid-for", "20s"], 4)["code"], "Q0702");
     mixed.stop(0);
     let meta = mixed.net.dir().join("node0/data/META.toml");

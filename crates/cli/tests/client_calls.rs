@@ -14,7 +14,8 @@ async fn execute(client: &Client, operations: impl Iterator<Item = Operation>) {
     client.execute(&Operations(operations.collect())).await.unwrap().committed().unwrap();
 }
 
-/// A gateway returns at most 1,000 entries per answer, so the client must combine several answers.
+/// A gateway returns at most 1,000 entries per answer. Checks that the client reads a longer list
+/// or topic completely, by combining several answers.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lists_and_topics_are_whole() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
@@ -87,9 +88,10 @@ async fn a_watcher_learns_that_a_key_expired() {
     assert_eq!(next(&mut history).await, ("w/1".to_owned(), true));
 }
 
-/// A process reserves 1,024 transaction numbers in a session but never uses them. The gap blocks
-/// the session: the next number is too far ahead, so the ledger would refuse it. The client must
-/// notice the gap before it sends the next write, instead of waiting for a refusal.
+/// A process reserves 1,024 transaction numbers in a session but never uses them. The session's
+/// next number is then so far ahead of the last executed one that the ledger would refuse it.
+/// Checks that the client notices this gap before it sends the next write, instead of waiting for
+/// the refusal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_in_a_blocked_session_takes_effect_at_once() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();

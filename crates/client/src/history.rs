@@ -44,7 +44,7 @@ impl fmt::Display for WriteKind {
     }
 }
 
-/// One write of a key or a topic, proven by a certified block.
+/// One change to a key or a topic. A certified block proves that the change happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PastWrite {
@@ -52,18 +52,18 @@ pub struct PastWrite {
     pub kind: WriteKind,
     /// The new value or entry; `None` if the key was deleted or expired.
     pub value: Option<Vec<u8>>,
-    /// The height of the block with the write. For an expiry, this is the first block whose state
-    /// lacks the key.
+    /// The height of the block that made the change. If the key expired, this is the first block
+    /// whose state no longer contains the key.
     pub height: u64,
     /// The zero-based position of the transaction in the block at `height`; `None` for an expiry.
     pub index: Option<u32>,
     /// The time of the block at `height`.
     pub time: LedgerTime,
-    /// The client that signed the transaction. For an expiry, this is the client that set the key's
-    /// expiry time.
+    /// The client that signed the transaction. If the key expired, this is the client that set the
+    /// key's expiry time.
     pub sender: PublicKey,
-    /// The id of the transaction that made the write. For an expiry, this is the transaction that
-    /// set the key's expiry time.
+    /// The id of the transaction that made the write. If the key expired, this is the transaction
+    /// that set the key's expiry time.
     pub id: TransactionId,
     /// The zero-based position of the entry in the topic; `None` for keys.
     pub entry: Option<u64>,

@@ -1,6 +1,6 @@
-//! Fetches a certified state from peers, part by part. A replica needs such a transfer when its
-//! peers have removed the blocks that led to the state (T1, T2). This file decides which peer to
-//! ask for which part, and processes the answers.
+//! Fetches a certified state from peers, part by part. A replica needs such a transfer when it has
+//! fallen behind and its peers have pruned the blocks that it would need to catch up (T1, T2). This
+//! file decides which peer to ask for which part, and processes the answers.
 
 use quorate_ledger::{Assembly, ResumedTransfer, StateProof, TransferRecord};
 use quorate_types::limits::MAX_PARALLEL_PARTS;
@@ -33,40 +33,48 @@ struct Target {
     header: Header,
     certificate: BlockCertificate,
     assembly: Assembly,
-    /// The peer that sent the list of parts. `None` if the list came before a restart.
+    /// The peer that sent the list of parts. `None` if this replica has restarted since it received
+    /// the list.
     source: Option<ReplicaId>,
-    /// The peers other than `source` whose leaves contradicted the list of parts.
+    /// The peers, apart from `source`, that sent a part whose contents did not match the list. If
+    /// f + 1 peers do so, the list itself must be false.
     others: BTreeSet<ReplicaId>,
 }
 
-/// The transfer under way, if any.
+/// The progress of fetching a state from peers. The default value means that no transfer is
+/// running.
 #[derive(Debug, Default)]
 pub(crate) struct Transfer {
     target: Option<Target>,
     /// The peer that was asked for the list of parts, and when.
     parts_asked: Option<(ReplicaId, Monotonic)>,
-    /// For each part, the peer that was asked for its leaves, and when.
+    /// For each requested part of the state: which peer this replica asked for the part's leaves,
+    /// and when.
     leaves_asked: BTreeMap<usize, (ReplicaId, Monotonic)>,
-    /// For each requested part, the peer that is assigned to send it, and since when. The peer's
-    /// turn ends after one answer timeout, even if it keeps answering. A peer therefore cannot
-    /// stall a part by trickling out tiny slices.
+    /// For each requested part, the peer that is assigned to send it, and the time of the
+    /// assignment. The assignment ends after one answer timeout, even if the peer keeps answering.
+    /// A peer therefore cannot stall a part by trickling out tiny slices.
     turns: BTreeMap<usize, (ReplicaId, Monotonic)>,
     /// Peers that are known to support sending a part in slices. Other peers may reject a slice
     /// request as invalid.
     slicing: BTreeSet<ReplicaId>,
     /// Peers that sent something false.
     liars: BTreeSet<ReplicaId>,
-    /// Peers that did not answer in time. They may have moved on to a later state.
+    /// Peers that did not answer in time. Such a peer may have advanced to a later state and no
+    /// longer have the requested one.
     silent: BTreeSet<ReplicaId>,
-    /// The search for the next peer to ask begins at this id.
+    /// The replica asks its peers in round-robin order. This is the id at which it looks for the
+    /// next one.
     next: u16,
-    /// A counter that goes up when a peer times out, and down when an answer arrives. Each time the
-    /// counter grows by the number of peers, the answer timeout doubles, up to its maximum.
+    /// Controls the backoff of the answer timeout. This counter goes up by one when a peer times
+    /// out, and down by one when an answer arrives. The timeout doubles `overdue / peers` times, up
+    /// to its maximum.
     overdue: usize,
     peers: usize,
     /// f + 1, the smallest number of members that is sure to include a correct one.
     weak: usize,
-    /// New records that are waiting for the host to collect and store them.
+    /// Progress records that the host has not collected yet. The host stores them on disk, so that
+    /// the transfer can resume after a restart.
     records: Vec<TransferRecord>,
 }
 
@@ -122,7 +130,8 @@ impl Transfer {
         }
     }
 
-    /// Returns the peer to ask for part `index`. The same peer keeps the part until its turn ends.
+    /// Returns the peer to ask for part `index`. Once chosen, a peer normally stays assigned to
+    /// that part for one answer timeout (see `turns`).
     fn peer_for(&mut self, index: usize, now: Monotonic, peers: &[ReplicaId]) -> Option<ReplicaId> {
         if let Some((peer, began)) = self.turns.get(&index)
             && now < began.plus(self.answer_timeout())
@@ -166,8 +175,7 @@ impl Transfer {
         self.overdue += late_peers.len();
         if self.parts_asked.is_some_and(|(_, asked)| late(asked)) {
             self.parts_asked = None;
-            // The peers may have been unreachable only temporarily, so give the silent ones another
-            // chance.
+            // Peers that timed out earlier may be reachable again, so allow asking them again.
             self.silent.clear();
         }
         let overdue = self.leaves_asked.values().filter(|(_, asked)| late(*asked)).map(|(peer, _)| *peer);
@@ -175,8 +183,8 @@ impl Transfer {
         self.leaves_asked.retain(|_, (_, asked)| !late(*asked));
     }
 
-    /// Handles a list of parts sent by `from`. The caller has already verified the certificate and
-    /// checked that the parts hash to the certified root.
+    /// Handles the answer in which the peer `from` lists the parts of a state. The caller has
+    /// already verified the certificate and checked that the parts hash to the certified root.
     pub(crate) fn take_parts(&mut self, from: ReplicaId, parts: StateParts) -> Taken {
         if self.parts_asked.is_none_or(|(peer, _)| peer != from) {
             return Taken::Unasked;
@@ -231,8 +239,9 @@ impl Transfer {
     pub(crate) fn take_slice(&mut self, from: ReplicaId, slice: StateSlice) -> Taken {
         let index = slice.index as usize;
         let Some(assembly) = self.awaiting(from, slice.height, index) else { return Taken::Unasked };
-        // Ignore a slice that does not start at the part's cursor, but do not treat it as a lie. It
-        // may be a correct peer's late answer to an earlier request.
+        // Ignore a slice that does not start where the received data of this part ends. Do not
+        // treat the slice as a lie, because it may be a correct peer's late answer to an earlier
+        // request.
         if assembly.cursor(index) != Some(slice.from) {
             return Taken::Unasked;
         }
@@ -243,8 +252,8 @@ impl Transfer {
         self.keep(index, Message::StateSlice(Box::new(slice)))
     }
 
-    /// Returns the partly assembled state, if it is at `height` and peer `from` was asked for part
-    /// `index`.
+    /// Checks that an answer is expected: this replica must be fetching the state at `height`, and
+    /// must have asked the peer `from` for part `index`. If so, returns the partly assembled state.
     fn awaiting(&mut self, from: ReplicaId, height: Seq, index: usize) -> Option<&mut Assembly> {
         let (asked, _) = self.leaves_asked.get(&index)?;
         let assembly = &mut self.target.as_mut()?.assembly;
@@ -259,7 +268,8 @@ impl Transfer {
         Taken::Used
     }
 
-    /// Records that peer `from` sent leaves that contradict the list of parts.
+    /// Marks the peer `from` as a liar, because it sent a part of the state whose contents do not
+    /// match the list of parts.
     fn reject(&mut self, from: ReplicaId) -> Taken {
         let Some(target) = &mut self.target else { return Taken::Unasked };
         hit("a part of a state is a lie");
@@ -275,9 +285,9 @@ impl Transfer {
     }
 
     /// Drops the list of parts after f + 1 peers have sent leaves that contradict it. At least one
-    /// of these peers is correct, so the sender of the list lied. A false list can pass the check
-    /// against the certified root. It may hash to the right root, yet split the state differently
-    /// than correct members do.
+    /// of these peers is correct, so the sender of the list lied. The earlier check against the
+    /// certified root cannot catch every such lie: a false list may hash to the right root, yet
+    /// split the state differently than correct members do.
     fn reject_source(&mut self) {
         let Some(Target { source, others, .. }) = self.target.take() else { return };
         self.liars.retain(|peer| !others.contains(peer));
@@ -296,8 +306,8 @@ impl Transfer {
             self.target = Some(target);
             return None;
         }
-        // Reset the transfer, but do not tell the host to remove the stored records. The host needs
-        // them until the state is installed.
+        // Reset the transfer, but do not tell the host to delete the parts that it has stored on
+        // disk. The host needs those parts until it has installed the state.
         *self = Self { records: std::mem::take(&mut self.records), ..Self::default() };
         Some(StateProof { header: target.header, certificate: target.certificate })
     }
@@ -317,7 +327,7 @@ impl Transfer {
         }
     }
 
-    /// Ends the transfer and tells the host to remove the transfer's records.
+    /// Ends the transfer and tells the host to delete the progress that it has stored on disk.
     pub(crate) fn over(&mut self) {
         *self = Self { records: vec![TransferRecord::End], ..Self::default() };
     }
@@ -343,7 +353,8 @@ impl Transfer {
 }
 
 impl Target {
-    /// The first record to store for this state's transfer.
+    /// Builds the record that marks the start of this transfer on disk. The record identifies the
+    /// state, lists its parts, and says which parts the replica already has.
     fn beginning(&self) -> TransferRecord {
         let parts = StateParts {
             header: self.header.clone(),

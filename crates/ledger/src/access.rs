@@ -1,9 +1,8 @@
 //! Executes requests that change clients, operators and settings (section A of `docs/protocol.md`).
 //!
 //! The state before a block determines who may send transactions in that block. So granting or
-//! revoking the right to send takes effect in the next block. Operators' requests are different:
-//! each one is checked against the latest state, including the changes made earlier in the same
-//! block.
+//! revoking the right to send takes effect in the next block. An operator's request, by contrast,
+//! is checked against the latest state, which includes the changes made earlier in the same block.
 
 mod draft;
 
@@ -61,7 +60,8 @@ impl GovernanceCall<'_> {
         Ok(())
     }
 
-    /// Identifies the person who owns `operator`, by returning that person's first key.
+    /// Returns the first key of the person who owns the key `operator`. An operator can have
+    /// several keys, so the first key serves as the person's identity.
     fn person(&self, operator: PublicKey, state: &BlockState<'_>) -> PublicKey {
         person(state.get(&StateKey::OperatorRecord(operator).to_bytes()).as_deref(), operator)
     }
@@ -83,9 +83,9 @@ impl GovernanceCall<'_> {
     /// Executes `asked`, a request to change clients, operators or settings.
     pub(crate) fn change_access(&self, asked: AccessRequest, state: &mut BlockState<'_>) -> Execution {
         let failed = |reason, output| Execution::Failed { reason, operation: 0, output };
-        // If the active rules do not define access requests, fail the request as malformed. An
-        // older program cannot decode the request, so it records the same failure. Old and new
-        // replicas therefore agree.
+        // If the active rules do not define access requests, fail the request as malformed. A
+        // replica that runs an older program cannot decode the request, so it also records the
+        // request as malformed. Old and new replicas therefore compute the same result.
         let Some(rules) = self.active.access else { return failed(FailReason::Malformed, Vec::new()) };
         let changes = match asked {
             AccessRequest::Propose { changes } if changes.len() > rules.max_changes => {
@@ -185,7 +185,8 @@ impl GovernanceCall<'_> {
         Ok(changes)
     }
 
-    /// Applies `changes`, in the given order, to a draft of the state. Returns the changed leaves.
+    /// Applies `changes`, in the given order, to a draft of the state. Returns the resulting
+    /// changes to the leaves of the state tree.
     fn make(
         &self,
         changes: &[AccessChange],
@@ -217,9 +218,9 @@ impl GovernanceCall<'_> {
             return Err(Refusal::NotNewestKey);
         }
         // The genesis can list one key as both a client and an operator. Refuse to rotate a key
-        // that has both roles. The rotation would make the key expire, so the operator could no
-        // longer approve anything. Yet the ledger would still count that operator as an available
-        // approver.
+        // that has both roles. Rotating the client's key would make the old key expire, and the
+        // operator could then no longer approve anything with it. Yet the ledger would still count
+        // that operator as an available approver.
         if is_operator(&self.sender, state) {
             return Err(Refusal::StillOperator);
         }
@@ -255,8 +256,9 @@ impl GovernanceCall<'_> {
     }
 }
 
-/// The refusal for a proposal that cannot be decoded. Only block execution writes proposals, so a
-/// decoding error means a bug. All replicas then return the same refusal.
+/// The refusal for a proposal that cannot be decoded. The ledger itself encoded every stored
+/// proposal, so a decoding error means a bug. Even then execution stays deterministic, because all
+/// replicas return this same refusal.
 fn unreadable(_: quorate_types::layout::LayoutError) -> Refusal {
     Refusal::NoSuchProposal
 }
@@ -265,8 +267,8 @@ fn is_operator(key: &PublicKey, state: &BlockState<'_>) -> bool {
     state.get(&StateKey::Operator(*key).to_bytes()).is_some()
 }
 
-/// The ids of the access proposals that `person` has made. The list may include proposals that have
-/// ended.
+/// The ids of the proposals for access changes that the operator `person` has made. The list may
+/// include proposals that are no longer pending.
 fn own_proposals(person: PublicKey, get: impl Fn(&[u8]) -> Option<Arc<[u8]>>) -> Vec<TransactionId> {
     let leaf = get(&StateKey::OwnProposals(person).to_bytes()).unwrap_or_default();
     leaf.as_chunks::<32>().0.iter().map(|id| TransactionId(*id)).collect()

@@ -56,7 +56,8 @@ pub struct Tree {
     merkle: Subtree,
     keys: Link,
     pages: Pages,
-    /// Live pages below this address must move to the end of the log.
+    /// The goal of the current compaction: it moves every page below this address that is still in
+    /// use to the end of the log.
     compact_below: u64,
 }
 
@@ -70,9 +71,9 @@ fn damaged(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.into())
 }
 
-/// The value that the B-tree stores for `key`. For the ledger's own keys, the B-tree stores a copy
-/// of `value`, so that a starting replica can read all their values in one scan. For other keys, it
-/// stores an empty value.
+/// The value that the B-tree stores for `key`. For the ledger's internal keys, the B-tree stores a
+/// copy of `value`, so that a replica can read all internal values in one scan at startup. For
+/// application keys, it stores an empty value.
 fn copied_value<'a>(key: &[u8], value: &'a [u8]) -> &'a [u8] {
     if StateKey::is_own(key) { value } else { &[] }
 }
@@ -89,7 +90,8 @@ impl Tree {
         Self::default().changed(&changes).expect("a tree in memory reads no pages")
     }
 
-    /// Opens another tree in the same log. `roots` comes from [`Tree::roots`]. Reads no page.
+    /// Opens a saved tree that is stored in the same log as `self`. `roots` must be the bytes that
+    /// [`Tree::roots`] returned for the saved tree. Opening does not read any page.
     pub fn open(&self, roots: &[u8]) -> io::Result<Self> {
         let (merkle, keys) = page::decode_roots(roots).ok_or_else(|| damaged("the roots are damaged"))?;
         let mut tree = Self { merkle, keys, pages: self.pages.clone(), compact_below: 0 };
@@ -101,7 +103,8 @@ impl Tree {
         (self.unsaved_bytes() == 0).then(|| page::encode_roots(&self.merkle, &self.keys))
     }
 
-    /// The address range in the log that contains all pages of this tree. The tree must be saved.
+    /// The range of log addresses within which all pages of this tree lie. Save the tree before
+    /// calling this method.
     pub fn addresses(&self) -> Range<u64> {
         self.merkle.link.oldest.min(self.keys.oldest)..self.merkle.link.end().max(self.keys.end())
     }
@@ -171,9 +174,9 @@ impl Tree {
         Ok(())
     }
 
-    /// Advances compaction in proportion to `rows`, the number of changed rows. A row is a node at
-    /// the bottom of the tree that stores leaves (see `tree/merkle.rs`). Writes the changed nodes
-    /// to the log if they take too much memory.
+    /// Does a step of compaction after `rows` rows have changed. The more rows changed, the larger
+    /// the step. A row is a bottom-level node, which stores leaves (see `tree/merkle.rs`). Also
+    /// writes the changed nodes to the log if they take too much memory.
     fn tidy(&mut self, rows: usize) -> io::Result<()> {
         if !self.has_log() {
             return Ok(());
@@ -189,8 +192,8 @@ impl Tree {
         self.pages.read_from(self.addresses().start)
     }
 
-    /// If a compaction is under way, moves the oldest live rows to the end of the log. `rows`
-    /// limits how many rows move.
+    /// If a compaction is under way, moves the oldest rows (bottom-level nodes) that are still in
+    /// use to the end of the log. `rows` limits how many are moved.
     fn compact(&mut self, mut rows: usize) -> io::Result<()> {
         if self.addresses().start >= self.compact_below {
             return Ok(());
@@ -212,18 +215,19 @@ impl Tree {
         tree.save().map(|()| tree)
     }
 
-    /// Writes all unsaved nodes to the log. Making them durable is left to the store. Fails like
-    /// [`Tree::apply`].
+    /// Writes all unsaved nodes to the log. The state store must sync the log afterwards to make
+    /// them durable. Fails in the same way as [`Tree::apply`].
     pub fn save(&mut self) -> io::Result<()> {
         let TreeSizes { min_garbage_bytes, row_bytes, .. } = self.pages.sizes;
-        // Let compaction move some old rows at every save. Otherwise compaction would barely
-        // advance on a ledger that changes few keys.
+        // Compact a fixed amount of the log at every save, however few keys have changed.
+        // Otherwise, a ledger with few writes would reclaim disk space very slowly.
         let rows = (min_garbage_bytes / 64).div_ceil(row_bytes);
         self.compact(rows).and_then(|()| self.write()).inspect_err(|_| self.spoil())?;
         let Range { start, end } = self.addresses();
         let (length, live) = (end.saturating_sub(start), self.merkle.link.page_bytes + self.keys.page_bytes);
-        // A longer log makes compaction cheaper, because fewer of the oldest pages are still live.
-        // So let the log grow to twice the live size, or up to three times for a small state.
+        // Compaction must copy the old pages that the tree still uses (the live pages). The later
+        // it runs, the fewer old pages are live, and the less it copies. So let the log grow to
+        // twice the size of all live pages, or up to three times that size for a small state.
         let wanted = 2 * live + live.min(16 * min_garbage_bytes as u64);
         if start >= self.compact_below && length > wanted + min_garbage_bytes as u64 {
             hit("the pages of a state are compacted");
@@ -258,12 +262,13 @@ impl Tree {
         self.merkle.prove(&self.pages, &key_hash(key))
     }
 
-    /// The keys that begin with `prefix` and are `from` or greater, in order.
+    /// Iterates in ascending order over the keys that begin with `prefix`. Skips keys that sort
+    /// before `from`.
     pub fn keys(&self, prefix: &[u8], from: &[u8]) -> impl Iterator<Item = io::Result<Vec<u8>>> + use<> {
         keys::Cursor::new(&self.pages, &self.keys, prefix, from).map(|entry| entry.map(|(key, _)| key))
     }
 
-    /// Like [`Tree::keys`], with the values.
+    /// Like [`Tree::keys`], but returns each key together with its value.
     pub fn leaves(&self, prefix: &[u8], from: &[u8]) -> impl Iterator<Item = io::Result<Leaf>> + use<> {
         let tree = self.clone();
         keys::Cursor::new(&self.pages, &self.keys, prefix, from).map(move |entry| {
@@ -276,15 +281,18 @@ impl Tree {
         })
     }
 
-    /// The 2^`depth` parts of the state (T2).
+    /// Describes the 2^`depth` parts into which a state transfer splits the state (T2). Each part
+    /// is one subtree at `depth`.
     pub fn parts(&self, depth: usize) -> io::Result<Vec<StatePart>> {
         self.merkle.parts(&self.pages, depth)
     }
 
-    /// Returns the sibling hashes and the leaves of a subtree that begins at the key hash `from`.
-    /// Chooses the largest such subtree at `depth` or deeper that fits into `max_bytes`. A subtree
-    /// with a single leaf is returned even if it exceeds `max_bytes`. The sibling hashes run from
-    /// `depth` down to the subtree. Returns `None` if no subtree begins at `from`.
+    /// Returns a slice of the state for a transfer: the leaves of one subtree, and the sibling
+    /// hashes along the path from `depth` down to that subtree. The subtree lies at `depth` or
+    /// deeper, and its range of key hashes begins at `from`. Of the subtrees that meet these
+    /// conditions, the method chooses the largest that fits into `max_bytes`. A subtree with a
+    /// single leaf is returned even if it exceeds `max_bytes`. Returns `None` if no subtree begins
+    /// at `from`.
     pub fn slice(
         &self,
         depth: usize,
@@ -297,8 +305,9 @@ impl Tree {
     /// Reads every page. Checks that the keys and values hash to [`Tree::root`], and that the
     /// B-tree lists the same keys.
     pub fn verify(&self) -> io::Result<()> {
-        // The two indexes list the keys in different orders. So add up the hashes of the entries in
-        // each index, and compare the two sums. A sum does not depend on the order.
+        // The Merkle tree and the B-tree must hold the same entries, but list them in different
+        // orders. To compare them regardless of order, add up the hashes of each tree's entries and
+        // compare the two sums.
         let term = |key: &[u8], value: &[u8]| {
             let hash = sha256_of(&[&(key.len() as u64).to_be_bytes(), key, copied_value(key, value)]);
             u128::from_be_bytes(*hash.0.first_chunk().expect("a hash has 32 bytes"))

@@ -11,8 +11,8 @@
 //! thread, which makes the records durable and only then performs the effects. In two cases,
 //! effects bypass the log thread. First, if a turn has no records and no earlier turn waits for the
 //! log, the core thread performs the effects itself. Second, the core thread sends PRE-PREPAREs and
-//! PREPAREs at once if a durable *reservation* covers them. A reservation is a log record that
-//! announces, in advance, the slots in which the replica may send these votes (D7).
+//! PREPAREs at once if their slots are *reserved*. A replica reserves slots in advance, by syncing
+//! a log record that lists the slots in which it may send these votes (D7).
 
 mod block_holds;
 pub(crate) mod channel;

@@ -14,7 +14,8 @@ pub struct Config {
     pub may_vote: bool,
     pub parameters: Parameters,
     pub tuning: Tuning,
-    /// A random value, generated anew at every start (D6).
+    /// A random value, generated anew at every start. Peers echo it in their replies to HELLO, so
+    /// that the replica can tell fresh replies from old ones (D6).
     pub nonce: [u8; 32],
 }
 
@@ -26,30 +27,32 @@ pub struct Tuning {
     pub status_idle: Duration,
     /// How often a replica sends STATUS when it may be missing messages (R1).
     pub status_busy: Duration,
-    /// If work is pending and a replica makes no progress for this long, it assumes that it lacks
-    /// messages (R1).
+    /// If work is pending and a replica makes no progress for this long, the replica assumes that
+    /// it has missed messages (R1).
     pub stall: Duration,
     /// How often a replica repeats HELLO until enough peers have answered (D6).
     pub hello: Duration,
-    /// How long a request waits before a replica forwards it to all members. The replica then
-    /// repeats the forwarding at the same interval (C2).
+    /// How long a replica lets a request wait in its pool before it forwards the request to all
+    /// members. The replica then repeats the forwarding at the same interval (C2).
     pub forward: Duration,
     /// How long a replica waits for requested blocks before it asks the next peer (T1).
     pub fetch: Duration,
-    /// The primary stops collecting requests for a block once this many are waiting, or as many as
-    /// it expects (N1). This threshold applies while at most one block is uncommitted. Each further
-    /// uncommitted block multiplies the threshold by four. If set to zero, the primary never waits
-    /// for more requests.
+    /// Once this many requests are waiting, the primary stops collecting and proposes a batch (N1).
+    /// It may stop earlier if it expects fewer requests to arrive. With two of its proposals still
+    /// uncommitted, the primary waits for four times this number, with three for 16 times, and so
+    /// on. If the value is zero, the primary never waits for more requests.
     pub gather_requests: usize,
-    /// The primary proposes when no request has arrived for at least this long (N1).
+    /// The primary stops collecting requests and proposes a batch once no new request has arrived
+    /// for this long (N1).
     pub gather_quiet: Duration,
     /// While requests keep arriving, the primary collects them for twice the time that a proposal
-    /// takes to commit. That duration is clamped between `gather_least` and `gather_most` (N1).
+    /// takes to commit. However, this collection period is at least `gather_least` and at most
+    /// `gather_most` (N1).
     pub gather_least: Duration,
     pub gather_most: Duration,
     /// The minimum time that a backup waits before it suspects the primary of being slow (V12).
-    /// This wait must exceed the time for which a primary collects requests, or backups would
-    /// suspect a correct primary.
+    /// This time must be longer than a primary spends collecting requests for a batch. Otherwise
+    /// backups would suspect a correct primary.
     pub order_least: Duration,
     /// How many bytes a replica may send in answer to one STATUS (R1).
     pub repair_bytes: usize,

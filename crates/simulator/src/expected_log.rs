@@ -31,8 +31,8 @@ pub(crate) struct ExpectedLog {
     /// records too. The reason is that the damage may hit both a record and the later write that
     /// confirmed it. The record then looks like a torn tail.
     spoilt: usize,
-    /// The output of an unfinished compaction. If a crash interrupts the compaction, the disk holds
-    /// either the old log or the compacted one.
+    /// While the log is being compacted, the records that the compacted log will hold. If a crash
+    /// interrupts the compaction, the disk holds either the old log or the compacted one.
     pub(crate) replacing: Option<Vec<Record>>,
     /// The NEW-VIEWs that were appended since the last [`Self::take_new_views`].
     new_views: Vec<Arc<NewView>>,
@@ -73,7 +73,7 @@ impl ExpectedLog {
 }
 
 impl ExpectedLog {
-    /// Records that `bytes` bytes of the log were damaged.
+    /// Adds `bytes` to the count of damaged bytes in the log.
     pub(crate) fn damage(&mut self, bytes: usize) {
         self.spoilt += bytes;
     }
@@ -135,8 +135,8 @@ impl Log for WatchedLog<'_> {
         self.expected_log.replacing = Some(records.to_vec());
         self.log.compact(records)?;
         let new_views = self.expected_log.take_new_views();
-        // A compacted log states how many records it holds, which confirms that all of them were
-        // synced.
+        // Compaction writes the number of records into the new log. The log can therefore detect
+        // the loss of any of these records, so they all count as confirmed.
         let claimed = records.len();
         *self.expected_log =
             ExpectedLog { durable: records.to_vec(), claimed, new_views, ..ExpectedLog::default() };

@@ -20,7 +20,8 @@ use std::sync::Arc;
 
 /// Log segments are small, so that each run fills several of them.
 const SEGMENT_BYTES: usize = 16 * 1024;
-/// Block files are small, so that runs can remove old ones.
+/// Block files are kept small, so that even a short simulation fills several of them and can prune
+/// the oldest.
 const BLOCK_FILE_BYTES: usize = 16 * 1024;
 
 /// The wall clock at virtual time zero, in milliseconds.
@@ -30,7 +31,7 @@ pub(crate) const EPOCH_MS: u64 = 1_000_000_000_000;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     pub(crate) ahead_ms: i64,
-    /// The speed of the monotonic clock, in permille of virtual time.
+    /// How many microseconds the monotonic clock advances per 1,000 microseconds of virtual time.
     pub(crate) rate: u64,
 }
 
@@ -53,28 +54,30 @@ pub(crate) struct Process {
     pub(crate) host: Host<TestSigner>,
     /// The members of the epoch in which the process runs.
     pub(crate) members: Members,
-    /// The vote key with which the process signs.
+    /// The key with which the process signs its votes.
     pub(crate) key: TestSigner,
     pub(crate) log: SegmentedLog<SimulatedDisk>,
     pub(crate) blocks: BlockStore<SimulatedDisk>,
     pub(crate) state: StateStore,
     pub(crate) machine: Machine,
-    /// Outboxes that wait for the next sync of the log.
+    /// Outputs of the core whose effects, such as sending votes, must wait until the log is next
+    /// synced.
     pub(crate) outboxes: VecDeque<Outbox>,
     pub(crate) sync_due: bool,
-    /// The latest durable reservation. A reservation is a log record that covers slots in advance.
-    /// For these slots, the replica may send a PRE-PREPARE or PREPARE before the message's own log
-    /// record is durable (D7).
+    /// The latest durable reservation. A reservation is a log record that names slots on which the
+    /// replica may soon vote. For a reserved slot, the replica may send a PRE-PREPARE or PREPARE
+    /// without first syncing that message to its log (D7).
     pub(crate) reserved: Option<Reservation>,
     pub(crate) deadline: Option<u64>,
-    /// When the core receives the result of the last executed block, in microseconds of virtual
-    /// time.
+    /// The virtual time, in microseconds, at which the simulator delivers the result of the last
+    /// executed block to the core.
     pub(crate) execution_done_at: u64,
     /// How many execution results the core has not received yet.
     pub(crate) unreported: u64,
     /// Serves state transfers to peers.
     pub(crate) supply: StateSupply,
-    /// The parts that have arrived so far while this replica fetches a state.
+    /// While this replica fetches a state from its peers, this file holds the parts that have
+    /// arrived.
     pub(crate) transfer: TransferFile<SimulatedDisk>,
     pub(crate) handovers: Handovers<SimulatedDisk>,
 }
@@ -120,33 +123,35 @@ pub(crate) struct Node {
     /// Whether the process votes even if its store is not the one registered for this member. True
     /// for Byzantine replicas.
     pub(crate) votes_regardless: bool,
-    /// The member's vote keys, oldest first. The first is the genesis key.
+    /// The member's keys for signing votes, oldest first. The genesis lists the first one.
     pub(crate) keys: Vec<TestSigner>,
     pub(crate) process: Option<Process>,
-    /// How many times the replica has started. Messages to an earlier process are not delivered to
-    /// a later one.
+    /// How many times the replica has started. The simulator uses this number to drop messages that
+    /// were sent to the replica before its latest start.
     pub(crate) incarnation: u64,
     pub(crate) clock: Clock,
     pub(crate) expected_log: ExpectedLog,
     /// The duration of a log sync.
     pub(crate) sync_micros: u64,
-    /// The duration of executing one block.
+    /// How long it takes to execute one block.
     pub(crate) execution_micros: u64,
     /// The process is paused until this virtual time, in microseconds.
     pub(crate) paused_until: u64,
-    /// An earlier copy of the disks, which a fault may restore.
+    /// An earlier copy of the disks. The simulator may inject a fault by rolling the disks back to
+    /// this copy.
     pub(crate) backup: Option<SimulatedDisks>,
     pub(crate) tuning: Tuning,
-    /// How many blocks the member keeps before its last saved state; `None` keeps all.
+    /// When the member prunes, it keeps this many blocks below the height of its last saved state.
+    /// With `None`, it never prunes.
     pub(crate) retain_blocks: Option<u64>,
-    /// Records that the log should have kept but that were missing at the last start.
+    /// Set if, at the replica's last start, the log lacked records that it should have kept.
     pub(crate) lost: Option<LostRecords>,
     pub(crate) crash_history: CrashHistory,
     /// Whether a fault has damaged the state store. The replica must repair the damage without help
     /// from an operator.
     pub(crate) state_was_damaged: bool,
-    /// If the replica found its blocks or its state unusable at its last start, the reason. Not set
-    /// for a state that the simulator had damaged on purpose.
+    /// Why the replica could not use its stored blocks or state at its last start. `None` if both
+    /// were usable, or if the simulator had damaged the state on purpose.
     pub(crate) set_aside: Option<String>,
 }
 
@@ -174,7 +179,7 @@ impl Node {
         }
     }
 
-    /// A copy of this machine as a power cut would leave it now.
+    /// Returns a copy of this machine, in the state that it would have if the power failed now.
     pub(crate) fn after_crash(&self) -> Self {
         let disks = self.disks.fork();
         disks.lose_unsynced_writes();
@@ -200,7 +205,7 @@ impl Node {
         }
     }
 
-    /// Starts a process from the disks, as a real node does.
+    /// Starts the replica's process, which recovers its state from the disks as a real node does.
     ///
     /// # Errors
     /// If the disks are unusable, or the replica is not a member.
@@ -258,7 +263,7 @@ impl Node {
     }
 
     /// Opens the log, the blocks and the state. Reports missing log records in `self.lost`. If the
-    /// replica sets files aside, stores the reason in `self.set_aside`.
+    /// replica finds its blocks or its state unusable, stores the reason in `self.set_aside`.
     fn open_stores(&mut self, genesis: &Genesis, ledger: LedgerId) -> Result<Stores, String> {
         let (mut log, mut found) =
             SegmentedLog::open_with(self.disks.log.clone(), ledger, SEGMENT_BYTES).map_err(refused("log"))?;
@@ -297,7 +302,8 @@ impl Node {
     }
 }
 
-/// The program that each simulated process runs. It verifies the signatures of [`TestSigner`].
+/// The program that each simulated process runs. Its verifier accepts the test signatures that
+/// [`TestSigner`] makes.
 pub(crate) fn program() -> Program {
     Program { verifier: Arc::new(TestVerifier), ..applications().into() }
 }

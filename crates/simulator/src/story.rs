@@ -1,4 +1,5 @@
-//! Prints the events of a seed: statements, executed blocks and crashes.
+//! Prints what happened in one run of the simulator: the statements that replicas signed, the
+//! blocks that they executed, and their crashes.
 
 use crate::cluster::{Cluster, StoryEvent};
 use crate::draw::Draw;
@@ -31,7 +32,8 @@ pub(crate) fn print_new_events(cluster: &mut Cluster, print: &mut dyn FnMut(&str
     }
 }
 
-/// The line for an event; `None` for pings and STATUS messages.
+/// Formats `event` as a line of text. Returns `None` for pings and STATUS messages, which are not
+/// printed.
 fn line(event: &StoryEvent) -> Option<String> {
     match event {
         StoryEvent::Executed { member, height, digest } => {
@@ -75,11 +77,11 @@ fn in_short(message: &Message) -> String {
         Message::Evidence(pair) => format!("evidence against {}", pair.0.signer),
         Message::Notice(notice) => format!("{notice:?}"),
         Message::StateParts(state) => {
-            format!("{} parts of the state after {}", state.parts.len(), state.header.height)
+            format!("{} parts of state at block {}", state.parts.len(), state.header.height)
         }
-        Message::StateLeaves(leaves) => format!("part {} of the state after {}", leaves.index, leaves.height),
+        Message::StateLeaves(leaves) => format!("part {} of state at block {}", leaves.index, leaves.height),
         Message::StateSlice(slice) => {
-            format!("a slice of part {} of the state after {}", slice.index, slice.height)
+            format!("a slice of part {} of state at block {}", slice.index, slice.height)
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Tests that clients of honest gateways keep at least half their throughput when the first primary
-//! is Byzantine. Computation takes no virtual time, so the test measures only the effect of delays.
-//! Message floods do their harm by using CPU time, so this test leaves them out. `quorate-bench`
-//! measures floods with real processes.
+//! is Byzantine. In this simulation, computation takes no time, so the test can measure only
+//! attacks that cause delays. It leaves out message floods, which slow replicas down by using up
+//! CPU time. `quorate-bench` measures floods with real processes.
 
 mod allocator;
 mod parallel;
@@ -106,8 +106,9 @@ fn l5_one_byzantine_replica_leaves_half_of_the_throughput() {
     }
 }
 
-/// V12: the primary sends everything just before the request timer expires. The backups replace the
-/// primary within a few hundred milliseconds, and do not suspect its successors.
+/// V12: a Byzantine primary delays each message until just before the backups' request timer would
+/// expire. Checks that the backups replace this primary within a few hundred milliseconds, and do
+/// not suspect its successors.
 #[test]
 fn v12_a_slow_primary_is_replaced_once() {
     let got = Load::new(&[17]).run();

@@ -31,8 +31,8 @@ pub(crate) fn malleated(signature: &Signature) -> Signature {
     Signature(bytes)
 }
 
-/// A signature that consists of the neutral element and a zero scalar. It satisfies the
-/// verification equation for keys of small order.
+/// An Ed25519 signature that anyone can forge: R is the curve's neutral element, and S is zero. A
+/// lax verifier may accept this signature if the public key is a point of small order.
 pub(crate) const NEUTRAL: Signature = {
     let mut bytes = [0; 64];
     bytes[0] = 1;

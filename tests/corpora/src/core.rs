@@ -17,8 +17,8 @@ use quorate_test_signer::TestVerifier;
 use quorate_types::{Message, Monotonic, ReplicaId, TransactionId, Wall};
 use statements::SentStatements;
 
-/// The maximum number of inputs that the target reads from one byte string. This is enough to fill
-/// the window several times.
+/// The maximum number of inputs that the member receives in one fuzzing run. This many inputs are
+/// enough to use all slots of the member's window several times.
 const MAX_INPUTS: usize = 400;
 
 /// Runs one member with the inputs that `bytes` describe. The first byte chooses the member, and
@@ -89,7 +89,8 @@ impl Harness {
         self.check();
     }
 
-    /// All peers answer HELLO and report no earlier votes.
+    /// Delivers a reply to the member's HELLO from every peer. Each reply says that the peer knows
+    /// of no earlier vote by the member.
     fn answer_hello(&mut self) {
         for (from, message) in inputs::hello_replies(self.member.me, self.starts) {
             self.deliver(from, message);

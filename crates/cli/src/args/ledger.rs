@@ -20,8 +20,8 @@ pub(crate) struct Write {
 pub(crate) enum Tx {
     /// Submit operations as one transaction: either all take effect or none
     #[command(
-        after_help = "The file: {\"operations\":[{\"put\":{\"key\":\"a\",\"value\":\"1\"}}]}\nquorate \
-                      schema transaction prints its schema."
+        after_help = "Example file: {\"operations\":[{\"put\":{\"key\":\"a\",\"value\":\"1\"}}]}\nFor the \
+                      full format, run: quorate schema transaction"
     )]
     Submit {
         /// JSON file with the operations; - for stdin
@@ -97,7 +97,7 @@ pub(crate) struct Bench {
     /// Append this many values to a topic in each transaction, instead of putting one key
     #[arg(long, value_name = "COUNT")]
     pub(crate) appends: Option<usize>,
-    /// Send this payload in each transaction, on a ledger with an application other than `kv`
+    /// Send this payload in each transaction. Use this if the ledger's application is not `kv`
     #[arg(long, value_name = "TEXT", conflicts_with_all = ["appends", "reads"], allow_hyphen_values = true)]
     pub(crate) payload: Option<OsString>,
     /// Measure reads at this consistency level, instead of writes. With `current`, the client
@@ -123,7 +123,7 @@ pub(crate) struct Bench {
 #[derive(Clone, Copy, Debug, Args)]
 #[group(skip)]
 pub(crate) struct Watch {
-    /// Height of the first block to look at, at least 1; by default the next new block
+    /// Start at the block with this height (1 or more); by default, start at the next new block
     #[arg(long, value_name = "HEIGHT")]
     pub(crate) from: Option<u64>,
     /// End after the first result
@@ -199,14 +199,14 @@ pub(crate) enum Kv {
         /// File that holds the new value, byte for byte; - for stdin
         #[arg(long, value_name = "FILE", conflicts_with = "value")]
         file: Option<PathBuf>,
-        /// Value that the key must have
+        /// Set the key only if it currently has this value
         #[arg(long, required_unless_present_any = ["expect_absent", "expect_file"],
             conflicts_with = "expect_absent", allow_hyphen_values = true)]
         expect: Option<OsString>,
         /// File that holds the expected value; - for stdin
         #[arg(long, value_name = "FILE", conflicts_with_all = ["expect", "expect_absent"])]
         expect_file: Option<PathBuf>,
-        /// The key must not be set
+        /// Set the key only if it does not exist yet
         #[arg(long)]
         expect_absent: bool,
         #[command(flatten)]
@@ -221,15 +221,15 @@ pub(crate) enum Kv {
     },
     /// Print changes of keys as they are committed
     ///
-    /// Each change is proven, and none is left out.
+    /// Verifies a proof for each change, and never skips a change.
     #[command(after_help = "To read a key and then every later change, without a gap:\n  quorate kv get \
                             config          # the answer names its block, here 41\n  quorate kv watch \
                             config --from 42\n\nA command after -- runs once for each change; the runs \
                             never overlap. The command gets the environment variables QUORATE_WATCH_EVENT \
-                            (put, delete or expire), QUORATE_WATCH_KEY, _VALUE, _HEIGHT and _REV. No \
-                            variable can hold a value that contains a zero byte or has 128 KiB or more. \
-                            For such values, the command runs only with --stdin, and then reads each value \
-                            from its standard input.")]
+                            (put, delete or expire), QUORATE_WATCH_KEY, _VALUE, _HEIGHT and _REV. A \
+                            value does not fit into an environment variable if it contains a zero byte or \
+                            has 128 KiB or more. To handle such values, pass --stdin: the command then \
+                            reads each value from its standard input.")]
     Watch {
         /// Key
         #[arg(required_unless_present = "prefix", conflicts_with = "prefix")]
@@ -257,7 +257,7 @@ pub(crate) enum Kv {
         /// List only keys that come after this one, in byte order
         #[arg(long, value_name = "KEY")]
         after: Option<OsString>,
-        /// Largest number of keys to list; by default all
+        /// List at most this many keys; without this option, all are listed
         #[arg(long)]
         limit: Option<u32>,
         /// List only the keys, without values
@@ -285,10 +285,10 @@ pub(crate) enum Topic {
     Read {
         /// Name of the topic
         topic: OsString,
-        /// Index of the first entry
+        /// Start at the entry with this index
         #[arg(long, default_value_t = 0)]
         from: u64,
-        /// Largest number of entries to list; by default all
+        /// List at most this many entries; without this option, all are listed
         #[arg(long)]
         limit: Option<u32>,
         /// Write only the entries, byte for byte, with nothing between them
@@ -297,7 +297,7 @@ pub(crate) enum Topic {
     },
     /// Print entries as they are committed
     ///
-    /// Each entry is proven, and none is left out.
+    /// The command verifies a proof for each entry, and never skips an entry.
     Watch {
         /// Name of the topic
         topic: OsString,
@@ -315,7 +315,7 @@ pub(crate) enum Topic {
         /// List only topics that come after this one, in byte order
         #[arg(long, value_name = "TOPIC")]
         after: Option<OsString>,
-        /// Largest number of topics to list; by default all
+        /// List at most this many topics; without this option, all are listed
         #[arg(long)]
         limit: Option<u32>,
     },
@@ -323,7 +323,7 @@ pub(crate) enum Topic {
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Block {
-    /// Show a block, checked against the genesis
+    /// Verify a block, trusting only the genesis, and show it
     Show {
         /// Height of the block, or `latest`
         #[arg(default_value = "latest")]
@@ -331,7 +331,7 @@ pub(crate) enum Block {
     },
     /// Print blocks as they are committed
     ///
-    /// Each block is checked against the genesis, and none is left out.
+    /// The command verifies each block, trusting only the genesis, and never skips a block.
     Watch {
         #[command(flatten)]
         watch: Watch,
@@ -341,7 +341,7 @@ pub(crate) enum Block {
         /// Height of the first block; by default the newest blocks are listed
         #[arg(long)]
         from: Option<u64>,
-        /// Largest number of blocks to list
+        /// List at most this many blocks
         #[arg(long, default_value_t = 10)]
         limit: u64,
     },

@@ -131,8 +131,8 @@ async fn get_ordered(context: &Context, how: &crate::args::Write, name: &[u8]) -
     Ok(())
 }
 
-/// Reads a key from the state at a certified block, without a transaction. The consistency level is
-/// `proven` if `freshness` is given, and `current` otherwise.
+/// Reads a key from the state at a certified block, without a transaction. If `freshness` is given,
+/// the read has the consistency level `proven`. Otherwise it has the level `current`.
 async fn get_proven(
     context: &Context,
     how: &crate::args::Write,

@@ -75,7 +75,8 @@ async fn follow(context: &Context, topic: &[u8], watch: Watch, raw: bool) -> Res
     .await
 }
 
-/// Builds the error for a failed read of `topic`. Reports `NotFound` as pruned entries.
+/// Builds the error for a failed read of `topic`. A `NotFound` error means that the replicas have
+/// pruned some of the entries, and is reported as `Pruned`.
 fn incomplete(topic: &[u8], error: ClientError) -> Failure {
     match error {
         ClientError::NotFound(why) => Failure::new(ErrorCode::Pruned)
@@ -93,7 +94,7 @@ async fn read(context: &Context, topic: Vec<u8>, from: u64, limit: Option<u32>, 
         let from = last.map_or(from, |last| last.index + 1);
         Query::TopicRead(TopicRead { topic: topic.clone(), from, limit })
     };
-    // If a gateway lacks old blocks, the client asks another one.
+    // If a gateway has pruned the blocks that hold the entries, `read_local` tries another gateway.
     let ask = async |query| client.read_local(query).await.map_err(|error| incomplete(&topic, error));
     let mut pages = Pages::begin(limit, page, ask, |answer| &mut answer.topic_entries).await?;
     note(context, &pages.endpoint, pages.height);
@@ -123,7 +124,8 @@ async fn read(context: &Context, topic: Vec<u8>, from: u64, limit: Option<u32>, 
     Ok(())
 }
 
-/// The author of an entry. Nodes of earlier versions do not report the author.
+/// The author of an entry. `None` if the node runs an older version of Quorate, which does not
+/// report authors.
 fn sender(entry: &v1::TopicEntry) -> Option<PublicKey> {
     entry.sender[..].try_into().ok().map(PublicKey)
 }

@@ -37,13 +37,13 @@ def _top(hashes: Sequence[bytes]) -> bytes:
 
 
 def root(leaves: Sequence[bytes]) -> bytes:
-    """The root over these leaves."""
+    """Computes the root hash of the Merkle tree that has these leaves."""
     return _bind(len(leaves), _top([_leaf(leaf) for leaf in leaves]))
 
 
 @dataclass(frozen=True)
 class Path:
-    """The path from a leaf to the root: its position, and the siblings from the bottom up."""
+    """An inclusion proof: the leaf's position, and the sibling hashes from the leaf to the root."""
 
     index: int
     count: int
@@ -53,7 +53,8 @@ class Path:
         """Whether this path leads from `leaf` to the root `expected`."""
         if not 0 <= self.index < self.count < 1 << 32:
             return False
-        # For each split, from the top down: whether the leaf is on the right side.
+        # Walk from the root down to the leaf. At each level, record whether the leaf lies in the
+        # right subtree.
         sides = []
         index, count = self.index, self.count
         while count > 1:

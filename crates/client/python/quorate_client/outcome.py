@@ -1,4 +1,4 @@
-"""The outcome of a transaction. Every outcome but `Refused` and `Unknown` is final and proven.
+"""The outcome of a transaction. All outcomes except `Refused` and `Unknown` are final and proven.
 
 Only `Committed` is truthy. So `if ledger.put_if_absent("owner", "alice"):` runs its body only if
 the transaction committed.
@@ -35,18 +35,20 @@ _FAIL_CODES = {1: "Q0414", 2: "Q0412", 3: "Q0413", 4: "Q0415", 5: "Q0417", 6: "Q
 _SUPERSEDED, _EXPIRED, _UNKNOWN = "Q0416", "Q0405", "Q0504"
 # How many characters of a key, name or answer appear in a message.
 _SHOWN_CHARS = 80
-# The bytecode instructions that leave the result of a call, or of an `await`, on the stack.
+# The bytecode instructions that end a call or an `await`. If the next instruction is POP_TOP, the
+# program ignores the result.
 _ENDS_OF_CALLS = ("CALL", "CALL_KW", "CALL_FUNCTION_EX", "JUMP_BACKWARD_NO_INTERRUPT", "END_SEND")
 
 
 class IgnoredOutcomeWarning(RuntimeWarning):
-    """A transaction did not commit, and the program ignored what the call returned."""
+    """Warns that a transaction did not commit and that the program ignored this outcome."""
 
 
 class NotCommittedError(QuorateError):
     """A transaction did not commit, or it is not known yet whether it did.
 
-    `outcome` is any `Outcome` but `Committed`, and `code` its error code.
+    `outcome` holds the transaction's outcome, which is never `Committed`. `code` holds the error
+    code of that outcome.
     """
 
     def __init__(self, outcome: Failed | Superseded | Expired | Rejected | Refused | Unknown) -> None:
@@ -78,7 +80,7 @@ def _is_ignored(frame: FrameType) -> bool:
 
 
 class _NotCommitted:
-    """The common part of all outcomes but `Committed`."""
+    """The base class of every outcome except `Committed`."""
 
     def __bool__(self) -> Literal[False]:
         return False
@@ -96,7 +98,7 @@ class _NotCommitted:
 
 
 def _quoted(data: bytes) -> str:
-    """Bytes as quoted text in one line. A long text is cut."""
+    """Formats `data` as one line of quoted text, and truncates the text if it is long."""
     text = data.decode(errors="replace")
     return repr(text if len(text) <= _SHOWN_CHARS else text[:_SHOWN_CHARS] + "…")
 
@@ -112,7 +114,7 @@ class _Proven:
 
     @property
     def height(self) -> int:
-        """The height of the block."""
+        """The height of the block that the receipt proves."""
         return self.verified.height
 
     @property
@@ -133,7 +135,7 @@ class _Proven:
 
 @dataclass(frozen=True)
 class Committed(_Proven):
-    """Every operation took effect."""
+    """The transaction committed: all of its operations took effect."""
 
     def __bool__(self) -> Literal[True]:
         return True
@@ -148,14 +150,14 @@ class Committed(_Proven):
 
 @dataclass(frozen=True)
 class Failed(_NotCommitted, _Proven):
-    """No operation took effect.
+    """The ledger executed the transaction, but it failed, so none of its operations took effect.
 
-    `outputs` has at most one entry: what the failed operation found.
+    `outputs` has at most one entry, which describes the state that made an operation fail.
     """
 
     @property
     def reason(self) -> str:
-        """One of `FAIL_REASONS`."""
+        """Why the transaction failed: one of `FAIL_REASONS`."""
         return FAIL_REASONS[self.verified.result.reason]
 
     @property
@@ -208,9 +210,9 @@ class Superseded(_NotCommitted, _Proven):
 
 @dataclass(frozen=True)
 class Expired(_NotCommitted):
-    """The transaction was not executed before it expired, and never will be.
+    """The transaction expired before the ledger executed it, so it will never be executed.
 
-    `expiry` is the proof.
+    `expiry` proves this outcome.
     """
 
     txid: bytes
@@ -252,10 +254,10 @@ class Refused(_NotCommitted):
 
 @dataclass(frozen=True)
 class Unknown(_NotCommitted):
-    """The timeout passed. The transaction may still commit until it expires.
+    """The call timed out before the client learned the outcome.
 
-    It is safe to submit the same transaction again. `signed` holds the transaction if the client
-    has a copy.
+    The transaction may still commit until it expires. It is safe to submit the same signed
+    transaction again. `signed` holds the transaction if the client has a copy.
     """
 
     txid: bytes

@@ -1,4 +1,4 @@
-"""Many calls that wait at the same time. These tests need no ledger."""
+"""Tests many client calls that wait at the same time. These tests need no ledger."""
 
 from __future__ import annotations
 

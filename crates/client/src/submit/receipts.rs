@@ -1,5 +1,5 @@
-//! What a client can conclude about its transaction from a receipt, or from the transaction's bytes
-//! alone.
+//! Determines the outcome of a client's transaction. The client either verifies a receipt, or finds
+//! a defect in the transaction itself that prevents its execution.
 
 use super::outcome::{Outcome, ProvenOutcome};
 use crate::gateways::Trust;

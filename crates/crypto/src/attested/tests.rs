@@ -217,7 +217,8 @@ fn n5_a_prepared_certificate_of_votes_that_differ_proves_nothing() {
     }
 }
 
-/// M3: the receiver recomputes the digests in a statement.
+/// M3: a signed statement covers the rest of its message only through digests. The receiver must
+/// recompute these digests, and refuse the message if they do not match.
 #[test]
 fn m3_digests_in_statements_are_recomputed() {
     let proof = CheckpointProof::Checkpoint(certificate(&header(4, Digest([9; 32]))));
@@ -308,9 +309,9 @@ fn m3_a_new_view_with_any_field_changed_is_refused() {
     assert!(!accepted(Message::NewView(Arc::new(swapped))), "the signatures in O are swapped");
 }
 
-/// The signed encoding of a transaction limits the application name to 65,535 bytes. A replica must
-/// refuse a longer name before encoding the transaction, whether the transaction comes from a
-/// client or from a peer.
+/// A transaction cannot be encoded for hashing or signing if its application name exceeds 65,535
+/// bytes. So a replica must refuse such a transaction before it tries to encode it, whether the
+/// transaction comes from a client or from a peer.
 #[test]
 fn a_name_without_a_layout_is_refused_before_it_is_hashed() {
     let transaction = quorate_types::Transaction {
@@ -330,9 +331,9 @@ fn a_name_without_a_layout_is_refused_before_it_is_hashed() {
     assert_eq!(submitted.err(), Some(Malformed::TooLarge));
 }
 
-/// A lying peer can send an epoch's initial state together with a false certificate. A replica of
-/// this epoch cannot verify certificates of the previous epoch, so it must use the certificate from
-/// the handover instead.
+/// A lying peer can send an epoch's initial state together with a false certificate. That state was
+/// certified by the previous epoch's members, whose keys the receiving replica does not know. So
+/// the replica must ignore the peer's certificate and use the one from the handover.
 #[test]
 fn t2_the_certificate_of_the_state_with_which_an_epoch_begins_is_the_known_one() {
     let parts = vec![Part::Empty];

@@ -67,8 +67,9 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// The immediate answer to `transaction`, which is either a refusal or a known outcome. Returns
-    /// `None` if the core should order the transaction.
+    /// Returns an answer for `transaction` if the gateway can give one at once: either a refusal,
+    /// or an outcome that is already known. Returns `None` if the core should order the
+    /// transaction.
     fn refuse(&self, now: Now, transaction: &HashedTransaction) -> Option<Answer> {
         let refused = |code, retry_after_ms| Some(Answer::Refused(Refusal { code, retry_after_ms }));
         match self.status.phase {
@@ -83,9 +84,9 @@ impl<S: Signer> Host<S> {
             let later = self.admission.needs_later_rules(asked);
             return if later { refused(ErrorCode::MalformedOperations, 0) } else { None };
         };
-        // If a recent block has used up the transaction's number, that block contains either this
-        // transaction or another one with the same number. The receipt in the answer shows which of
-        // the two was executed.
+        // The transaction's number in its session may already be used. If a recent block used the
+        // number, answer with the receipt from that block. The receipt tells the client whether the
+        // ledger executed this transaction or a different one with the same number.
         if let Some(found) = self.recent.by_nonce(&transaction.signed().transaction.nonce()) {
             hit("an answer comes from what was executed before");
             return match found {
@@ -116,9 +117,8 @@ impl<S: Signer> Host<S> {
             removed = self.unregistered();
         }
         for (id, _, result) in block.transactions() {
-            // The transaction is void with `TooManySessions` if its sender has opened too many
-            // sessions in a short time. Answer `Busy`, because the client may send the same bytes
-            // again later.
+            // `TooManySessions` means that the sender has opened too many sessions in a short time.
+            // The same transaction may succeed later, so answer `Busy` to make the client retry.
             if *result == (TransactionResult::Void { reason: VoidReason::TooManySessions }) {
                 let refusal = Refusal { code: ErrorCode::Busy, retry_after_ms: NEXT_SESSION_MS };
                 self.answer(&id, &Answer::Refused(refusal), output);
@@ -142,8 +142,9 @@ impl<S: Signer> Host<S> {
         self.replica.senders().filter(|sender| !self.admission.may_send(sender)).copied().collect()
     }
 
-    /// Drops the pooled requests of `senders`, who have no right to send transactions, and answers
-    /// the clients that are waiting for those requests (A2).
+    /// Removes the requests of `senders` from the pool, because these senders are not allowed to
+    /// send transactions (A2). Sends a refusal to each client that waits for one of the removed
+    /// requests.
     fn drop_requests(&mut self, now: Now, senders: Vec<PublicKey>, output: &mut Output) {
         if !senders.is_empty() {
             self.refuse_waiting(&senders, output);
@@ -151,9 +152,10 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// After a view change, drops the requests of unregistered senders. Their requests can enter
-    /// the pool through the old primary's proposals. No honest primary will order those requests,
-    /// so waiting for them would make this replica suspect the new primary.
+    /// After a view change, removes from the pool all requests whose senders may not use the
+    /// ledger. The pool can contain such requests if the old primary proposed them. A correct new
+    /// primary will never propose them. If this replica kept waiting for them, it would time out
+    /// and wrongly suspect the new primary.
     pub(super) fn forget_proposed(&mut self, now: Now, output: &mut Output) {
         let view = (self.status.view, self.status.active);
         if std::mem::replace(&mut self.checked_view, view) != view && self.status.active {
@@ -162,8 +164,9 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// Refuses the pending transactions of `senders`, who have no right to send transactions.
-    /// Transactions that the ledger has executed already keep their outcome.
+    /// Refuses the pending transactions of `senders`, because these clients are not allowed to send
+    /// transactions. Skips any transaction that the ledger has already executed, so that its client
+    /// still receives the real outcome.
     fn refuse_waiting(&mut self, senders: &[PublicKey], output: &mut Output) {
         let refusal = Refusal { code: ErrorCode::Unregistered, retry_after_ms: 0 };
         let waiting: Vec<_> =
@@ -182,8 +185,9 @@ impl<S: Signer> Host<S> {
         let height = certificate.height;
         self.recent.certify(certificate);
         // A block whose ATTESTs were lost may never get its own certificate (M8). But a
-        // checkpoint's certificate also proves the blocks below it. So at a checkpoint, also answer
-        // the clients of the uncertified blocks just below.
+        // checkpoint's certificate also proves the blocks before the checkpoint. So if this block
+        // is a checkpoint, also answer the clients whose transactions are in the uncertified blocks
+        // just before it.
         let at_checkpoint = height.is_checkpoint(self.replica.parameters().checkpoint_every);
         let below = if at_checkpoint { self.recent.uncertified_below(height) } else { Vec::new() };
         for height in below.into_iter().rev().chain([height]) {

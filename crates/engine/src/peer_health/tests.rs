@@ -34,8 +34,9 @@ fn v1_silence_counts_only_while_requests_wait() {
     assert_eq!(links.silence_changed(PRIMARY, (true, false), at(10_252)), Some(false));
 }
 
-/// If the primary dies between two requests, its silence counts from its last message, and not from
-/// the second request.
+/// The primary dies while no request is waiting, and a new request arrives soon afterwards. The
+/// replica must measure the primary's silence from the primary's last message, not from the arrival
+/// of the new request.
 #[test]
 fn v1_the_primary_is_watched_for_a_while_after_requests_waited() {
     let mut links = links(1);
@@ -109,7 +110,8 @@ fn pings_are_rare_unless_the_primary_is_quiet_while_requests_wait() {
 fn v1_a_round_trip_longer_than_many_pings_is_measured() {
     let mut links = PeerHealth::default();
     links.connected(PRIMARY, true, at(0));
-    // Send a PING every 25 ms for five seconds. That is far more PINGs than the replica tracks.
+    // Send a PING every 25 ms for five seconds. That is far more unanswered PINGs than the replica
+    // keeps track of.
     let mut numbers = Vec::new();
     for now in (0..5_000).step_by(25) {
         for (_, ping) in links.pings(at(now), Some(PRIMARY)) {
@@ -142,8 +144,8 @@ fn v1_a_paused_process_does_not_count_as_silence_of_the_primary() {
     );
 }
 
-/// V1: if another member suspects the primary too, this replica tolerates only half as much
-/// silence.
+/// V1: if another member suspects the primary too, this replica waits only half as long before it
+/// suspects a silent primary.
 #[test]
 fn v1_a_second_suspicion_halves_the_silence_limit() {
     let mut links = PeerHealth::default();
@@ -158,9 +160,9 @@ fn v1_a_second_suspicion_halves_the_silence_limit() {
     );
 }
 
-/// V1: the primary's silence does not count while this replica hears from too few other members. No
-/// new view could begin at such a time anyway. Also, the primary and the other silent members may
-/// all be silent for the same reason, such as a paused machine.
+/// V1: a replica suspects a silent primary only while it hears from enough other members to form a
+/// quorum. Without a quorum, no new view could begin anyway. Also, if several members are silent at
+/// once, the cause may be a shared one, such as a paused machine, rather than a faulty primary.
 #[test]
 fn silence_of_the_primary_counts_only_while_a_quorum_is_heard_without_it() {
     let (mut links, others) = (links(1), [ReplicaId::new(2), ReplicaId::new(3)]);
@@ -183,8 +185,8 @@ fn silence_of_the_primary_counts_only_while_a_quorum_is_heard_without_it() {
     assert_eq!(run(1_700, 1_900, &others), Some(true));
 }
 
-/// PONGs from distant peers arrive late and in bursts. The replica must not mistake the gaps for
-/// silence.
+/// PONGs from distant peers arrive late and in bursts. The replica must not conclude from the gaps
+/// between the bursts that it has lost contact with these peers.
 #[test]
 fn late_answers_of_distant_members_are_no_silence() {
     let (mut links, others) = (links(150), [ReplicaId::new(1), ReplicaId::new(2)]);

@@ -153,8 +153,9 @@ fn f4_a_void_inclusion_leaves_the_state_as_it_was() {
     }
 }
 
-/// F15: transactions T and T' have the same number. Once T' has executed, gateways refuse T. If a
-/// block includes T anyway, T is void.
+/// F15: a client signs two transactions with the same number in one session. Once the ledger has
+/// executed one of them, gateways refuse the other. If a block includes the refused transaction
+/// anyway, that transaction is void.
 #[test]
 fn f15_the_other_transaction_with_a_used_number_never_takes_effect() {
     let mut ledger = Ledger::new();
@@ -210,7 +211,8 @@ fn equal_batches_make_equal_ledgers_byte_for_byte() {
     assert!(one.snapshot().topic(b"t").unwrap().unwrap().length > 40);
 }
 
-/// Takes a checkpoint and reopens it with an empty cache, which simulates a restart.
+/// Takes a checkpoint, and then simulates a restart by reopening the saved state with an empty
+/// cache.
 fn checkpoint(machine: &mut Machine, log: &MemoryLog, upto: u64) -> StoredState {
     let stored = machine.take_checkpoint(Seq::new(upto)).unwrap().unwrap();
     StoredState { tree: log.reopen(&stored.tree, TreeSizes::TINY), ..stored }
@@ -254,7 +256,8 @@ fn a_restored_machine_continues_like_the_original() {
     assert_eq!(rebuilt.root(), ledger.machine.state().root());
 }
 
-/// Installing a state discards the changes of any blocks that were executed but not yet stored.
+/// A lagging machine installs a later state, as it does after a state transfer. It must discard the
+/// unsaved changes from the blocks that it had executed, and continue from the installed state.
 #[test]
 fn t3_a_machine_continues_from_an_installed_state() {
     let log = MemoryLog::default();
@@ -319,8 +322,8 @@ fn a_failed_checkpoint_leaves_the_old_state_and_fails_later_reads() {
     assert!(ledger.machine.take_checkpoint(Seq::new(2)).is_err());
     assert_eq!(all_leaves(&old.tree), old_leaves);
     log.disk().full = false;
-    // After a failed write, the process must exit. Until it does, readers must not see the partly
-    // written tree.
+    // A real node exits after a failed write. Until it has exited, reads must fail, so that nobody
+    // sees the partly written tree.
     assert!(ledger.snapshot().kv_get(b"k").is_err());
 }
 
@@ -347,7 +350,7 @@ fn outputs_of_one_block_are_bounded_and_small_ones_always_fit() {
 
 /// An example application. The payload is one byte, which the application adds to the sender's
 /// counter. If this byte is 0, the transaction fails after it has written the counter. If the byte
-/// is 255, the output is too long.
+/// is 255, the application returns an output that exceeds the size limit.
 struct Counter;
 
 impl Application for Counter {
@@ -373,8 +376,8 @@ impl Application for Counter {
         }
     }
 
-    /// Asks for a block if a counter has reached 100. The counter's value serves as the ledger time
-    /// of that block.
+    /// Once a counter has reached 100, asks the ledger to make a block even if no transaction
+    /// arrives. The block is due at the ledger time that equals the counter's value.
     fn obligation(&self, _: LedgerTime, state: &crate::Namespace<'_>) -> Option<LedgerTime> {
         let mut from = Vec::new();
         while let Some((key, value)) = state.next(&from) {
@@ -418,8 +421,8 @@ fn k6_the_built_in_application_needs_no_block() {
     assert_eq!(ledger.block(ledger.time(), vec![signed]).pending_work.obligation, None);
 }
 
-/// Guards against execution time that is superlinear in the batch size. The time limit is many
-/// times the usual running time.
+/// Checks that a large batch executes within a time limit. The limit is far above the usual running
+/// time: it is meant to catch an algorithm whose cost grows faster than the batch size.
 #[test]
 #[allow(clippy::disallowed_types, reason = "the test measures, execution does not")]
 fn two_thousand_transactions_execute_in_a_fraction_of_a_second() {

@@ -1,8 +1,9 @@
-//! Loads forks into the processor's cache just before the tree changes them.
+//! Loads forks (inner nodes of the Merkle tree) into the processor's cache just before the tree
+//! changes them.
 //!
-//! In a large tree, almost every step to a child waits for main memory. These functions walk many
-//! paths together, level by level, so that the waits overlap. They change nothing and never read
-//! from disk.
+//! In a large tree, almost every step from a node to its child is a cache miss. The functions here
+//! walk many paths together, level by level, so that the processor can serve several misses at
+//! once. The functions change nothing and never read from disk.
 
 use super::cache::Cache;
 use super::merkle::{Change, MAX_DEPTH};
@@ -11,8 +12,9 @@ use quorate_crypto::sparse::bit;
 use std::hint::black_box;
 use std::sync::Arc;
 
-/// Loads the paths to the sorted `changes`, from the node `top` at `depth`. A path ends at the
-/// first page that `cache` lacks.
+/// Prefetches the nodes on the path from `top` down to each changed key. `changes` must be sorted,
+/// and `depth` is the depth of `top`. Stops following a path at the first page that is not in
+/// `cache`.
 pub(super) fn paths(cache: &Cache, top: &Link, depth: usize, changes: &[&Change<'_>]) {
     let (mut links, mut nodes) = (Vec::with_capacity(changes.len()), Vec::with_capacity(changes.len()));
     links.push((top, changes));
@@ -42,7 +44,7 @@ pub(super) fn paths(cache: &Cache, top: &Link, depth: usize, changes: &[&Change<
     }
 }
 
-/// Loads the forks below `node` that are not in the log yet.
+/// Loads the unsaved forks (inner nodes) below `node` into the processor's cache.
 pub(super) fn unsaved(node: &Node) {
     let (mut level, mut next) = (vec![node], Vec::new());
     while !level.is_empty() {

@@ -1,5 +1,5 @@
-//! Serves the client API on its socket: gRPC with health and reflection, and HTTP, with or without
-//! TLS.
+//! Serves the client API over both gRPC and HTTP on one socket, with or without TLS. The gRPC
+//! server includes the standard health and reflection services.
 
 use crate::api::access_log::AccessLog;
 use crate::api::connections::{Limited, max_connections, set_options};

@@ -1,5 +1,5 @@
-//! The file of the access log. A dedicated thread writes the file, so a slow or full disk delays no
-//! request.
+//! Writes the access log to a file. A dedicated thread does the writing, so that a slow or full
+//! disk does not delay requests.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 /// How many lines may be queued for writing. Further lines are dropped.
 const QUEUE_LEN: usize = 4_096;
-/// How many bytes are written at once.
+/// The writer combines queued lines into one write until they reach this many bytes.
 const MAX_WRITE_BYTES: usize = 256 * 1024;
 /// How often the writer checks whether a program such as logrotate has moved the file.
 const MOVED_CHECK: Duration = Duration::from_secs(1);

@@ -1,34 +1,40 @@
-//! Decides which messages are delivered while a Twins script runs.
+//! Decides which messages the network delivers during a Twins test. Such a test imitates a
+//! Byzantine member by running two replicas with the same key. A script says how the network is
+//! partitioned in each view.
 
 use crate::partitions::Partition;
 use quorate_types::{Message, ReplicaId, Seq, SignedStatement, Statement, StatementKind, View};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The phases of a view, each with its own partition: proposals (with NEW-VIEWs), PREPAREs and
-/// COMMITs.
+/// The number of phases in a view. The first phase covers proposals and NEW-VIEWs, the second
+/// PREPAREs, and the third COMMITs. A script can partition the network differently in each phase.
 pub(crate) const PHASES: usize = 3;
 const PROPOSAL: usize = 0;
 const PREPARE: usize = 1;
 const COMMIT: usize = 2;
 
-/// The partitions of each view and phase, and the progress of the script.
+/// A running script. It lists how the network is partitioned in each phase of each view, and tracks
+/// which view the run has reached.
 #[derive(Clone, Debug)]
 pub(crate) struct Script {
     views: Vec<Vec<Partition>>,
     twinned: Vec<ReplicaId>,
     members: u16,
-    /// How long a view may last, in microseconds; see [`Script::delivers`].
+    /// Once a view has lasted this many microseconds, the network lets VIEW-CHANGEs cross
+    /// partitions, so that the view can end. See [`Script::delivers`].
     view_limit: u64,
     /// The highest view that became active at any process. `since` is the time at which that view
     /// became active.
     pub(crate) view: View,
     since: u64,
-    /// Whether the network has healed. It may heal before the last scripted view ends.
+    /// Whether all partitions have been lifted. The run may lift them before it has passed through
+    /// all views of the script.
     over: bool,
-    /// The first statement that any correct member received from a twinned member. There is one
-    /// entry for each signer, kind of statement, view and slot.
+    /// Statements that correct members received from twinned members (members that run as two
+    /// replicas with the same key). For each combination of signer, kind, view and slot, the map
+    /// keeps the first statement that arrived.
     heard: BTreeMap<(ReplicaId, StatementKind, View, Seq), Statement>,
-    /// The votes in `heard` that reached correct members in two different versions.
+    /// The keys in `heard` for which correct members have received two conflicting votes.
     conflicts: BTreeSet<(ReplicaId, StatementKind, View, Seq)>,
 }
 
@@ -74,11 +80,11 @@ impl Script {
 
     /// Whether the network delivers `message` if it is sent at `now`.
     ///
-    /// VIEW-CHANGEs and messages without a view belong to no phase. A VIEW-CHANGE uses the proposal
-    /// partition of its target view. A message without a view uses the proposal partition of the
-    /// current view. Once the current view has lasted for `view_limit`, the network delivers both
-    /// kinds of message despite the partition. Without this exception, most scripts would never
-    /// leave their first view.
+    /// The script partitions the network separately for each phase of a view, but two kinds of
+    /// message belong to no phase. A VIEW-CHANGE is treated like a proposal of the view that it
+    /// asks for. A message that names no view is treated like a proposal of the current view. Once
+    /// the current view has lasted for `view_limit`, the network always delivers these two kinds.
+    /// Without this exception, most scripts would never leave their first view.
     pub(crate) fn delivers(&self, now: u64, (from, to): (ReplicaId, ReplicaId), message: &Message) -> bool {
         if self.is_over() {
             return true;

@@ -1,4 +1,5 @@
-//! Small files, such as the base. Each such file has one frame and is replaced atomically.
+//! Reads and writes the small files of the block store, such as the file that records where the
+//! stored blocks begin. Each small file holds one checksummed frame and is replaced atomically.
 
 use crate::disk::{Disk, replace_file};
 use crate::frame::{FrameBinding, Position};
@@ -6,8 +7,9 @@ use bincode::{Decode, Encode};
 use quorate_types::LedgerId;
 use std::io;
 
-/// The file number that goes into the checksums of small files. Block files are numbered from 1, so
-/// a frame of a small file is never valid in a block file.
+/// The checksum of a frame covers the number of its file. All small files use the number 0, and
+/// block files are numbered from 1. So a frame from a small file never passes the checksum test in
+/// a block file.
 const FILE_NUMBER: u64 = 0;
 
 pub(super) fn damaged(name: &str) -> io::Error {

@@ -130,7 +130,8 @@ fn version() -> Result<String, String> {
 
 /// Returns `count` loopback addresses whose ports were free during the call.
 fn free_addresses(count: usize) -> Result<Vec<SocketAddr>, String> {
-    // All sockets stay open until the end, so that no port is chosen twice.
+    // Keep every socket open until all ports are chosen, so that the system cannot assign the same
+    // port twice.
     let held = (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<Vec<_>, _>>();
     let held = held.map_err(|why| why.to_string())?;
     held.iter().map(|socket| socket.local_addr().map_err(|why| why.to_string())).collect()

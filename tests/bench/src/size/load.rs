@@ -1,5 +1,5 @@
-//! Sends writes that create new blocks. The writes change none of the values in [`Contents`], so
-//! later checks still know which values to expect.
+//! Sends writes to make the ledger produce blocks. The writes leave the values of the benchmark's
+//! data set ([`Contents`]) unchanged, so that later checks still know which values to expect.
 
 use crate::contents::Contents;
 use crate::writers::put;
@@ -15,8 +15,9 @@ pub(super) async fn write(client: &Client, count: u64, size: usize) -> Result<()
     Ok(())
 }
 
-/// Rewrites some keys of `contents` in each transaction, until `over` is set. Returns the longest
-/// time between two commits, in seconds.
+/// Sends one transaction after another until the flag `over` is set. Each transaction rewrites some
+/// keys of `contents` with their existing values. Returns the longest time between two commits, in
+/// seconds.
 pub(super) async fn longest_pause(
     client: &Client,
     contents: Contents,

@@ -82,8 +82,8 @@ impl Council {
         self.report(&[done.verified.id], &done, &words, json!({})).await
     }
 
-    /// Returns the proposals that still need approvals. If one approval is enough, every proposal
-    /// takes effect at once, so the list is empty.
+    /// Returns the proposals that still need approvals. If the ledger requires only one approval,
+    /// every proposal takes effect at once, so the list is empty.
     pub(super) async fn waiting(&self) -> Result<Vec<(TransactionId, Vec<AccessChange>)>> {
         if self.settings.approvals <= 1 {
             return Ok(Vec::new());
@@ -107,9 +107,10 @@ impl Council {
         Ok(pending.map(|pending| (persons_of(&self.operators, &pending.approvals), pending.until.0)))
     }
 
-    /// Prints whether a change has taken effect, or what the other operators must do. `proposals`
-    /// has several entries if the changes did not fit into one proposal. `done` is the outcome of
-    /// the last proposal. `more` holds extra fields for the JSON output.
+    /// Prints that a change has taken effect or, if it still needs approvals, how the other
+    /// operators can approve it. `proposals` has several entries if the change was too large for
+    /// one proposal. `done` is the outcome of the last proposal. `more` holds extra fields for the
+    /// JSON output.
     pub(super) async fn report(
         &self,
         proposals: &[TransactionId],
@@ -168,7 +169,7 @@ pub(super) fn what_next(proposal: TransactionId, missing: usize, until: u64) -> 
     let others =
         if missing == 1 { "another operator runs".to_owned() } else { format!("{missing} others run") };
     format!(
-        "the proposal lapses on {}; to approve it, {others}: quorate operator approve {proposal} --key \
+        "the proposal expires on {}; to approve it, {others}: quorate operator approve {proposal} --key \
          FILE",
         time(until)
     )

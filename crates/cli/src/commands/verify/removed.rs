@@ -7,7 +7,8 @@ use quorate_storage::state::StateReader;
 use quorate_types::{KeyRecord, PublicKey, StateKey};
 use serde_json::{Value, json};
 
-/// A key of a removed client. The key is not registered, and can never be registered again.
+/// A key that belonged to a client whom the operators have removed. The key can never be registered
+/// again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Removed {
     key: PublicKey,

@@ -80,8 +80,8 @@ pub(super) fn changes(
     (changes.into_iter().map(change).collect(), appended)
 }
 
-/// Tracks which keys will expire. The expiry times are first read from the state, and then updated
-/// with each streamed block.
+/// Tracks when keys will expire, so that a stream of blocks can report expired keys. The node reads
+/// the expiry times from the state once, and then updates them with each block that it streams.
 #[derive(Debug, Default)]
 pub(super) struct Expiries {
     times: BTreeMap<Vec<u8>, LedgerTime>,
