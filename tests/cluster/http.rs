@@ -143,8 +143,8 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
         let filled = values
             .iter()
             .fold(path.replace("{code}", "Q0506"), |path, (name, value)| path.replace(name, value))
-            // In `/v1/clients/{key}`, the key is a client's public key. Use `txid` there, because a
-            // transaction id has as many digits as a public key.
+            // In `/v1/clients/{key}`, `{key}` must be a client's public key. `txid` can stand in
+            // for one, because both are hex strings of the same length.
             .replace("/v1/clients/page%2F1", &format!("/v1/clients/{txid}"));
         for (method, operation) in methods.as_object().unwrap() {
             // A valid request for the event stream would never end, so send an invalid one. A
@@ -171,9 +171,8 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
     assert!(asked >= 15, "{asked}");
 }
 
-/// Checks how the replica at `address` answers HTTP requests for missing blocks. The caller must
-/// pass a replica that lacks block 1. Of the topic `log`, the replica must have the second entry
-/// but not the first.
+/// Checks how the replica at `address` answers HTTP requests for missing blocks. The replica must
+/// lack block 1 and entry 0 of the topic `log`, but must still have entry 1 of that topic.
 pub(crate) fn old_blocks_are_missing(address: &str) {
     for path in ["/v1/topics/log", "/v1/blocks/1", "/v1/events?from=1"] {
         let answer = ask(address, &format!("GET {path}"), "");
@@ -251,8 +250,8 @@ fn errors_are_problem_documents() {
         assert!(answer.head.contains("application/problem+json"), "{request}: {}", answer.head);
         let problem = answer.json();
         assert_eq!(problem["status"], status, "{request}");
-        // RFC 9457: if a problem has no specific type, its title is the reason phrase of its HTTP
-        // status.
+        // RFC 9457: if an error body has the generic type `about:blank`, its `title` must be the
+        // reason phrase of the HTTP status, such as "Not Found".
         match problem["type"].as_str().unwrap() {
             "about:blank" => assert!(answer.head.starts_with(&format!(
                 "http/1.1 {status} {}",
@@ -274,7 +273,7 @@ fn errors_are_problem_documents() {
     assert!(grpc(&address, "/nothing.Service/Call", &[]).contains("grpc-status: 12"));
     for version in ["v1", "v1alpha"] {
         let path = format!("/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo");
-        // Field 7 of the request asks for the list of services.
+        // These two bytes encode a protobuf request with only field 7, `list_services`, set.
         let services = grpc(&address, &path, &[0x3a, 0]);
         assert!(services.contains("quorate.v1.Ledger"), "{services}");
     }
@@ -345,7 +344,8 @@ fn events_continue_after_a_reconnect() {
     assert_eq!(ids.next(), Some(first + 2));
 }
 
-/// Events name the keys and entries that changed, and the keys that expired.
+/// The event stream reports which keys changed or expired, and which entries were appended to
+/// topics.
 #[test]
 fn events_say_what_changed() {
     let place = Place::beside_others(106);
@@ -379,13 +379,14 @@ fn events_say_what_changed() {
         (&entry["topic"], &entry["entry"], &entry["index"]),
         (&"log".into(), &"hello".into(), &0.into())
     );
-    // A client that connects after the expiry still learns of it.
+    // A client that subscribes after the key has expired can still get the expiry event, by
+    // starting at that event's block.
     net.json(&["kv", "put", "worker/2", "up"]);
     assert!(has_expired(&events(expiry).next().unwrap()));
 }
 
-/// Each subscriber takes memory, so a replica serves at most 256 at a time. When a subscriber
-/// leaves, the replica accepts a new one.
+/// Each subscriber to the event stream uses memory, so a replica serves at most 256 at a time. When
+/// a subscriber leaves, the replica accepts a new one.
 #[test]
 fn readers_are_limited() {
     let place = Place::beside_others(100);

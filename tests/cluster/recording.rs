@@ -1,4 +1,5 @@
-//! Checks that recordings of a node replay byte for byte in another process.
+//! Records the inputs of a node's protocol core, replays them in another process, and checks that
+//! the outcomes are the same, byte for byte.
 
 use crate::harness::{Net, Place};
 use serde_json::Value;
@@ -72,9 +73,10 @@ fn recordings_under_load_and_a_kill_replay_byte_for_byte() {
     // Replay detects a recording with a missing or changed input.
     let bytes = std::fs::read(&recorded[0]).unwrap();
     let starts = frames(&bytes);
-    // The offsets below rely on this layout: frames come in pairs, an event and then its outcome.
-    // The first event is the startup of the protocol core, and each later event is an input. A
-    // truncated last frame does not count as damage: replay accepts it.
+    // The indexes into `starts` rely on the layout of a recording. Its frames come in pairs: an
+    // event, then the outcome of that event. The first event is the startup of the protocol core,
+    // and each later event is an input. A truncated last frame does not count as damage: replay
+    // accepts it.
     let refused = |name: &str, damaged: &[u8]| {
         let path = place.path(name);
         std::fs::write(&path, damaged).unwrap();
@@ -85,8 +87,8 @@ fn recordings_under_load_and_a_kill_replay_byte_for_byte() {
     let mut outcome = bytes.clone();
     outcome[next - 1] ^= 1;
     refused("outcome", &outcome);
-    // Remove 20 inputs in a row, at several places. Replay might miss the removal of a single
-    // input, such as a PING, because the later outcomes might stay the same.
+    // At each of several places, remove 20 consecutive inputs. Removing just one input, such as a
+    // PING, might leave all later outcomes the same, so that replay would not notice.
     for from in (42..122).step_by(4) {
         let without = [&bytes[..starts[from]], &bytes[starts[from + 40]..]].concat();
         refused("without", &without);

@@ -1,4 +1,5 @@
-//! Reads the output of commands as scripts do: through `sh`, files and pipes.
+//! Tests the CLI as shell scripts use it: the commands run under `sh`, and their output goes to
+//! files and pipes.
 
 use crate::harness::{Net, Place};
 use crate::pages;

@@ -75,7 +75,8 @@ impl Context {
         }
         match Self::local_network() {
             Some(dir) => Ok(Testnet::load(&dir)?.endpoints()),
-            // The client finds the members' addresses in the genesis.
+            // `--genesis` names a file rather than a hash, so the client can read the members'
+            // addresses from that file.
             None if self.global.genesis.as_deref().is_some_and(|name| hash(name).is_none()) => Ok(Vec::new()),
             None => Err(Failure::new(ErrorCode::NoEndpoint)),
         }
@@ -113,11 +114,12 @@ impl Context {
         self.read_key(&path)
     }
 
-    /// Returns a context for the ledger to which the node in `config` belongs. Inside a testnet's
-    /// directory, returns a copy of `self`, because commands already default to the testnet.
-    /// Elsewhere, `config` supplies the genesis and the gateways, unless options override them. If
-    /// `is_member` is true, the node itself is added to the gateways. The other members remain
-    /// gateways too, because the node refuses transactions whenever it is not voting.
+    /// Returns a context whose commands talk to the same ledger as the node that `config`
+    /// describes. Inside a testnet's directory, returns a copy of `self`, because commands already
+    /// default to the testnet. Elsewhere, `config` supplies the genesis and the gateways, unless
+    /// options override them. If `is_member` is true, the node itself is added to the gateways. The
+    /// other members remain gateways too, because the node refuses transactions whenever it is not
+    /// voting.
     pub(crate) fn near(&self, config: &FileConfig, is_member: bool) -> Result<Self> {
         let mut context = self.clone();
         if nearest_testnet().is_some() {
@@ -134,17 +136,17 @@ impl Context {
             global.use_node_tls(config);
         }
         let trust = read_genesis(&config.node.genesis)?;
-        // The node's stored handovers list the members that joined after the genesis. If there are
-        // no handovers, use the members in the genesis.
+        // The membership may have changed since the genesis, so take the members from the handovers
+        // that the node has stored. If there are no handovers, use the members in the genesis.
         let later = LedgerFiles::find(&config.node.dir).and_then(|files| files.follow(trust.clone()));
         let others = quorate_node::gateways(config, &later.unwrap_or(trust));
         let own = global.endpoint.clone();
         let node_tls = &global.node_tls;
         let trusts_some =
             global.tls_trust.is_some() || node_tls.trust.is_some() || node_tls.certificate.is_some();
-        // A client that trusts no certificate rejects the whole list of gateways if even one URL
-        // uses https://. So leave out the https:// gateways for that client. Exception: if the
-        // local node is not a gateway, keep them, or the list could end up empty.
+        // If no trusted TLS certificate is configured, a single https:// URL would make the client
+        // reject the whole list of gateways. In that case, leave out the https:// URLs. Do so only
+        // if the list already has the local node, so that the list cannot end up empty.
         let usable = |api: &String| own.is_empty() || trusts_some || !api.starts_with("https://");
         global.endpoint.extend(others.into_iter().filter(|api| usable(api) && !own.contains(api)));
         Ok(context)
@@ -207,9 +209,9 @@ impl Context {
         } else if let Some((certificate, key)) = &node.identity
             && let (Ok(certificate), Ok(key)) = (std::fs::read(certificate), std::fs::read(key))
         {
-            // If the user may not read the node's key, this branch is skipped and the client
-            // connects without a certificate. Connecting often still works, because only some
-            // gateways ask for a client certificate.
+            // Use the local node's certificate and key as the client's TLS identity. Unreadable
+            // files are not an error: the client then connects without a certificate, which only
+            // some gateways require.
             builder = builder.tls_identity([certificate, b"\n".to_vec(), key].concat());
         }
         Ok(builder)
@@ -302,7 +304,7 @@ pub(crate) fn read_genesis(path: &Path) -> Result<TrustRoot> {
         Failure::new(ErrorCode::BadGenesis)
             .what(format!("{} is not a valid genesis", path.display()))
             .why(why)
-            .fix("correct it before any node starts; for a ledger that exists, copy the file from another member")
+            .fix("for a new ledger, correct the file before any node starts; otherwise copy it from a member")
     };
     let genesis = genesis_file::parse(&text).map_err(|error| refused(error.to_string()))?;
     TrustRoot::from_genesis(genesis).map_err(|error| refused(error.to_string()))

@@ -75,7 +75,8 @@ impl Builder {
     }
 
     /// Sets the PEM-encoded certificate authorities to trust for `https://` gateways. TLS keeps the
-    /// traffic private. The client checks answers against the genesis whether or not it uses TLS.
+    /// traffic private, but is not needed to trust the answers: with or without TLS, the client
+    /// verifies their proofs against the genesis.
     #[must_use]
     pub fn tls_trust(mut self, pem: impl Into<Vec<u8>>) -> Self {
         self.tls.trusted = Some(pem.into());
@@ -120,14 +121,16 @@ impl Builder {
         self
     }
 
-    /// Sets the genesis that answers are checked against.
+    /// Sets the genesis that the client trusts. The client uses it to verify the proofs in the
+    /// gateways' answers.
     #[must_use]
     pub fn genesis(mut self, trust: TrustRoot) -> Self {
         self.trust = Some(trust);
         self
     }
 
-    /// Reads a genesis file. The client checks answers against this genesis.
+    /// Reads a genesis file. The client trusts this genesis, and uses it to verify the proofs in
+    /// the gateways' answers.
     ///
     /// # Errors
     /// If the file cannot be read, or the genesis is invalid.
@@ -306,8 +309,8 @@ fn certificate_file(
 /// Fetches the genesis from `gateway`, and checks it against `hash`.
 async fn genesis_from(gateway: &Gateway, hash: LedgerId) -> Result<TrustRoot, String> {
     let wrong = |why: String| format!("{}: {why}", gateway.url);
-    // Send a small request first, to detect an unresponsive gateway quickly. Fetching the genesis
-    // can take much longer, since a genesis may list many clients.
+    // Send a small request first, to detect an unresponsive gateway quickly. The request for the
+    // genesis needs a much longer timeout, since a genesis that lists many clients is large.
     let greet = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
     gateway.ask(HANDSHAKE_TIMEOUT, greet).await.map_err(wrong)?;
     let ask = |mut api: Api| async move { api.get_genesis(v1::GetGenesisRequest {}).await };

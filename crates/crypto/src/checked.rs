@@ -9,7 +9,7 @@ use quorate_types::{
 };
 use std::sync::Arc;
 
-/// A [`Message`] whose digests were recomputed and match.
+/// A [`Message`] whose digests have been checked by hashing its contents again.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum CheckedMessage {
     /// A PRE-PREPARE with its batch.
@@ -40,8 +40,9 @@ pub enum CheckedMessage {
     Evidence(Box<(SignedStatement, SignedStatement)>),
     /// A notice, which needs no signature.
     Notice(Notice),
-    /// A list of the parts that make up a state. The certificate in this message proves the header.
-    /// The hashes of the parts combine to give the header's state root.
+    /// The hashes of the parts into which a state is split for transfer, with a block header and
+    /// its certificate. The certificate proves the header, and the hashes combine to give the state
+    /// root in that header.
     StateParts(Box<StateParts>),
     /// The keys and values of one part of a state. This crate does not check them, because the
     /// check needs the part's hash from an earlier `StateParts` message.
@@ -102,7 +103,7 @@ impl Verified<CheckedMessage> {
     }
 }
 
-/// A [`CertifiedBlock`] whose header hash and batch digest were recomputed and match.
+/// A [`CertifiedBlock`] that has been checked by hashing its header and its batch again.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CheckedBlock {
     /// The block's header.
@@ -111,8 +112,8 @@ pub struct CheckedBlock {
     pub header_hash: Digest,
     /// The block's batch; `None` for the null batch.
     pub batch: Option<Arc<HashedBatch>>,
-    /// The headers of the following blocks, up to and including the header that `certificate`
-    /// proves (M8).
+    /// If `certificate` is for a later block, the chain of headers that links this block to it:
+    /// from the next block's header up to and including the certified header (M8).
     pub links: Vec<Header>,
     /// The certificate of the last header in `links`, or of this block if `links` is empty.
     pub certificate: BlockCertificate,
@@ -138,8 +139,8 @@ impl CheckedBlock {
     }
 }
 
-/// A [`Record`](quorate_types::Record) whose digests were recomputed and match. Its variants mean
-/// the same as those of `Record`.
+/// A [`Record`](quorate_types::Record) whose digests have been checked by hashing its contents
+/// again. Its variants mean the same as those of `Record`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum CheckedRecord {
     /// The replica's epoch, view and checkpoints when this log began.
@@ -163,7 +164,7 @@ pub enum CheckedRecord {
         /// The proposed batch.
         batch: Arc<HashedBatch>,
     },
-    /// A batch that the replica has received without its proposal.
+    /// A batch that the replica received on its own, not together with a PRE-PREPARE.
     Batch(Arc<HashedBatch>),
     /// The replica's own vote.
     Vote(SignedStatement),

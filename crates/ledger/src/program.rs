@@ -1,4 +1,5 @@
-//! The applications and rule versions that a program supports.
+//! Describes what a node's executable (the *program*) supports: its applications, and the versions
+//! of the rules by which it executes transactions.
 
 use crate::application::Application;
 use crate::leaves::{Leaves, Lookup};
@@ -11,9 +12,10 @@ use std::sync::Arc;
 /// What a program needs to execute a ledger: applications, rules and a signature verifier.
 #[derive(Clone)]
 pub struct Program {
-    /// The applications that a genesis may name.
+    /// The applications that this program can run. A ledger's genesis selects one of them by name.
     pub applications: Vec<Arc<dyn Application>>,
-    /// The newest version of the ledger's own rules that the program knows.
+    /// The newest version of the ledger's own rules (as opposed to an application's) that this
+    /// program supports.
     pub newest_rules: u32,
     /// Verifies the signatures of members and operators on a request to upgrade the rules.
     pub verifier: Arc<dyn Verifier + Send + Sync>,
@@ -33,14 +35,15 @@ pub(crate) struct Chosen {
     pub(crate) verifier: Arc<dyn Verifier + Send + Sync>,
 }
 
-/// The program does not know the version of the rules that the ledger follows.
+/// The error returned when the ledger's execution rules are newer than any version that this
+/// program supports.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{} follows version {version} of its rules, and this program knows version {known} at most",
     raise::subject(application)
 )]
 pub struct UnknownRules {
-    /// The name of an application, or [`raise::LEDGER`].
+    /// The application whose rules are too new, or [`raise::LEDGER`] if the ledger's own rules are.
     pub application: String,
     /// The version that the ledger follows.
     pub version: u32,
@@ -51,10 +54,10 @@ pub struct UnknownRules {
 /// The versions of the rules that a ledger follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Versions {
-    /// The version of the ledger's own rules.
+    /// The version of the ledger's own rules, which apply whatever the application is.
     pub ledger: u32,
-    /// The version of the application's rules. The built-in application follows the ledger's own
-    /// rules, so its version is always 1.
+    /// The version of the application's rules. For the built-in application this is always 1,
+    /// because changes to that application raise `ledger` instead.
     pub application: u32,
 }
 
@@ -72,15 +75,15 @@ pub(crate) fn version_in(leaves: &impl Lookup, application: &str) -> u32 {
     leaves.leaf(&StateKey::RulesVersion(application)).map_or(rules::FIRST, read_version)
 }
 
-/// Decodes a leaf that stores a version. Only execution writes these leaves, so they are always
-/// valid.
+/// Decodes a leaf that stores a version. The leaf is always well-formed, because only the ledger's
+/// own code writes it.
 pub(crate) fn read_version(leaf: &[u8]) -> u32 {
     leaf.try_into().map_or(rules::FIRST, u32::from_be_bytes)
 }
 
 impl Versions {
-    /// Reads the rules versions from `leaves`. Pass the leaves whose keys begin with
-    /// [`StateKey::RULES_VERSIONS`].
+    /// Reads the rules versions from `leaves`. The caller must pass those leaves of the state tree
+    /// whose keys begin with [`StateKey::RULES_VERSIONS`].
     pub fn in_leaves(leaves: Vec<Leaf>, application: &str) -> Self {
         Self::in_state(&leaves.into_iter().map(|(key, value)| (key, value.into())).collect(), application)
     }

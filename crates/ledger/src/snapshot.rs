@@ -69,7 +69,7 @@ impl Snapshot {
         Ok(KvPage { entries, more: false })
     }
 
-    /// A log topic; `None` if it has no entries.
+    /// Looks up the append-only log named `topic`. Returns `None` if the log has no entries.
     pub fn topic(&self, topic: &[u8]) -> io::Result<Option<TopicLeaf>> {
         Ok(self.get(&StateKey::Topic(topic))?.and_then(|leaf| TopicLeaf::from_bytes(&leaf).ok()))
     }

@@ -68,7 +68,8 @@ pub(crate) async fn serve(
     Ok(why)
 }
 
-/// Why a connection ends before its peer counts as connected.
+/// Why the exchange of prefaces failed. The preface is the first thing that each side sends on a
+/// new connection.
 enum PrefaceError {
     /// This node refuses the peer's preface, for example because the preface names another ledger.
     Refused(String),
@@ -168,7 +169,7 @@ async fn read(shared: &Shared, peer: ReplicaId, mut receive: RecvStream) -> Stri
             return error.to_string();
         }
         let length = u32::from_be_bytes(length) as usize;
-        // M4: the limit is checked before the frame is read or memory is allocated.
+        // M4: reject an oversized frame before reading it or allocating memory for it.
         if length > shared.caps[stream as usize] {
             return format!("it announced a frame of {length} bytes, which is too long");
         }

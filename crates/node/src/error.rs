@@ -61,7 +61,8 @@ pub enum TlsError {
 }
 
 impl NodeError {
-    /// Returns the protocol, the address and the OS error if the node failed to listen on a socket.
+    /// If this error is a failure to listen on a socket, returns the protocol, the address and the
+    /// OS error.
     pub fn socket(&self) -> Option<(&'static str, SocketAddr, &std::io::Error)> {
         match self {
             Self::Listen(address, error) => Some(("tcp", *address, error)),
@@ -83,8 +84,8 @@ impl NodeError {
             Self::Key(_) => ErrorCode::BadKey,
             Self::NotAMember { .. } => ErrorCode::NotAMember,
             Self::Directory(error) => error.code(),
-            // `InvalidData` means that the disk is readable, but the bytes differ from those that
-            // were written.
+            // `InvalidData` indicates damaged data rather than a failed disk: the read succeeded,
+            // but the bytes differ from those that were written.
             Self::Disk(error) | Self::Recovery(RecoveryError::Disk(error))
                 if error.kind() == std::io::ErrorKind::InvalidData =>
             {
@@ -106,8 +107,8 @@ impl NodeError {
 mod tests {
     use super::*;
 
-    /// Recovery writes to the log, so a failed disk can surface as a recovery error. The error code
-    /// must be the same as for other disk failures.
+    /// Recovery writes to the log, so a disk failure can show up as a recovery error. That error
+    /// must have the same code as any other disk failure.
     #[test]
     fn d3_a_failed_disk_has_one_code_wherever_it_fails() {
         let failed = || std::io::Error::other("the sync failed");

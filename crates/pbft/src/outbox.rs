@@ -1,7 +1,8 @@
 //! Everything that a replica sends, or asks its host to do, goes through an [`Outbox`]. Nothing
-//! leaves the outbox before the records on which it depends are durable (D1). The only exception is
-//! a PRE-PREPARE or PREPARE whose view and slot are covered by a durable reservation. Such a vote
-//! may be sent before its own record is durable (D7).
+//! leaves the outbox before the records on which it depends are durable (D1). There is one
+//! exception (D7). A replica can log a *reservation* in advance, which names a view and the slots
+//! that it may vote on. Once the reservation is durable, a PRE-PREPARE or PREPARE for these slots
+//! may be sent before its own record is durable.
 
 use crate::two_results::TwoResults;
 use crate::verdict::Evidence;
@@ -19,16 +20,17 @@ use std::sync::Arc;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[must_use]
 pub struct Outbox {
-    /// Records to append to the log. If there is a `compaction`, it is applied first.
+    /// Records to append to the log. If `compaction` is set, the host replaces the log first and
+    /// then appends these records.
     records: Vec<Record>,
     /// Records that replace the whole log.
     compaction: Option<Vec<Record>>,
-    /// Whether an effect depends on the records. If not, the records may wait for a later sync
-    /// (D7).
+    /// Whether the records must be synced before the effects are performed. If not, the records may
+    /// wait for a later sync (D7).
     urgent: bool,
     /// D7: this replica's PRE-PREPAREs and PREPAREs. They may be sent at once if a durable
-    /// reservation covers them. A message that must wait is inserted into `effects`, at the index
-    /// stored with the message.
+    /// reservation covers them. Otherwise a message must wait for the sync, and is moved into
+    /// `effects`. The `usize` is its index there.
     early: Vec<(usize, Message)>,
     effects: Vec<Effect>,
 }
@@ -83,8 +85,8 @@ pub enum Effect {
     InstallState {
         seq: Seq,
     },
-    /// G2: the epoch is over. Start the replica of the next epoch from the stored state. Until that
-    /// replica starts, the old replica serves peers that are behind.
+    /// G2: the epoch is over. The host must start a new `Replica` for the next epoch from the
+    /// stored state. Until then, the old `Replica` keeps answering peers that are behind.
     CloseEpoch {
         last: Seq,
     },
@@ -129,12 +131,13 @@ pub enum Report {
     CaughtUp {
         at: Seq,
     },
-    /// T3: a fetched state has replaced the executed one.
+    /// T3: this replica has replaced its own state with a state fetched from its peers.
     StateInstalled {
         seq: Seq,
     },
     EvidenceFound(Evidence),
-    /// K4: this replica's header differs from a certified one. This replica has stopped voting.
+    /// K4: the header that this replica computed for a block differs from the header that a quorum
+    /// certified. This replica has stopped voting.
     Diverged {
         seq: Seq,
         own: Digest,
@@ -151,22 +154,23 @@ pub enum Report {
     /// V5: this replica must change to a higher view, but the view number is at its maximum. That
     /// can only happen if more than f members are faulty. This replica has stopped voting.
     ViewsExhausted,
-    /// D6: this replica's log lacks votes that peers have received from it. From then on, the
-    /// replica follows the ledger without voting.
+    /// D6: this replica has lost data: peers hold votes that it sent, but those votes are missing
+    /// from its log. From then on, the replica follows the ledger without voting.
     Amnesia,
-    /// D6: enough peers have answered HELLO. This replica may vote.
+    /// D6: at startup, this replica sent HELLO to ask whether its peers hold votes that are missing
+    /// from its log. Enough peers have answered, so it may now vote.
     HelloComplete,
 }
 
 /// Why a view change began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ViewChangeReason {
-    /// V1: at least `n − q + 1` members suspect the view or have left it. This replica may be one
-    /// of them.
+    /// V1: at least `n − q + 1` members suspect the primary of this view, or have already moved to
+    /// a higher view. This replica may be one of them.
     Suspicion,
     /// V5: at least `n − q + 1` other members have moved on to higher views.
     Joined,
-    /// V1: the primary has left its own view.
+    /// V1: the primary itself started the view change, for example because it restarted.
     Abdication,
     /// V6: no NEW-VIEW came in time.
     Timeout,
@@ -201,7 +205,8 @@ pub trait Log {
 #[must_use]
 pub struct Released {
     pub effects: Vec<Effect>,
-    /// The latest durable reservation, for [`Outbox::leave_early`].
+    /// The latest reservation that is now on disk. [`Outbox::leave_early`] uses it to decide which
+    /// votes may be sent before their own records are synced (D7).
     pub reserved: Option<Reservation>,
 }
 
@@ -228,9 +233,9 @@ pub fn release<L: Log>(log: &mut L, mut outboxes: Vec<Outbox>) -> Result<Release
             log.append(record)?;
         }
         urgent |= outbox.urgent;
-        // The caller treats the reservation in `released` as durable, but these records are not
-        // synced yet. Noting the reservation now is still safe. A reservation always sets `urgent`,
-        // so this function syncs the log before it returns.
+        // If these records include a reservation, copy it to `released`, where the caller will
+        // treat it as durable. This is safe although the records are not synced yet: a reservation
+        // always sets `urgent`, so this function syncs the log before it returns.
         released.note(&outbox.records);
         released.effects.extend(outbox.effects);
     }
@@ -272,8 +277,8 @@ impl Outbox {
         self.urgent || self.compaction.is_some()
     }
 
-    /// D1: returns the effects if this outbox has nothing to record. The host may perform the
-    /// effects as soon as it has performed the effects of all earlier outboxes.
+    /// D1: returns the effects if this outbox has nothing to write to the log. The host need not
+    /// sync for these effects, but must still perform the effects of all earlier outboxes first.
     ///
     /// # Errors
     /// Returns the outbox unchanged if something must be recorded first.
@@ -325,7 +330,7 @@ impl Outbox {
         self.effects.push(effect);
     }
 
-    /// Appends the outbox of a later input.
+    /// Merges `later`, the outbox that a later input produced, into this outbox.
     pub fn then(&mut self, later: Outbox) {
         if later.compaction.is_some() {
             self.compaction = later.compaction;
@@ -338,7 +343,7 @@ impl Outbox {
         self.effects.extend(later.effects);
     }
 
-    /// Adds a record on which the effects depend.
+    /// Adds a log record that must be durable before the host performs this outbox's effects.
     pub(crate) fn record(&mut self, record: Record) {
         self.urgent = true;
         self.records.push(record);
@@ -350,8 +355,8 @@ impl Outbox {
         self.records.push(record);
     }
 
-    /// D7: broadcasts this replica's own PRE-PREPARE or PREPARE. The record of `message` must be in
-    /// this outbox.
+    /// D7: broadcasts this replica's own PRE-PREPARE or PREPARE. The caller must also add the log
+    /// record for `message` to this outbox.
     pub(crate) fn broadcast_early(&mut self, message: Message) {
         self.early.push((self.effects.len(), message));
     }

@@ -1,14 +1,14 @@
-//! How soon a primary must propose the requests that its backups hold (V12).
+//! Limits how long a primary may take to propose a request that a backup has received (V12).
 //!
 //! The request timer alone would let a primary delay every request until just before the timer
 //! expires. So this file sets a shorter limit: a multiple of the measured time from proposal to
 //! commit.
 //!
-//! Faulty members could try to raise the limit by slowing commits down. But at most f correct
-//! members would see slower commits, for two reasons. First, the correct members form a quorum on
-//! their own, so a commit needs no faulty member's vote. Second, if the primary withholds a
-//! proposal from a member, f + 1 other members relay the proposal to that member. Prime (Amir et
-//! al., DSN'08) and Aardvark (Clement et al., NSDI'09) set similar time limits for the primary.
+//! Faulty members could try to raise the limit by slowing commits down. Withholding votes does not
+//! work, because the correct members form a quorum on their own. Nor does withholding a proposal
+//! from a member, because f + 1 other members relay it to that member. As a result, at most f
+//! correct members see slower commits and raise their limit. Prime (Amir et al., DSN'08) and
+//! Aardvark (Clement et al., NSDI'09) set similar time limits for the primary.
 
 use crate::outbox::Outbox;
 use crate::replica::Replica;
@@ -29,8 +29,8 @@ const WORST_FACTOR: u32 = 4;
 /// A proposal with at least this many transactions indicates that the primary has a backlog. A busy
 /// primary gets more time: each such proposal adds one to the multiplier of its time limit.
 const BUSY_BATCH_TRANSACTIONS: usize = 32;
-/// The maximum number of busy proposals that count towards extending the limit. A busy proposal has
-/// at least [`BUSY_BATCH_TRANSACTIONS`] transactions.
+/// A proposal with at least [`BUSY_BATCH_TRANSACTIONS`] transactions extends the primary's time
+/// limit. At most this many such proposals are counted.
 const MAX_BUSY_BATCHES: usize = 64;
 /// How many commits must be measured before the primary's time limit applies. The number is small,
 /// so that a primary that is slow from the start is caught early.
@@ -46,21 +46,22 @@ pub(crate) struct Turnaround {
     timed: Option<(View, Seq, Monotonic)>,
     samples: u32,
     smoothed: Duration,
-    /// The worst recent commit latency. Each new sample lowers this value a little, unless the
-    /// sample is worse.
+    /// The worst recent commit latency. The value decays by 1/16 with each new sample, but never
+    /// below that sample.
     worst: Duration,
-    /// The times at which the most recent busy proposals were accepted (see
-    /// `BUSY_BATCH_TRANSACTIONS`).
+    /// When this replica accepted each recent proposal that had at least `BUSY_BATCH_TRANSACTIONS`
+    /// transactions.
     busy: VecDeque<Monotonic>,
-    /// The base multiplier of the primary's time limit. Each recent proposal in `busy` adds one to
-    /// the multiplier. The base doubles whenever a view ends because the primary was slow. Without
-    /// the doubling, heavy load on all replicas could cause one view change after another.
+    /// The primary's time limit is multiplied by the sum of this value and the number of recent
+    /// proposals in `busy`. This value doubles whenever a view ends because the primary was slow.
+    /// Without the doubling, heavy load on all replicas could cause one view change after another.
     multiplier: u32,
-    /// When the wait for the primary began. `None` while the primary has nothing that it could
-    /// propose.
+    /// The time since which the primary has continuously had work that it could propose. `None`
+    /// while it has no such work.
     open_since: Option<Monotonic>,
-    /// The view and the work that the order timer tracks, and when the wait began. An expiry is
-    /// stale if the view or the work has changed.
+    /// What the order timer was set for: the view, the work that the primary must propose, and when
+    /// the wait began. If the view or the work has changed when the timer fires, the timeout is
+    /// ignored.
     bound_to: Option<(View, Unordered, Monotonic)>,
     /// Whether the work in `bound_to` has waited for longer than the limit.
     pub(crate) overdue: bool,
@@ -69,7 +70,7 @@ pub(crate) struct Turnaround {
 /// Work that the primary has yet to propose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Unordered {
-    /// The oldest request that is in no accepted proposal.
+    /// The oldest request that this replica has not yet seen in an accepted proposal.
     Request(TransactionId),
     /// A slot that the primary skipped. No slot above it can be executed.
     Slot(Seq),
@@ -100,8 +101,8 @@ impl Turnaround {
         self.samples = self.samples.saturating_add(1);
     }
 
-    /// How long work may wait for the primary. Returns `None` if too few commits have been
-    /// measured, or if the request timer would expire sooner.
+    /// The primary's time limit: how long it may take to propose pending work. Returns `None` if
+    /// too few commits have been measured, or if the request timer would expire sooner.
     fn limit(&self, since: Monotonic, least: Duration, timeout: Duration) -> Option<Duration> {
         let busy = self.busy.iter().filter(|at| **at >= since).count();
         let rounds = self.multiplier.saturating_add(u32::try_from(busy).unwrap_or(u32::MAX));
@@ -125,8 +126,8 @@ impl Turnaround {
 
 impl<S: Signer> Replica<S> {
     /// V12: starts to measure the time from an accepted proposal to its commit, for one proposal at
-    /// a time. Skips a proposal that already has q COMMITs, because its near-zero latency would
-    /// distort the measurement.
+    /// a time. A proposal is not timed if a quorum of COMMITs arrived before it. That proposal
+    /// would seem to commit instantly, which would make the measured latency too low.
     pub(crate) fn time_commit(&mut self, seq: Seq, transactions: usize, now: Now) {
         if transactions >= BUSY_BATCH_TRANSACTIONS {
             self.turnaround.busy.push_back(now.monotonic);
@@ -149,8 +150,9 @@ impl<S: Signer> Replica<S> {
         let slot = self.slots.get(&seq);
         if seq <= self.progress.committed() || slot.is_some_and(|slot| slot.committed.is_some()) {
             self.turnaround.timed = None;
-            // Take no sample if the slot was committed by a fetched block or in another view. The
-            // elapsed time would not show how long voting takes.
+            // Take no sample if this replica learned of the commit by fetching the block, or if the
+            // view has changed. In both cases the elapsed time would not show how long voting
+            // takes.
             let by_votes = slot.is_some_and(|slot| slot.commit_certificate.is_some());
             if view == self.view.number() && self.view.is_active() && by_votes {
                 self.turnaround.sample(now.monotonic.since(at));
@@ -182,8 +184,8 @@ impl<S: Signer> Replica<S> {
                 self.withdraw_suspicion(out);
             }
         }
-        // Each commit changes the limit and thereby the deadline, so the timer is set again after
-        // each input.
+        // The primary's time limit depends on the measured commit latency, so any input that
+        // commits a slot can move the deadline. Therefore set the timer again after every input.
         match self.order_deadline().filter(|_| !self.turnaround.overdue) {
             Some(at) => self.timers.set(Timer::Order, at),
             None => self.timers.cancel(Timer::Order),
@@ -195,8 +197,8 @@ impl<S: Signer> Replica<S> {
     fn order_deadline(&self) -> Option<Monotonic> {
         let (_, what, since) = self.turnaround.bound_to?;
         let tuning = &self.config.tuning;
-        // The proposal of a skipped slot may have been lost on its way, so peers first get time to
-        // resend the proposal (R1).
+        // The primary may not have skipped the slot at all: the network may have lost the proposal.
+        // So extend the deadline by the time that peers need to resend the proposal (R1).
         let repair = match what {
             Unordered::Request(_) => Duration::ZERO,
             Unordered::Slot(_) => tuning.stall + tuning.status_busy,
@@ -235,8 +237,8 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// Whether `what` is a request that is delayed by its sender's own backlog rather than by a
-    /// slow primary.
+    /// Whether the primary is not to blame for the delay of `what`. This is the case for a request
+    /// that merely waits behind many other requests from the same client.
     fn excuses(&mut self, what: Unordered, since: Monotonic, now: Now) -> bool {
         match what {
             Unordered::Request(id) => self.pool.excuse(&id, now.monotonic, now.monotonic.since(since)),
@@ -244,8 +246,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// N1: whether a correct primary would propose now. A primary must pause while the number of
-    /// uncommitted proposals is at the limit set by the parameter `depth`.
+    /// N1: whether a correct primary would propose now. A primary may have at most `depth` (a
+    /// genesis parameter) uncommitted proposals, and must pause while it has that many.
     fn may_expect_proposals(&self) -> bool {
         if self.is_primary() || !self.may_time_primary() {
             return false;
@@ -258,8 +260,9 @@ impl<S: Signer> Replica<S> {
         uncommitted.take(depth).count() < depth
     }
 
-    /// The work that waits for the primary. For a request, also returns the time at which this
-    /// replica received the request.
+    /// Returns what the primary has yet to propose: a slot that it skipped, or else the oldest
+    /// ready request. For a request, also returns the time at which this replica received the
+    /// request.
     fn unordered(&self) -> Option<(Unordered, Option<Monotonic>)> {
         let next = self.progress.committed().next();
         let has_proposal = |slot: &Slot| slot.committed.is_some() || !slot.pre_prepares.is_empty();

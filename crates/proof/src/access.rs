@@ -1,4 +1,5 @@
-//! Access tokens, with which a client can read a private ledger. A registered key signs each token.
+//! Access tokens, with which a client can read a private ledger. The client signs its own token,
+//! with a key that is registered in the ledger.
 
 use quorate_crypto::{Claim, Ed25519Verifier, Rule, Signer, Verifier};
 use quorate_types::{LedgerId, PublicKey, Signature, layout::Writer};

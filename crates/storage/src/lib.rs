@@ -1,9 +1,9 @@
 //! Storage on disk: the write-ahead log, the blocks, the state of the last checkpoint, and indexes.
 //!
-//! Before a replica sends messages, it syncs the log and nothing else. Blocks and state are synced
-//! once per checkpoint (D1). After a crash the replica restores newer blocks from the log or from
-//! peers, and executes them again. Names in parentheses, such as D1, refer to clauses of
-//! `docs/protocol.md`.
+//! The log is the only file that a replica syncs before it sends messages. Blocks and state are
+//! synced once per checkpoint (D1), so a crash can lose the blocks after the last checkpoint. The
+//! replica restores those blocks from the log or from peers, and executes them again. Names in
+//! parentheses, such as D1, refer to clauses of `docs/protocol.md`.
 //!
 //! A data directory has the following files. Most of them consist of frames, which
 //! `docs/formats.md` describes.
@@ -11,21 +11,21 @@
 //! - `wal`: the log, in segments.
 //! - `blocks`: blocks, results and certificates. If old files were removed, `blocks/base` has the
 //!   header and certificate of the last removed block, and the number of the first remaining file.
-//! - `blocks/disputed`: the disputed heights, where re-execution after a restart did not reproduce
-//!   the stored headers (K4). The files `*.disputed` keep the blocks as they were before the
-//!   restart.
+//! - `blocks/disputed`: the heights of disputed blocks. A block is disputed if executing it again
+//!   after a restart gave a header that differs from the stored one (K4). The files `*.disputed`
+//!   keep the blocks as they were before the restart.
 //! - `handovers`: one file for each finished epoch. The file proves who the next epoch's members
 //!   are.
 //! - `transfer/transfer`: the parts of a state that the replica has fetched so far. Instead of
 //!   frames, this file holds messages from peers, each with a short header; see [`transfer`]. After
 //!   a restart, the replica verifies these messages again.
-//! - `blocks/*.places`: the block locations for each sealed block file. A node can rebuild these
-//!   files.
+//! - `blocks/*.places`: for each sealed block file, an index of where its blocks are. A sealed file
+//!   is an old file that a restart need not read. A node can rebuild these indexes.
 //! - `state`: the state store. The `*.pages` files hold the state of a recent local checkpoint. The
 //!   `*.index` files index transactions and topic entries. The manifest, `checkpoint`, identifies
 //!   the state and lists its files.
-//! - `state.redb`: a redb database that holds the state and the index. It takes the place of
-//!   `state` in backups, and in data directories before their [`migration`].
+//! - `state.redb`: a redb database that holds the state and the index. Backups have this file
+//!   instead of `state`. So do older data directories, until their [`migration`].
 //! - `*.damaged`, `*.damaged.N`: files that a node set aside because blocks or the state were
 //!   damaged. No program reads them.
 

@@ -45,7 +45,7 @@ pub fn proof_of_state<D: Disk>(
 /// Takes the state for the local checkpoint `seq` out of `machine`, so that the caller can store
 /// it. While the replica catches up, `seq` can lie between two regular checkpoints (multiples of
 /// `checkpoint-every`). The function may then return the state of the regular checkpoint just below
-/// `seq`. Returns `None` if `store` already has a proven state at or above `seq`.
+/// `seq`. Returns `None` if `store` already has a state with a certificate at or above `seq`.
 ///
 /// # Errors
 /// If the state cannot be written; the process must then stop (D3).
@@ -61,11 +61,13 @@ pub fn state_to_store(
     }
 }
 
-/// Removes or seals old block files, and returns whether any were removed. A restart need not read
-/// a sealed file; see [`BlockStore::seal`]. A restart needs the blocks above `durable_state`, and
-/// the blocks that the replica must still certify or vote on. These blocks are neither removed nor
-/// sealed. `retain` is the number of older blocks to keep in addition. The store also keeps all
-/// blocks above the height `held`. If `retain` is `None`, no blocks are removed.
+/// Removes or seals old block files, and returns whether any were removed. Sealing a file lets the
+/// replica restart without reading that file; see [`BlockStore::seal`].
+///
+/// Some blocks are neither removed nor sealed, because a restart needs them: the blocks above the
+/// height `durable_state`, and the blocks that the replica must still certify or vote on. Of the
+/// older blocks, the store keeps the newest `retain`, or all of them if `retain` is `None`. Blocks
+/// above the height `held` are never removed.
 ///
 /// # Errors
 /// If the disk fails; the process must then stop (D3).
@@ -87,9 +89,9 @@ pub enum PeerBlocks {
     /// The requested blocks, up to the limit for one answer. The list is empty if this replica
     /// still lacks the first requested block or its proof.
     Blocks(Vec<Arc<CertifiedBlock>>),
-    /// This replica has removed the first block that the peer asks for.
+    /// The peer asked for blocks from a height that this replica has already pruned.
     Gone {
-        /// The first block that is stored.
+        /// The height of the oldest block that this replica still has.
         first: Seq,
     },
 }
@@ -112,8 +114,9 @@ pub fn blocks_for_peer<D: Disk>(
     Ok(PeerBlocks::Blocks(found.into_iter().map(Arc::new).collect()))
 }
 
-/// A pending reset of the block store, which [`install`] hands to its caller. Applying the reset
-/// removes all blocks. The next block to store is then the one that follows the fetched state.
+/// Resets the block store when the replica adopts a state fetched from its peers. [`install`]
+/// creates this value, and its caller must apply it. The reset removes all blocks, and the store
+/// then continues with the first block after the fetched state.
 #[derive(Debug)]
 pub struct BlockStoreRestart {
     header: Header,
@@ -139,8 +142,9 @@ impl BlockStoreRestart {
 ///
 /// # Errors
 /// If `replace_state` or `begin_blocks` fails, or the machine refuses the state. The process must
-/// then stop (D3). The machine refuses a state whose rules version this program does not know, but
-/// by then both stores have changed. To find out earlier, call [`Machine::check_rules_of`] first.
+/// then stop (D3). The machine refuses a state whose rules version this program does not know. This
+/// check comes only after the state store and the block store have been changed. To detect such a
+/// state before anything changes, call [`Machine::check_rules_of`] first.
 pub fn install(
     fetched: Fetched,
     machine: &mut Machine,

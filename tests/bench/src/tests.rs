@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// The program that was built together with these tests.
+/// The path of the `quorate` binary that was built together with these tests.
 fn quorate() -> PathBuf {
     let own = std::env::current_exe().unwrap();
     own.ancestors().map(|place| place.with_file_name("quorate")).find(|path| path.is_file()).unwrap()

@@ -1,4 +1,5 @@
-//! Sends single writes from many clients, in a closed loop or at a fixed rate.
+//! Generates load from many clients, with one write per transaction. The clients send either at a
+//! fixed rate or in a closed loop, where each waits for an answer before it sends again.
 
 use crate::net::Net;
 use crate::processes::cpu_seconds;
@@ -7,7 +8,8 @@ use quorate_crypto::Ed25519Signer;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// How many keys sign the transactions. Clients with the same key share one session.
+/// How many different signing keys the benchmark's clients use. Clients with the same key share one
+/// session.
 const KEYS: usize = 16;
 const WRITE_LIMIT: Duration = Duration::from_secs(60);
 const WARM_UP: Duration = Duration::from_secs(1);
@@ -28,7 +30,7 @@ pub(crate) async fn signing(net: &Net<'_>) -> Result<Vec<Client>, String> {
     Ok((0..KEYS).map(|_| client.signing_as(Ed25519Signer::generate(), Session::random())).collect())
 }
 
-/// Sets a key, and verifies the receipt.
+/// Writes `value` under `key`, and verifies the receipt.
 pub(crate) async fn put(client: Client, key: Vec<u8>, value: Vec<u8>) -> Result<(), String> {
     match client.kv().put(key, value).await {
         Ok(Outcome::Committed(_)) => Ok(()),

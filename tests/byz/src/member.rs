@@ -14,9 +14,9 @@ use quorate_simulator::adversary::{Adversary, Agreed, numbers};
 use std::path::Path;
 use std::sync::Arc;
 
-/// The behaviours that this program implements itself, because the simulator's adversary cannot.
-/// Each of these behaviours either acts on frames and connections, or needs the member's old key
-/// after a key rotation.
+/// The numbers of the Byzantine behaviours that this program implements itself. The simulator's
+/// adversary cannot perform them, because each one either acts on frames and connections, or needs
+/// the member's old key after a key rotation.
 const FRAME_BEHAVIOURS: [u16; 5] = [37, 40, 41, 42, 54];
 
 fn key(config: &FileConfig, file: &str) -> Result<Ed25519Signer, ByzError> {

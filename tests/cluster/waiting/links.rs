@@ -40,8 +40,8 @@ fn a_partition_stops_only_the_side_without_a_quorum() {
     until("all replicas have the same blocks", || all_equal(&net));
 }
 
-/// `testnet net 3 --delay` delays only the packets that node3 sends. So a round trip to node3 is
-/// delayed only on the way back.
+/// `testnet net 3 --delay` delays only the packets that node3 sends. So the round-trip time to
+/// node3 grows by the delay once, not twice.
 #[test]
 fn a_slow_link_shows_in_round_trips() {
     let place = Place::waiting(44);

@@ -57,7 +57,7 @@ pub(crate) fn print_schema(context: &Context, name: Option<&str>) -> Result {
             let found = schema::find(name).ok_or_else(|| {
                 Failure::new(ErrorCode::NotFound)
                     .what(format!("there is no schema {name:?}"))
-                    .why("schemas have the names of commands, such as kv.get")
+                    .why("each schema is named after its command, such as kv.get")
                     .fix("list all names: quorate schema")
             })?;
             crate::output::line(&format!("{found:#}"));

@@ -7,7 +7,7 @@ use crate::key_names::KeyNames;
 use quorate_client::{Client, ClientError, PublicKey, VerifiedBlock};
 use std::time::Duration;
 
-/// Pause before the next try, if no gateway can be reached.
+/// How long to wait before trying again when no gateway can be reached.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The height of the first block to look at.
@@ -27,10 +27,10 @@ pub(crate) fn senders(block: &VerifiedBlock) -> impl Iterator<Item = PublicKey> 
     block.transactions.iter().map(|(_, signed, _)| signed.transaction.sender)
 }
 
-/// Follows the ledger block by block. The callback `of` extracts items from each block. `show` then
-/// receives each item in order, along with the names of the clients that sent the block's
-/// transactions. With `--once`, returns after the first item. Without `--once`, runs until an error
-/// occurs.
+/// Follows the ledger block by block. Calls `of` on each block to extract the items to display.
+/// Then calls `show` with each item in order, along with the names of the clients that sent the
+/// block's transactions. With `--once`, returns after the first item. Without `--once`, runs until
+/// an error occurs.
 pub(crate) async fn blocks<T>(
     context: &Context,
     client: &Client,
@@ -68,7 +68,7 @@ pub(crate) async fn after_outages<T>(
                 if !std::mem::replace(&mut outage_noted, true) {
                     context
                         .output
-                        .note(format!("no gateway sends blocks ({why}); trying again every second"));
+                        .note(format!("no gateway is sending blocks ({why}); trying again every second"));
                 }
                 tokio::time::sleep(RETRY_PAUSE).await;
             }

@@ -8,15 +8,15 @@ from .keys import Key
 from .layout import tag, u64
 
 # How long a token is valid. The client signs a new token halfway through this lifetime. The
-# lifetime is short because every gateway sees the token, and could use it to read from other
-# gateways. Even a gateway that is removed from the membership can use the token until it expires.
+# lifetime is short because any gateway that receives the token can reuse it to read from other
+# gateways until the token expires. Removing that gateway from the membership does not stop it.
 _TOKEN_LIFETIME_S = 180.0
-# Methods that a private ledger answers without a token.
+# The API methods that need no access token, even on a private ledger.
 PUBLIC_METHODS = ("GetStatus", "GetHandovers", "GetMark", "SubmitAndWait")
 
 
 class Access:
-    """Issues the access tokens of one key."""
+    """Creates access tokens, all signed with the same client key."""
 
     def __init__(self, key: Key, ledger: bytes, is_needed: bool) -> None:
         self._key, self._ledger = key, ledger

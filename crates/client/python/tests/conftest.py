@@ -65,13 +65,13 @@ def net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Net]:
 
 @pytest.fixture(scope="module")
 def private_net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Net]:
-    """A testnet that answers only registered keys."""
+    """A private testnet, which serves only clients whose keys are registered."""
     with running_net(tmp_path_factory.mktemp("private"), "--private") as net:
         yield net
 
 
 def example_genesis() -> Genesis:
-    """The genesis of the test vectors."""
+    """Returns the genesis that the test vectors use."""
     file = json.loads((ROOT / "docs/vectors/genesis.json").read_text(encoding="utf-8"))
     return Genesis.parse(file["file"])
 

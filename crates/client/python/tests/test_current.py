@@ -1,4 +1,8 @@
-"""Concurrent linearizable reads share one request for the members' heights."""
+"""Tests the batching of linearizable reads.
+
+A linearizable read first asks the members for their block heights. Concurrent reads share one such
+request, called a round.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +20,8 @@ from quorate_client.reading import Reading
 class Members:
     """Stand-ins for the members.
 
-    They answer a round only when the test allows it. The height that they report is the round's
-    number.
+    They answer a request for their height only when the test allows it. They report height 1 for
+    the first request, height 2 for the second, and so on.
     """
 
     def __init__(self) -> None:
@@ -57,8 +61,8 @@ def test_a_cancelled_read_does_not_stop_the_others() -> None:
         await members.are_asked(1)
         members.may_answer.release()
         await members.are_asked(2)
-        # The second read runs the round on behalf of all waiting reads. When the second read is
-        # cancelled, the third must take over.
+        # The second read is now asking the members for their heights, on behalf of all waiting
+        # reads. Once it is cancelled, the third read must ask in its place.
         second.cancel()
         members.may_answer.release()
         async with asyncio.timeout(5):
@@ -89,9 +93,9 @@ def test_concurrent_reads_share_rounds_on_a_ledger(net: Net) -> None:
 
 def test_marks_of_two_epochs_make_no_quorum(net: Net) -> None:
     class EpochEnds(Reading):
-        """A reader whose epoch ends when the second member answers.
+        """Simulates an epoch change while a read is asking the members for their heights.
 
-        All later answers come from the next epoch.
+        The first answer comes from the old epoch, and all later answers from the next epoch.
         """
 
         marks = 0

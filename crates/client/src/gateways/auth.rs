@@ -22,7 +22,7 @@ pub(crate) type Api = LedgerClient<InterceptedService<Channel, Credentials>>;
 /// lifetime is short because a gateway can reuse the client's token to read the ledger. Even a
 /// gateway that was removed from the membership can do so until the token expires.
 const TOKEN_LIFETIME_MS: u64 = 180_000;
-/// Methods that a private ledger answers without a token.
+/// The gRPC methods that need no access token, even on a private ledger.
 const PUBLIC_METHODS: [&str; 5] = ["GetStatus", "GetHandovers", "GetMark", "SubmitStream", "SubmitAndWait"];
 
 struct Token {
@@ -89,8 +89,8 @@ impl Issuer {
         let now = wall_ms().saturating_add_signed(self.clock_ahead_ms.load(Ordering::Relaxed));
         let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
         // Sign a new token when half of the lifetime has passed, or when the local clock was set
-        // back. After the clock was set back, the old token seems to last longer than the lifetime,
-        // and gateways might refuse it.
+        // back. In the second case, the old token expires too far in the future, so gateways might
+        // refuse it.
         let lasts = |token: &&mut Token| {
             (TOKEN_LIFETIME_MS / 2..=TOKEN_LIFETIME_MS).contains(&token.until_ms.saturating_sub(now))
         };

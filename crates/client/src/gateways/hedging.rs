@@ -24,14 +24,15 @@ pub(crate) fn straggler_wait(took: Duration) -> Duration {
     (took * STRAGGLER_FACTOR).clamp(MIN_STRAGGLER_WAIT, MAX_STRAGGLER_WAIT)
 }
 
-/// The recent response times. If the first gateway has not answered within the 95th percentile of
-/// these times, the client also asks a second one. The client thus sends about 5 % more requests.
-/// In return, a caller does not have to wait for a slow gateway.
+/// Derives the delay before a hedged request from the gateways' recent response times. If the first
+/// gateway has not answered within the 95th percentile of these times, the client also asks a
+/// second one. The client thus sends about 5 % more requests. In return, a caller does not have to
+/// wait for a slow gateway.
 #[derive(Debug, Default)]
 pub(crate) struct HedgeDelay(Mutex<VecDeque<Duration>>);
 
 impl HedgeDelay {
-    /// Adds the response time of a valid answer.
+    /// Records how long a gateway took to give a valid answer.
     pub(crate) fn record(&self, time: Duration) {
         let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if recent.len() == SAMPLE_COUNT {
@@ -40,7 +41,7 @@ impl HedgeDelay {
         recent.push_back(time);
     }
 
-    /// How long to wait before the next gateway is asked.
+    /// How long the client waits for one gateway's answer before it also asks the next gateway.
     pub(crate) fn get(&self) -> Duration {
         let mut recent: Vec<Duration> =
             self.0.lock().unwrap_or_else(PoisonError::into_inner).iter().copied().collect();

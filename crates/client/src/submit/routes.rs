@@ -1,4 +1,5 @@
-//! Chooses the gateways to which a transaction is sent. The preferred gateway comes first (C2).
+//! Chooses the gateways to which a transaction is sent. The client prefers one gateway, and
+//! normally tries that gateway first (C2).
 
 use quorate_api::{transaction_to, v1};
 use quorate_types::{ErrorCode, SignedTransaction};
@@ -22,12 +23,14 @@ pub(crate) struct Route {
     pub(crate) url: String,
     pub(crate) transactions: mpsc::Sender<v1::Transaction>,
     pub(crate) avoid_until: Instant,
-    /// How long to avoid the gateway after the next failure.
+    /// The backoff after this gateway's next failure: for this long, the client will prefer other
+    /// gateways.
     pub(crate) avoidance: Duration,
     /// How many of the gateway's answers failed verification. The client prefers gateways with
     /// fewer invalid answers.
     pub(crate) invalid_answers: u32,
-    /// Smoothed time from sending a transaction to its proven outcome.
+    /// A moving average of the time from sending a transaction to receiving a valid proof of its
+    /// outcome.
     pub(crate) latency: Option<Duration>,
 }
 
@@ -54,7 +57,8 @@ impl Route {
     }
 }
 
-/// The gateways that got a transaction, and how they answered.
+/// Tracks the attempts to submit one transaction: which gateways it was sent to, and how they
+/// answered.
 pub(crate) struct Attempts {
     pub(crate) transaction: Arc<SignedTransaction>,
     /// The gateways that have not answered yet, and when each got the transaction.
@@ -65,12 +69,13 @@ pub(crate) struct Attempts {
     /// attempt.
     pub(crate) counts: BTreeMap<usize, u32>,
     pub(crate) started: Instant,
-    /// When the client next sends the transaction to one more gateway.
+    /// The time of the next attempt, in which the client sends the transaction to an additional
+    /// gateway.
     pub(crate) next: Instant,
     /// The current retry delay.
     pub(crate) delay: Duration,
-    /// The last problem with this transaction. The caller receives this text if its deadline
-    /// passes.
+    /// Describes the most recent failure to submit this transaction. If the call times out, the
+    /// caller gets this text as the reason.
     pub(crate) problem: String,
 }
 
@@ -107,8 +112,8 @@ impl Attempts {
         self.delay = (self.delay * 2).min(MAX_RETRY_DELAY);
         let Some(index) = index else { return };
         if routes[index].avoid_until > now {
-            // The client is avoiding even the best gateway. Schedule the next attempt for when the
-            // client stops avoiding that gateway.
+            // Even the best gateway failed recently and is still in its backoff period. Schedule
+            // the next attempt for the end of that period.
             self.next = routes[index].avoid_until;
         }
         match routes[index].transactions.try_send(transaction_to(&self.transaction)) {
@@ -122,8 +127,8 @@ impl Attempts {
 }
 
 /// Among the gateways for which `allowed` is true, returns the one with the fewest invalid answers.
-/// Ties go to a gateway that the client is not avoiding. Remaining ties are broken in list order,
-/// starting at `preferred`.
+/// Ties go to a gateway that is not in a backoff period after a failure. Remaining ties are broken
+/// in list order, starting at `preferred`.
 pub(crate) fn best(routes: &[Route], preferred: usize, allowed: impl Fn(usize) -> bool) -> Option<usize> {
     let now = Instant::now();
     let order = (0..routes.len()).map(|step| (preferred + step) % routes.len());

@@ -2,8 +2,8 @@ use super::*;
 use crate::testing::{Ledger, genesis, key, program_of};
 use quorate_types::{Genesis, StateKey, TransactionResult};
 
-/// An application whose payloads are text: `set KEY`, `refuse KEY` or `output LENGTH`. Every
-/// payload writes a key. A `refuse` payload fails after the write.
+/// An application whose payloads are text: `set KEY`, `refuse KEY` or `output LENGTH`. The
+/// application writes a key for every payload. For `refuse`, it then fails the call.
 #[derive(Clone)]
 struct Echo;
 

@@ -1,6 +1,6 @@
-//! The core thread owns the host that runs the protocol, and feeds it verified inputs. The host
-//! answers each input with a turn, which is a set of records and effects. The core thread passes
-//! the turns to the log thread.
+//! The core thread runs the protocol. It owns the `Host` and feeds verified inputs to it. For each
+//! input, the host returns log records to write and effects to perform, together called a *turn*.
+//! The core thread passes the turns to the log thread.
 
 use crate::diagnostics::stall::{StallWatch, sentence};
 use crate::pipeline::channel::{Receiver, Sender, post};
@@ -16,9 +16,10 @@ use quorate_types::{ErrorCode, Monotonic, Now, ReplicaId, Wall};
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
-/// How many waiting inputs are handled before the status is published again.
+/// The core thread handles at most this many queued inputs before it updates the replica status
+/// that other threads read.
 const INPUTS_PER_ROUND: usize = 256;
-/// The longest time between two publications of the status.
+/// The longest time between two updates of the replica status, which other threads read.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The monotonic clock and the wall clock of the process.
@@ -47,7 +48,7 @@ pub(crate) struct CoreThread<S> {
     /// Set if this thread verifies signatures itself.
     pub(crate) verification: Option<CoreVerification>,
     pub(crate) quota: Option<ClientQuota>,
-    /// How many turns the core thread has given to the log thread.
+    /// How many outboxes the core thread has given to the log thread.
     pub(crate) handed_over: u64,
 }
 
@@ -85,7 +86,7 @@ impl<S: Signer> CoreThread<S> {
         let names: Vec<&str> = members.iter().map(|(_, member)| member.name.as_str()).collect();
         let waits = self.host.waits(self.clocks.now());
         let why = if status.phase == Phase::CatchingUp {
-            "this node still fetches blocks or a state from its peers".to_owned()
+            "this node is still fetching blocks or a state from its peers".to_owned()
         } else {
             sentence(&waits, &names, status.me, status.primary)
         };
@@ -194,8 +195,8 @@ impl<S: Signer> CoreThread<S> {
         self.hand_over(turn);
     }
 
-    /// Immediately performs the effects that need not wait for the log. Gives the rest of `turn` to
-    /// the log thread.
+    /// Handles `turn`, the output of the core. Effects that need not wait for a log write are
+    /// performed at once. The log records and all other effects go to the log thread.
     fn hand_over(&mut self, turn: Output) {
         let Output { mut outbox, actions, .. } = turn;
         self.dispatcher.shared.set_read_index(&self.host.status());
@@ -208,8 +209,8 @@ impl<S: Signer> CoreThread<S> {
         if outbox.is_empty() {
             return;
         }
-        // If `turn` has no records and no earlier turn waits for the log, the effects can bypass
-        // the log thread.
+        // If the outbox has no records and no earlier outbox is waiting for the log, the effects
+        // can bypass the log thread.
         let is_idle = self.dispatcher.shared.released() == self.handed_over;
         match if is_idle { outbox.into_free_effects() } else { Err(outbox) } {
             Ok(effects) => effects.into_iter().for_each(|effect| self.dispatcher.apply(effect)),

@@ -53,7 +53,7 @@ pub(crate) fn publish(shared: &Shared, report: &Report) {
             );
         }
         Report::SuspicionWithdrawn { view } => {
-            tracing::info!(event = "suspicion_withdrawn", %view, "view {view}: this replica no longer asks for the next view");
+            tracing::info!(event = "suspicion_withdrawn", %view, "view {view}: this replica no longer asks for a view change");
         }
         Report::LocalCheckpoint { seq } => {
             tracing::debug!(event = "checkpoint_stable", %seq, "new local checkpoint: {seq}");
@@ -104,7 +104,8 @@ pub(crate) fn publish(shared: &Shared, report: &Report) {
         Report::Amnesia => tracing::error!(
             event = "amnesia",
             code = quorate_types::ErrorCode::Amnesia.code(),
-            "other members have votes of this node that its log lacks, so its data directory is outdated: this node follows the ledger without voting"
+            "other members have votes that this node sent but no longer has in its log, so its \
+             data directory is outdated: this node follows the ledger without voting"
         ),
         Report::HelloComplete => tracing::info!(event = "hello_complete", "peers answered: ready to vote"),
     }

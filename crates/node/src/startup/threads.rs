@@ -57,14 +57,16 @@ pub(crate) struct Threads {
     /// The execution thread and its queue. This thread ends last, since the other threads may still
     /// send it work. Joining it yields the open stores.
     pub(crate) execution: (Sender<ExecutionInput>, JoinHandle<Option<Stores>>),
-    /// The task that reads from peers. It keeps the network's socket open until it ends.
+    /// The task that reads from peers. The network's socket stays open for as long as this task
+    /// runs.
     pub(crate) inbound: tokio::task::JoinHandle<()>,
 }
 
 /// Starts all threads.
 ///
 /// # Errors
-/// If a recording cannot be written, or the system cannot supply random numbers.
+/// If the node is configured to record its inputs but cannot write the recording, or the system
+/// cannot supply random numbers.
 pub(crate) fn start(
     config: &FileConfig,
     loaded: Loaded,
@@ -127,10 +129,9 @@ pub(crate) fn start(
     Ok((threads, handles))
 }
 
-/// L2: whether this node may vote with its store. A store is a data directory with its own id. If
-/// the member set names a store for this member, only the named store may vote. If the set names no
-/// store, the node may vote. The exception is a store that replaces a lost one: it may vote only
-/// once the set names it.
+/// L2: whether this node may vote while it uses `directory`. Every data directory has a store id.
+/// If the member set lists a store id for this member, the directory must have that id. If the set
+/// lists none, the node may vote unless the directory replaces a lost one.
 fn may_vote(member: &LocalMember, directory: &DataDirectory) -> bool {
     let named_store = member.trust.members().get(member.me).and_then(|own| own.store);
     let may_vote = directory.may_vote(named_store);
@@ -144,9 +145,9 @@ fn may_vote(member: &LocalMember, directory: &DataDirectory) -> bool {
     may_vote
 }
 
-/// Starts the replica from its log. Also starts a recording if the configuration asks for one.
-/// Returns the replica's host, along with the records and effects that the replica produced at
-/// startup.
+/// Restores the replica from its log and starts it. If the configuration asks for it, also starts
+/// to record the replica's inputs for later replay. Returns the replica's host, along with the
+/// records and effects that the replica produced at startup.
 fn start_host(
     config: &FileConfig,
     member: &LocalMember,
@@ -195,7 +196,7 @@ fn start_host(
             %height,
             held,
             all,
-            "continues to fetch the state after block {height}: {held} of {all} parts are here already"
+            "resuming the download of the state after block {height}: {held} of {all} parts are on disk"
         );
     }
     Ok((host, first))
@@ -231,8 +232,9 @@ fn spawn_state_server(
     spawn("state-server", move || state_server::run(&shared, &inputs, &core))
 }
 
-/// Starts the task that reads from peers. This task can outlive the threads, so a thread must never
-/// wait for anything that the task holds.
+/// Starts the task that reads from peers. At shutdown, this task may still be running after the
+/// node's threads have ended. So no thread may wait for the task to drop something, such as a
+/// channel's sender.
 fn spawn_inbound(
     handles: &Handles,
     events: mpsc::Receiver<quorate_network::NetworkEvent>,

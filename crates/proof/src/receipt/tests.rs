@@ -81,7 +81,8 @@ pub(crate) fn certificate_of(trust: &TrustRoot, header: &Header) -> BlockCertifi
     }
 }
 
-/// A receipt whose certificate is for the block two heights above the transaction's block.
+/// A receipt that proves the transaction's block indirectly. The certificate is for a block two
+/// heights later, and the headers in `links` connect the two blocks.
 pub(crate) fn receipt_by_links(trust: &TrustRoot) -> Receipt {
     let mut receipt = receipt(trust);
     let mut last = receipt.header.clone();
@@ -156,8 +157,8 @@ fn a_receipt_reads_as_editors_and_json_tools_save_it() {
     }
 }
 
-/// The parser must refuse extra fields. Another program that reads the file could mistake them for
-/// proven data.
+/// The parser must refuse a receipt file with extra fields. No signature covers those fields, but
+/// another program that reads the verified file could mistake them for proven data.
 #[test]
 fn a_field_that_no_signature_covers_is_refused() {
     let text = receipt(&trust()).to_json();

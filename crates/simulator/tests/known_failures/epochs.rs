@@ -97,7 +97,8 @@ fn g2_a_replica_that_was_down_while_an_epoch_ended_follows() {
     rotate(&mut world, 0, 1);
     world.cluster.start(id(2));
     busy_until(&mut world, "the replica follows", |world| everyone_in(world, 1));
-    // Without member 3, a quorum needs member 2.
+    // Check that the restarted member 2 votes again: with member 3 down, no quorum can form without
+    // member 2.
     world.cluster.crash(id(3));
     let before = world.answered;
     busy_until(&mut world, "the replica votes", |world| world.answered > before + 10);
@@ -135,8 +136,8 @@ fn g2_the_view_changes_while_the_members_do() {
     world.until("all clients are answered", TIME_LIMIT, |world| world.unanswered() == 0 && world.agreed());
 }
 
-/// No client sends anything after the membership change, so the primary proposes empty blocks until
-/// the epoch ends.
+/// After a membership change, the epoch ends only at the next checkpoint. No client sends anything
+/// here, so the primary must propose empty blocks to reach that checkpoint.
 #[test]
 fn k6_an_idle_ledger_ends_its_epoch() {
     let mut world = World::new(4, Parameters { checkpoint_every: 8, window: 16, ..small() }, 8);
@@ -165,7 +166,7 @@ fn k6_an_epoch_ends_though_all_clocks_were_ahead() {
     world.until("all replicas are in the next epoch", TIME_LIMIT, |world| everyone_in(world, 1));
 }
 
-/// An operator cannot give a member's key to a second member.
+/// A membership change must fail if it gives one member a key that another member already uses.
 #[test]
 fn g5_no_key_in_use_joins() {
     no_key_in_use_joins();
@@ -194,7 +195,7 @@ fn m1_a_replica_ahead_of_its_blocks_keeps_few_of_them_in_memory() {
     rotate(&mut world, 0, 1);
     world.cluster.follow(id(3), id(0));
     world.restart(id(3));
-    // Each step checks that none of a replica's collections exceeds its size limit.
+    // `step` also asserts the memory bound: no collection in a replica may exceed its size limit.
     world.step();
     let status = world.status(3);
     assert!(status.epoch == Epoch::new(1) && status.executed < status.stable_checkpoint, "{status:?}");
@@ -237,7 +238,7 @@ fn d1_power_cuts_around_the_end_of_an_epoch() {
 }
 
 /// F8, F11: a replica that has lost its disks no longer knows how it voted. So it signs nothing
-/// until a later epoch admits its new data directory.
+/// until the members have accepted its new data directory, which takes effect in a later epoch.
 #[test]
 fn l2_a_member_that_lost_its_disks_votes_again_in_the_next_epoch() {
     let mut world = loaded(4);
@@ -253,12 +254,12 @@ fn l2_a_member_that_lost_its_disks_votes_again_in_the_next_epoch() {
     let number = world.governance_call(id(0), &asked);
     busy_until(&mut world, "the change is answered", |world| !world.waits_for(number));
     busy_until(&mut world, "all replicas are in the next epoch", |world| everyone_in(world, 1));
-    // Without member 3, a quorum needs member 2.
+    // Check that member 2 votes again: with member 3 down, no quorum can form without member 2.
     world.cluster.crash(id(3));
     let before = world.answered;
     busy_until(&mut world, "the replica votes", |world| world.answered > before + 10);
-    // The replica loses its disks again. It cannot vote with its new data directory, because the
-    // current epoch admits only the directory that was just lost.
+    // The replica loses its disks again. It cannot vote with its new data directory, because in the
+    // current epoch the members have accepted only the directory that was just lost.
     world.cluster.start(id(3));
     world.cluster.crash(id(2));
     world.cluster.replace_store(id(2));
@@ -334,10 +335,9 @@ fn t1_a_replica_that_missed_epochs_continues_from_a_fetched_state() {
         });
         if lost {
             assert_eq!(world.status(3).phase, Phase::Learner);
-            // The replica will ask to vote again with a RECOVER call. The call carries a READY
-            // statement, which expires after two checkpoints. Under load, this test reaches
-            // checkpoints so quickly that READY would expire before the call executes. So pause the
-            // load.
+            // The replica will ask to vote again with a RECOVER call. Pause the load first, because
+            // the call carries a READY statement that expires after two checkpoints. Under load,
+            // those two checkpoints would pass before the call is executed.
             world.until("all clients are answered", TIME_LIMIT, |world| world.unanswered() == 0);
             let close = |world: &World| world.status(3).executed.plus(2) >= world.status(0).executed;
             world.until("the replica has caught up", TIME_LIMIT, close);
@@ -346,7 +346,7 @@ fn t1_a_replica_that_missed_epochs_continues_from_a_fetched_state() {
             world.until("the change is answered", TIME_LIMIT, |world| !world.waits_for(number));
             busy_until(&mut world, "all replicas are in the next epoch", |world| everyone_in(world, 3));
         }
-        // Without member 2, a quorum needs member 3.
+        // Check that member 3 votes again: with member 2 down, no quorum can form without member 3.
         world.cluster.crash(id(2));
         let before = world.answered;
         busy_until(&mut world, "the replica votes", |world| world.answered > before + 10);
@@ -355,7 +355,7 @@ fn t1_a_replica_that_missed_epochs_continues_from_a_fetched_state() {
 
 /// While member 3 is down, the others execute nothing in the new epoch. So the only state that
 /// member 3 can fetch is the one from the start of the epoch. Member 3 must accept that state,
-/// although the new epoch has certified no block.
+/// although only the old epoch's members have certified it.
 #[test]
 fn g2_the_state_that_opens_an_epoch_needs_no_certificate_of_that_epoch() {
     let mut world = World::new(4, small(), 6);
@@ -370,7 +370,7 @@ fn g2_the_state_that_opens_an_epoch_needs_no_certificate_of_that_epoch() {
     world.cluster.start(id(3));
     world.cluster.follow(id(3), id(0));
     world.until("the replica follows", TIME_LIMIT, |world| world.agreed());
-    // Without member 2, a quorum needs member 3.
+    // Check that member 3 votes again: with member 2 down, no quorum can form without member 3.
     world.cluster.crash(id(2));
     let before = world.answered;
     busy_until(&mut world, "the replica votes", |world| world.answered > before + 10);

@@ -40,8 +40,8 @@ pub fn open_epoch<D: Disk>(
     (blocks, machine): (&mut BlockStore<D>, &Machine),
     records: Vec<Record>,
 ) -> Result<OpenedEpoch, RecoveryError> {
-    // Below, this function drops the log records of any epoch that has a handover. Make the
-    // handovers durable first, so that a power cut cannot lose both the records and the handover.
+    // Once an epoch has a handover, the code below discards that epoch's log records. Sync the
+    // handovers first, so that a power cut cannot lose both the records and the handover.
     handovers.make_durable()?;
     let epoch = match records.first() {
         Some(Record::Anchor { epoch, .. }) => *epoch,
@@ -93,7 +93,7 @@ fn members_of<D: Disk>(
     Ok(members.opened_with(handover.certificate))
 }
 
-/// Makes the handover that ends the epoch of `members`.
+/// Builds the handover for an epoch that has ended. `members` is that epoch's member set.
 fn handover<D: Disk>(
     members: &Members,
     verifier: &dyn Verifier,
@@ -101,7 +101,7 @@ fn handover<D: Disk>(
     certificate: BlockCertificate,
 ) -> Result<Handover, RecoveryError> {
     let (epoch, last) = (members.epoch(), certificate.height);
-    let refused = |why| RecoveryError::Corrupt(format!("the end of epoch {epoch} does not verify: {why}"));
+    let refused = |why| RecoveryError::Corrupt(format!("epoch {epoch} has a bad final certificate: {why}"));
     let certificate =
         verify_one(members, verifier, &Cache::new(0), certificate).map_err(refused)?.into_inner();
     let missing = || RecoveryError::Corrupt(format!("block {last}, the last of epoch {epoch}, is missing"));
@@ -120,8 +120,9 @@ fn handover<D: Disk>(
     Ok(Handover { header, certificate, next })
 }
 
-/// The first record of the log in a new epoch. The record names the previous epoch's last block as
-/// the local checkpoint, if the replica has executed that block. Otherwise it names the genesis.
+/// Builds the first log record of a new epoch. If the replica has executed the previous epoch's
+/// last block, that block is the record's local checkpoint. Otherwise the local checkpoint is the
+/// genesis.
 fn begin(members: &Members, machine: &Machine) -> Result<Record, RecoveryError> {
     let (executed, after) = (machine.height(), members.after());
     let hash = machine.state().header_hash();

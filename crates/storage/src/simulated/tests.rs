@@ -39,8 +39,8 @@ fn after_a_failed_sync_only_a_new_write_is_durable() {
     disk.sync("file").unwrap();
     assert_eq!(disk.read("file").unwrap(), b"aBCDEf");
     assert_eq!(after_power_cut(&disk), b"abcdef");
-    // After a failed sync, the next sync covers only the bytes that were written again. A power cut
-    // can still undo the rest of the first write.
+    // The sync of "BCDE" failed, so a later sync makes only newly written bytes durable, here "xy".
+    // A power cut can still undo "B" and "E".
     disk.write_at("file", 2, b"xy").unwrap();
     disk.sync("file").unwrap();
     assert_eq!(after_power_cut(&disk), b"abxyef");

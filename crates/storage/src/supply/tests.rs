@@ -45,9 +45,8 @@ fn chain_with(
     (blocks, states)
 }
 
-/// Stores `state` with the certificate of block 5. This certificate is deliberately wrong for a
-/// state at any other height. `StateSupply` must then take the right certificate from the block
-/// store.
+/// Stores `state`, always with the certificate of block 5. For a state at another height, this
+/// mismatch tests that `StateSupply` looks up the right certificate in the block store.
 fn put(store: &StateStore, state: &StoredState, blocks: &BlockStore<SimulatedDisk>) {
     let header = blocks.header(state.height).unwrap().unwrap();
     let certificate = blocks.certificate(Seq::new(5)).unwrap().unwrap();
@@ -134,8 +133,8 @@ fn only_newer_certified_states_are_supplied() {
     assert_eq!(leaves_of(&mut supply, 4, 0, &blocks, &store), None);
 }
 
-/// When the supply takes a second snapshot, it keeps the first, so that a peer can finish fetching
-/// the older state. A third snapshot evicts the first.
+/// `StateSupply` keeps snapshots of two states, so that a peer can finish fetching the older state
+/// after a newer one is stored. A third snapshot evicts the oldest.
 #[test]
 fn a_supplied_state_stays_after_the_next_checkpoint() {
     let (blocks, states) = chain(5, &[3, 4, 5]);
@@ -152,8 +151,9 @@ fn a_supplied_state_stays_after_the_next_checkpoint() {
     assert_eq!(leaves_of(&mut supply, 4, 0, &blocks, &store), None, "only the state of block 5 is stored");
 }
 
-/// One member sends the list of parts. Any member that has stored the same state can send the
-/// leaves of a part.
+/// A replica that fetches a state gets the list of the state's parts from one member, but may ask
+/// others for the leaves of each part. So a member must serve the leaves of its stored state even
+/// if it was never asked for the list.
 #[test]
 fn t2_any_member_with_the_state_supplies_leaves() {
     let (blocks, states) = chain(5, &[5]);

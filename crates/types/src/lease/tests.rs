@@ -2,10 +2,11 @@ use super::holds_for;
 use crate::time::LedgerTime;
 use std::time::Duration;
 
-/// In the table, `max_clock_skew` is half a second. A holder starts timing its lease when it sends
-/// the request. Ledger time can run up to four skews ahead of real time, so the holder must stop at
-/// least two seconds early. The holder must also stop at least two skews (one second) before its
-/// own wall clock reaches the lease's expiry time.
+/// Checks how long a holder may use its lease, counted from when it sent the request. The table
+/// assumes a `max_clock_skew` of 0.5 s, which gives two limits. First, ledger time can run up to 2
+/// s (four times the skew) ahead of real time, so the holder must stop at least 2 s before the
+/// requested duration has passed. Second, the holder must stop at least 1 s (twice the skew) before
+/// its own wall clock reaches the expiry time that the ledger granted.
 #[test]
 fn n11_a_holder_stops_before_another_can_get_the_lease() {
     const ASKED_MS: u64 = 1_000_000;

@@ -4,16 +4,17 @@ use super::ledger::Ledger;
 use crate::contents::PREFIX;
 use quorate_client::v1::read_local_request::{KvList, Query};
 
-/// Reads without proofs, so that a wrong answer reaches the check. With proofs, the client library
-/// would reject the wrong answer first.
+/// Reads entries from one member and checks them. It requests no proofs. With proofs, the client
+/// library would reject a wrong answer before the benchmark could see it.
 pub(super) struct Reader<'l> {
     ledger: &'l Ledger<'l>,
     member: usize,
-    /// The numbers of all entries, in the order of their keys.
+    /// The benchmark generates each key-value entry from a number. This list holds those numbers,
+    /// sorted by the entries' keys.
     order: Vec<u64>,
-    /// How many entries the member has answered correctly.
+    /// How many entries the member has returned with the correct key and value.
     pub(super) done: usize,
-    /// The last error that the reader got in place of an answer.
+    /// The error message of the most recent failed request.
     pub(super) error: String,
 }
 

@@ -1,5 +1,5 @@
-//! Reads what a replica stored during a chaos run. The clients' answers are checked against the
-//! stored blocks.
+//! Reads the blocks that a replica stored during `testnet chaos`. That command compares these
+//! blocks with the answers that its clients received.
 
 use crate::failure::{Failure, Result};
 use quorate_client::{Operation, Operations};
