@@ -19,7 +19,8 @@ pub(crate) fn blocks_in<'t>(page: &'t str, language: &str) -> Vec<&'t str> {
 pub(crate) fn run(block: &str, program: &str, directory: &Path, home: &Path) {
     let beside = Path::new(program).parent().unwrap().display();
     let path = format!("{beside}:{}", std::env::var("PATH").unwrap_or_default());
-    // The output goes to a file, because background processes of the block would keep a pipe open.
+    // Send the output to a file, not to a pipe. The shell code may start background processes that
+    // keep a pipe open, and reading the pipe would then hang.
     let log = directory.join("output");
     let file = std::fs::File::create(&log).unwrap();
     let status = Command::new("sh")

@@ -1,4 +1,4 @@
-//! Tests reads that need no transaction.
+//! Tests of the reads that a node answers without committing a transaction.
 
 use crate::harness::{Place, all_equal, until};
 
@@ -16,7 +16,8 @@ fn a_proven_read_needs_no_transaction() {
     let absent = net.command(&["kv", "get", "b", "--consistency", "proven"]).output().unwrap();
     assert_eq!(absent.status.code(), Some(3));
     assert!(String::from_utf8_lossy(&absent.stderr).contains("proven absent"));
-    // The proof can be saved and verified against the genesis, even for an absent key.
+    // A client can save the proof of a read and verify it later against the genesis. This also
+    // works for the proof that a key is absent.
     net.succeed(&[&read[..], &["--receipt", "state.json"]].concat());
     let verified = net.json(&["receipt", "verify", "state.json"]);
     assert_eq!((&verified["key"], &verified["value"]), (&"a".into(), &"1".into()));
@@ -39,7 +40,7 @@ fn a_proven_read_needs_no_transaction() {
     let refused = net.command(&[&read[..], &["--at-least", &next]].concat()).output().unwrap();
     assert_eq!(refused.status.code(), Some(75), "{}", String::from_utf8_lossy(&refused.stderr));
     // Once the last block is older than `--max-age`, the client falls back to a `current` read
-    // (X2). That read returns the same value from the same block.
+    // (X2). Nothing has been written meanwhile, so the value and the block must stay the same.
     let block = put["block_time"].as_str().unwrap();
     until("the read needs a confirmation by the members", || {
         let young = net.json(&[&read[..], &["--max-age", "300ms"]].concat());
@@ -51,8 +52,9 @@ fn a_proven_read_needs_no_transaction() {
     assert_eq!(newer["value"].as_str(), Some("2"));
 }
 
-/// A primary that is cut off does not know of the later view. It still answers proven reads from
-/// its old state, but it must not answer reads that ask for current data.
+/// A partition cuts off the primary, so it does not learn that the other members have replaced it
+/// and written a new value. The old primary still answers a read with `--consistency proven` from
+/// its stale state. It must not answer a read with `--consistency current`.
 #[test]
 fn x1_a_current_read_has_what_was_acknowledged_across_a_partition() {
     let place = Place::beside_others(73);

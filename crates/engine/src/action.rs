@@ -1,5 +1,5 @@
-//! The actions that a host requests from the node or the simulator, and the host's answers to
-//! clients.
+//! The actions that the host asks its runtime (a real node or the simulator) to perform. Also
+//! defines the answers that the host gives to clients.
 
 use crate::recent_blocks::CertifiedOutcome;
 use quorate_ledger::{StateProof, TransferRecord};
@@ -11,7 +11,8 @@ use quorate_types::{ErrorCode, Message};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Class {
     /// Votes, notices, certificates and evidence. These messages are small. If a vote or
-    /// certificate is lost, a STATUS prompts the peer to resend it.
+    /// certificate is lost, the receiver's next STATUS shows the gap, and the sender sends the
+    /// message again.
     Votes,
     /// Proposals and forwarded requests.
     Proposals,
@@ -22,16 +23,17 @@ pub enum Class {
 /// Something for the node or the simulator to do.
 #[derive(Clone, Debug)]
 pub enum Action {
-    /// Perform the effect, just as if it came from the replica's outbox. The host uses this action
-    /// to send its own messages.
+    /// Perform this effect in the same way as an effect that the protocol core has produced. The
+    /// host uses this action to send its own messages.
     Core(Effect),
-    /// Wait until all earlier slots are executed, then durably replace the executed state with the
-    /// fetched state. The fetched leaves are in the records that earlier `KeepTransfer` actions
-    /// stored. When done, report [`crate::Event::Installed`]. The host issues no further
-    /// `KeepTransfer` until it receives that event.
+    /// Install the state that this replica has fetched from its peers. Wait until all earlier slots
+    /// are executed, then durably replace the current state with the fetched one. Read the fetched
+    /// state's leaves from the records that earlier `KeepTransfer` actions stored. When done,
+    /// report [`crate::Event::Installed`]. The host issues no further `KeepTransfer` until it
+    /// receives that event.
     Install(Box<StateProof>),
-    /// Store the record before performing any later action. The records are the only copy of the
-    /// fetched leaves, so the process must stop if the write fails.
+    /// Store this record of a state transfer before performing any later action. The replica keeps
+    /// no other copy of the state that it has fetched, so the process must stop if the write fails.
     KeepTransfer(TransferRecord),
     /// Send `answer` to the waiting client that `token` identifies.
     Answer { token: u64, answer: Answer },
@@ -47,8 +49,8 @@ pub enum Answer {
     Refused(Refusal),
 }
 
-/// Why a gateway refused a transaction. The gateway may be lying. A client should believe the
-/// reason only if the client can confirm it by inspecting the transaction (C3).
+/// Why a gateway refused a transaction. The gateway may be lying, so a client should believe only
+/// reasons that it can verify from the transaction itself (C3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
     pub code: ErrorCode,

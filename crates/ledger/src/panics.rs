@@ -12,14 +12,15 @@ thread_local! {
     static DESCRIPTION: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// Whether [`catch`] would catch a panic on this thread. If so, a panic hook must not terminate the
-/// process.
+/// Whether this thread is running inside [`catch`]. If it is, `catch` will handle any panic, so a
+/// panic hook must not terminate the process.
 pub fn is_caught() -> bool {
     CATCHES.get()
 }
 
-/// Returns whether [`catch`] will catch `panic`. If so, also saves the panic's message and source
-/// location for [`catch`] to return. Call this function from a panic hook.
+/// Call this function from a panic hook. If the thread is running inside [`catch`], this function
+/// saves the panic's message and source location, and returns true. [`catch`] later returns the
+/// saved text as its error.
 pub fn keep_if_caught(panic: &PanicHookInfo<'_>) -> bool {
     if is_caught() {
         DESCRIPTION.set(Some(panic.to_string()));

@@ -29,14 +29,14 @@ const HANDSHAKES_BEFORE_RETRY: usize = 64;
 /// reading from all peers.
 const EVENT_QUEUE_LEN: usize = 1_024;
 
-/// A node closes a peer's connection with this code in two cases: the peer has opened a newer
-/// connection, or a second node that uses the peer's keys is already connected.
+/// The QUIC close code for a duplicate connection. A node sends it if the peer has opened a newer
+/// connection, or if a second node with the peer's keys is already connected.
 pub(crate) const REPLACED: u8 = 2;
 
-/// The maximum number of unhandled frames per peer. The limit keeps one flooding peer from delaying
-/// the frames of other peers.
+/// How many frames from one peer may be waiting for the node to handle them. The limit keeps one
+/// flooding peer from delaying the frames of other peers.
 const MAX_FRAMES_PER_PEER: usize = 32;
-/// The longest time that reading from a peer can be paused.
+/// The upper limit on how long [`Network::pause_reading`] stops reading from a peer.
 const MAX_READ_PAUSE: Duration = Duration::from_secs(2);
 
 /// The streams of a connection. Each is independent, so that large frames do not delay votes.
@@ -71,8 +71,8 @@ pub struct Config {
 /// wrong address is harmless, because the member must prove its identity.
 pub type Addresses = Arc<dyn Fn(ReplicaId) -> Vec<String> + Send + Sync>;
 
-/// A callback that receives a peer's version text and returns the reason to refuse that peer, if
-/// there is one.
+/// A callback that checks a peer's version text. It returns `None` to accept the peer, or the
+/// reason for refusing it.
 pub type Refuses = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 
 /// Why an endpoint cannot start.
@@ -104,14 +104,14 @@ pub enum NetworkEvent {
         peer: ReplicaId,
         reason: String,
     },
-    /// Two nodes use the peer's keys, and keep replacing each other's connection to this node. This
-    /// event repeats as long as the conflict lasts.
+    /// Two nodes both use the keys of `peer`. Whenever one of them connects to this node, it
+    /// displaces the other. This event repeats as long as the conflict lasts.
     Rivals {
         peer: ReplicaId,
         addresses: [SocketAddr; 2],
     },
-    /// Another node uses this node's keys, and the peer is connected to that node instead of this
-    /// one.
+    /// `peer` is connected to a duplicate of this node, which uses the same keys. So `peer` is not
+    /// connected to this node.
     Replaced {
         peer: ReplicaId,
     },
@@ -119,8 +119,8 @@ pub enum NetworkEvent {
         peer: ReplicaId,
         stream: Stream,
         bytes: Bytes,
-        /// Drop the permit once the frame is handled. While 32 of a peer's permits are outstanding,
-        /// the endpoint delivers no more frames from that peer.
+        /// Provides backpressure. Drop this permit after handling the frame. Each peer has 32
+        /// permits, and while all are held, the endpoint delivers no more frames from that peer.
         permit: OwnedSemaphorePermit,
     },
     /// This node refused a connection: the peer is not a member, belongs to another ledger, runs an
@@ -142,7 +142,8 @@ pub struct PeerStats {
     pub frames_waiting: usize,
     /// Frames dropped because the queue was full.
     pub frames_dropped: u64,
-    /// The largest UDP payload that is known to reach the peer, or zero without a connection.
+    /// The size of the largest UDP payload that is known to reach the peer. Zero if the peer is not
+    /// connected.
     pub packet_bytes: u16,
 }
 
@@ -152,7 +153,8 @@ pub(crate) struct Peer {
     pub(crate) frames_in: AtomicU64,
     pub(crate) bytes_in: AtomicU64,
     pub(crate) bytes_out: AtomicU64,
-    /// Limits the number of unhandled frames from this peer. Each such frame holds one permit.
+    /// Limits how many frames from this peer may be waiting for the node to handle them. Each
+    /// waiting frame holds one permit.
     pub(crate) frame_permits: Arc<Semaphore>,
     /// Do not read from the peer until this time.
     paused_until: Mutex<Option<Instant>>,
@@ -217,8 +219,9 @@ impl Shared {
         self.connection(peer).1.is_some()
     }
 
-    /// Checks a probe connection (a knock) that uses the keys of `peer` and comes from the address
-    /// `new`. If a different node is connected with the same keys, returns that node's address.
+    /// Detects two nodes that both use the keys of `peer`. The node at address `new` has just
+    /// opened a probe connection (a knock) with those keys. If a different node is already
+    /// connected as `peer`, returns the address of the connected node.
     fn rival_of(&self, peer: ReplicaId, new: SocketAddr) -> Option<SocketAddr> {
         let current = self.connection(peer);
         let (connection, since) = current.1.as_ref()?;
@@ -254,8 +257,8 @@ impl Shared {
         (current.0, competing)
     }
 
-    /// Forgets a connection that ended. If a newer connection has replaced it already, keeps the
-    /// newer connection and returns false.
+    /// Forgets a connection that has ended. `generation` identifies that connection. If a newer
+    /// connection to `peer` has already replaced it, changes nothing and returns false.
     pub(crate) fn remove_connection(&self, peer: ReplicaId, generation: u64) -> bool {
         let mut current = self.connection(peer);
         if current.0 != generation {
@@ -278,8 +281,8 @@ pub struct Network {
 }
 
 impl Network {
-    /// Starts to listen, and keeps dialling every member with a higher index. Also returns the
-    /// channel on which the events of this endpoint arrive.
+    /// Starts the endpoint, and returns it with the channel that delivers its events. The endpoint
+    /// accepts connections, and keeps dialling every member whose index is higher than this node's.
     ///
     /// # Errors
     /// If the address cannot be bound or the transport key is not usable.
@@ -359,9 +362,9 @@ impl Network {
         }
     }
 
-    /// Stops reading from a peer that sends invalid messages, so that flow control slows the peer
-    /// down. If reading is paused already, extends the pause by `longer`. A pause never extends
-    /// more than 2 s into the future.
+    /// Stops reading from `peer` for the duration `longer`. The node does this to a peer that sends
+    /// invalid messages, so that flow control slows the peer down. If reading is already paused,
+    /// the duration is added to the current pause. A pause always ends at most 2 s from now.
     pub fn pause_reading(&self, peer: ReplicaId, longer: Duration) {
         if let Some(peer) = self.shared.peers.get(peer.index()) {
             let now = Instant::now();
@@ -370,8 +373,8 @@ impl Network {
         }
     }
 
-    /// The counters of all peers. Unlike a [`Network`], the returned value does not keep the socket
-    /// open.
+    /// The counters of all peers. Holding the returned value does not keep the socket open, whereas
+    /// holding a [`Network`] does.
     pub fn statistics(&self) -> Statistics {
         Statistics(self.shared.clone())
     }
@@ -381,8 +384,8 @@ impl Network {
         self.statistics().of(peer)
     }
 
-    /// Stops reading from the socket, so that the next endpoint on the same socket receives all
-    /// further packets. The old endpoint still sends its queued frames.
+    /// Stops reading from the socket, so that a new endpoint can take the socket over and receive
+    /// all further packets. This endpoint still sends the frames that it has queued.
     pub fn stop_receiving(&self) {
         self.socket.stop_receiving();
     }
@@ -427,9 +430,10 @@ impl Statistics {
     }
 }
 
-/// Makes the endpoint. The endpoint derives the secrets for connection ids and stateless resets
-/// (RFC 9000, 10.3) from the transport key. A node that is killed and restarted therefore derives
-/// the same secrets, and can reset the connections of its previous process.
+/// Creates the QUIC endpoint. Its secrets for connection ids and stateless resets (RFC 9000, 10.3)
+/// are derived from the transport key, so they stay the same across a restart. A node that was
+/// killed and restarted can therefore reset the connections that peers still have to its previous
+/// process.
 ///
 /// Without the reset, peers that dial the node would notice the restart only at the idle timeout.
 /// Until then, they could not exchange messages with the node, and a view change could lack a
@@ -478,8 +482,9 @@ pub(crate) fn is_replaced(closed: &quinn::ConnectionError) -> bool {
     matches!(closed, quinn::ConnectionError::ApplicationClosed(end) if end.error_code == REPLACED.into())
 }
 
-/// Accepts connections from members with lower indices. Members with higher indices open only short
-/// probe connections: see [`knock`](crate::knock). The TLS verifier refuses non-members.
+/// Accepts incoming connections. Of any two members, the one with the lower index opens the
+/// connection. A member with a higher index connects to this node only briefly, to find out whether
+/// another node uses its keys: see [`knock`](crate::knock). The TLS verifier refuses non-members.
 async fn accept(endpoint: Endpoint, shared: Arc<Shared>) {
     let handshakes = Arc::new(Semaphore::new(MAX_HANDSHAKES));
     while let Some(incoming) = endpoint.accept().await {

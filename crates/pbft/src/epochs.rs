@@ -1,11 +1,11 @@
 //! The end of an epoch (G2). A [`Replica`] exists for one epoch only. The host starts a new replica
 //! for the next epoch, from the stored state.
 //!
-//! A replica learns the last slot of its epoch when it executes the block that changes the members.
-//! The last slot is the first checkpoint at or above that block. Members that do not know the last
-//! slot yet may vote on later slots, and even commit them. But no replica executes those later
-//! slots (F1). At each checkpoint, a replica pauses execution until it has the result of the
-//! checkpoint's block. By then the replica knows whether the epoch ends at that checkpoint.
+//! When a block changes the members, the epoch ends at the first checkpoint at or above that block.
+//! A replica learns this only by executing the block. Until then it may vote on slots beyond the
+//! end of the epoch, and even commit them. But it never executes those slots (F1), because it
+//! starts no slot after a checkpoint until it has the result of the checkpoint's block. That result
+//! tells the replica whether the epoch ends there.
 
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
@@ -16,12 +16,12 @@ use quorate_types::probes::hit;
 use quorate_types::{Now, PendingWork, ReplicaId, Seq, Status};
 
 impl<S: Signer> Replica<S> {
-    /// Stores the time at which the executed state needs its next block. Also stores the epoch's
-    /// last slot, if that is known.
+    /// Stores the time at which a block is due even without new transactions. Also stores the
+    /// epoch's last slot, if that is known.
     pub(crate) fn apply_pending_work(&mut self, pending_work: PendingWork, out: &mut Outbox) {
         self.obligation = pending_work.obligation;
-        // In this epoch's initial state, `pending_work.closes` still names the last slot of the
-        // previous epoch. The filter ignores that slot.
+        // When an epoch begins, `pending_work.closes` still holds the last slot of the previous
+        // epoch. Ignore that old value: it is not the end of the current epoch.
         let closes = pending_work.closes.filter(|last| *last > self.config.members.after());
         if self.closes.is_some() || closes.is_none() {
             return;
@@ -32,11 +32,11 @@ impl<S: Signer> Replica<S> {
         self.close_epoch(out);
     }
 
-    /// Discards the commits beyond the epoch's last slot, but keeps the prepared certificates of
-    /// those slots. This replica must list the certificates in its VIEW-CHANGEs until it ends the
-    /// epoch, because other members may not know yet where the epoch ends. Without the
-    /// certificates, a new view could put a different batch into a slot that those members have
-    /// already committed (V2, V7).
+    /// Discards the COMMITs for slots after the epoch's last slot, but keeps the prepared
+    /// certificates of those slots. Other members may not know yet where the epoch ends, and may
+    /// have committed such a slot. So this replica must list the prepared certificates in its
+    /// VIEW-CHANGEs until it ends the epoch. Otherwise a new view could put a different batch into
+    /// a committed slot (V2, V7).
     pub(crate) fn void_slots_beyond_end(&mut self) {
         let Some(last) = self.closes else { return };
         for (_, slot) in self.slots.range_mut(last.next()..) {
@@ -52,8 +52,9 @@ impl<S: Signer> Replica<S> {
         self.closes.is_some_and(|last| seq > last)
     }
 
-    /// Whether slot `seq` may be executed. This replica learns which epoch a slot belongs to only
-    /// after executing up to the preceding checkpoint.
+    /// Whether slot `seq` is known to belong to this epoch, and so may be executed. An epoch can
+    /// end at any checkpoint, so the answer is false until this replica has executed the last
+    /// checkpoint before `seq`.
     pub(crate) fn is_of_this_epoch(&self, seq: Seq) -> bool {
         let below = seq.previous();
         let checkpoint = below.minus(below.get() % self.config.parameters.checkpoint_every);
@@ -61,8 +62,9 @@ impl<S: Signer> Replica<S> {
             || (self.progress.executed() >= checkpoint && self.closes.is_none_or(|last| seq <= last))
     }
 
-    /// Ends the epoch once the local checkpoint is the epoch's last block. At that point, this
-    /// replica can prove to lagging peers that the epoch has ended (K2).
+    /// Ends the epoch once the local checkpoint has reached the epoch's last block. This replica
+    /// then holds that block's certificate, so it can prove to lagging peers that the epoch has
+    /// ended (K2).
     pub(crate) fn close_epoch(&mut self, out: &mut Outbox) {
         if let Some(last) = self.closes
             && self.progress.local_checkpoint() == last
@@ -73,9 +75,10 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Stores this epoch's initial state, in case this replica's process stopped before storing it.
-    /// New members must start from that state. They cannot verify older states or blocks, whose
-    /// certificates come from earlier epochs (T1).
+    /// After a restart, stores the state with which this epoch began, because the previous process
+    /// may have stopped before storing it. New members need to fetch exactly that state. They
+    /// cannot verify older states or blocks, because members of earlier epochs certified those
+    /// (T1).
     pub(crate) fn store_opening(&self, out: &mut Outbox) {
         let seq = self.config.members.after();
         if seq > Seq::ZERO && self.progress.local_checkpoint() == seq && self.progress.executed() >= seq {
@@ -83,9 +86,9 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Handles the STATUS of a peer in another epoch. If the peer is in an older epoch, sends it
-    /// the proof that the older epoch has ended. If the peer is in a later epoch, fetches blocks
-    /// from the peer.
+    /// Handles the STATUS of a peer in another epoch. A peer in an earlier epoch is sent the proof
+    /// that its epoch has ended. A peer in a later epoch becomes the preferred source from which
+    /// this replica fetches blocks.
     pub(crate) fn on_status_of_other_epoch(
         &mut self,
         now: Now,

@@ -25,11 +25,12 @@ pub enum Input {
     PeerConnected { peer: ReplicaId },
     /// The result of [`crate::Effect::Execute`].
     Executed(ExecutedSlot),
-    /// The last executed block revoked the listed senders' right to send transactions (A). A block
-    /// could still include their pending requests, but would not execute them.
+    /// The last executed block revoked the listed senders' right to send transactions (A). Their
+    /// pending requests would not be executed even if a block included them, so the replica drops
+    /// these requests.
     SendersRemoved(Vec<PublicKey>),
-    /// Operators have changed the view timeouts of the ledger (A9). A replica starts with the
-    /// timeouts of the genesis.
+    /// Operators have changed the view timeouts of the ledger (A9). Until it receives this input, a
+    /// replica uses the timeouts in the genesis.
     ViewTimeouts(ViewTimeouts),
     /// The blocks up to `seq` are durable, so a restarted replica can recompute the state after
     /// block `seq` (K1).
@@ -48,41 +49,44 @@ pub struct ExecutedSlot {
     pub header_hash: Digest,
     /// The block's time (N11).
     pub time: LedgerTime,
-    /// The transaction numbers that this block used up (C1).
+    /// The sender, session and number of each transaction that used up its number in this block. No
+    /// other transaction can be executed under those numbers (C1).
     pub consumed: Vec<TransactionNonce>,
-    /// The ledger time at which the state needs another block, if any (K6). Also names the epoch's
-    /// last slot once a membership change has determined that slot (G1).
+    /// The ledger time, if any, at which a block is due even without new transactions (K6). After a
+    /// membership change, this field also holds the epoch's last slot (G1).
     pub pending_work: PendingWork,
 }
 
 /// What the host found on disk when the process started.
 #[derive(Clone, Debug)]
 pub struct Recovered {
-    /// The records of the log in order. The first one is an anchor, which names the view and the
-    /// checkpoints as they were when the log began. The list is empty only at the first start with
-    /// a new store.
+    /// The records of the log, in order. The first record, called the anchor, holds the view and
+    /// the checkpoints that the replica had when it began this log. The list is empty only when the
+    /// replica starts for the first time on a new data directory.
     pub records: Vec<Verified<CheckedRecord>>,
     /// The height, header hash and time of the last intact block. The host has executed all blocks
     /// up to this one. A new ledger begins with block 0.
     pub executed: (Seq, Digest, LedgerTime),
-    /// The batch digests of the blocks from the log's local checkpoint up to `executed`, in order
-    /// (N9).
+    /// The height and batch digest of each recent block, in order (N9). The list runs from the
+    /// local checkpoint that the log records up to the block in `executed`.
     pub batches: Vec<(Seq, Digest)>,
     /// The block store has the certificate of every block up to this one.
     pub certified: Seq,
-    /// The header hashes of blocks up to `executed`, in order. The list starts at the lower of
-    /// `certified` and the log's local checkpoint. The replica uses the hashes to attest
-    /// uncertified blocks again (M8), and to compare its blocks with checkpoints (K4).
+    /// The height and header hash of each recent block, in order, up to the block in `executed`.
+    /// The list starts at the height in `certified` or at the local checkpoint that the log
+    /// records, whichever is lower. The replica needs the hashes to repeat its attestations of
+    /// blocks that lack a certificate (M8), and to compare its blocks with checkpoints (K4).
     pub headers: Vec<(Seq, Digest)>,
-    /// The ledger time at which the executed state needs another block, if any (K6). Also names the
-    /// epoch's last slot, if known (G1). `pending_work.closes` must not refer to an earlier epoch.
+    /// The ledger time, if any, at which a block is due even without new transactions (K6), and the
+    /// epoch's last slot, if known (G1). That slot, `pending_work.closes`, must not belong to an
+    /// earlier epoch.
     pub pending_work: PendingWork,
     /// The height up to which this replica may have signed wrong headers before the restart. The
     /// replica signs no ATTEST or CHECKPOINT at or below this height (K4).
     ///
-    /// If the replica has discarded a damaged state, this field is the height of the stable
-    /// checkpoint. There are two reasons to use that height (D4). The replica may have reported the
-    /// blocks up to the checkpoint as executed. It has also dropped its votes for some of those
-    /// blocks.
+    /// A replica that has discarded a damaged state treats all blocks up to its stable checkpoint
+    /// as disputed, so this field is then that checkpoint's height (D4). The replica no longer has
+    /// the results of those blocks, although it may have reported them as executed. It has also
+    /// dropped its votes for some of them.
     pub disputed: Seq,
 }

@@ -1,7 +1,8 @@
-//! Twins (Bano et al., *Twins: BFT Systems Made Robust*, OPODIS 2021): runs two honest processes
-//! that share one member's key. Each process has its own disks and clock. Other members see one
-//! member that equivocates. For each of the first few views, a scenario says how the cluster is
-//! partitioned in each protocol phase. Then the network heals.
+//! Simulates a Byzantine member by running two honest processes with that member's key (Bano et
+//! al., *Twins: BFT Systems Made Robust*, OPODIS 2021). Each process has its own disks and clock.
+//! To the other members, the two processes look like one member that equivocates. A scenario
+//! specifies how the network is partitioned in each protocol phase of the first few views. After
+//! those views, the network heals.
 //!
 //! Each scenario has a number. [`Walk`] orders the scenarios so that none runs twice.
 
@@ -21,28 +22,28 @@ use std::fmt;
 /// The members that run as two copies.
 pub type Twinned = Vec<ReplicaId>;
 
-/// An additional fault in the middle of a scenario.
+/// Which extra fault, if any, occurs in the middle of a scenario, besides the network partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
     Plain,
     /// The second copy of the first twinned member crashes and starts again.
     TwinRestarts,
-    /// The second copy starts late, with empty disks.
+    /// The second copy of a twinned member starts late, with empty disks.
     TwinForgets,
     /// A correct member crashes and starts again.
     MemberRestarts(ReplicaId),
 }
 
-/// The twinned members, and the partitions of each view.
+/// One test case: which members run as two copies, and how the network is split in each view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
     pub members: u16,
     pub twinned: Twinned,
     pub variant: Variant,
-    /// Three partitions for each view. The first applies to proposals, NEW-VIEWs and messages that
-    /// have no view. The second applies to PREPAREs, and the third to COMMITs. A partition
-    /// identifies processes by number. The members have the lowest numbers. The second copies of
-    /// the twinned members have the next numbers, in the order of `twinned`.
+    /// How the network is split during each view. A view has three splits. The first applies to
+    /// proposals, NEW-VIEWs and messages that have no view. The second applies to PREPAREs, and the
+    /// third to COMMITs. Each split refers to processes by number. The members are numbered first,
+    /// followed by the second copies of the twinned members in the order of `twinned`.
     pub views: Vec<Vec<Partition>>,
 }
 
@@ -63,7 +64,8 @@ impl fmt::Display for Scenario {
     }
 }
 
-/// One in 8 scenarios has seven members with two twins. The others have four members with one twin.
+/// One scenario in 8 has seven members, two of which run as two copies each. All other scenarios
+/// have four members, one of which runs as two copies.
 const LARGE_EVERY: u128 = 8;
 
 /// The order in which scenarios run. Each scenario appears at most once.
@@ -85,7 +87,7 @@ impl Walk {
         (self.small.size(), self.large.size())
     }
 
-    /// The scenario at index `place` in the walk.
+    /// Returns the scenario that runs at position `place` in this order.
     pub fn scenario(&self, place: u64) -> Scenario {
         let place = u128::from(place);
         let (space, place) = if place % LARGE_EVERY == LARGE_EVERY - 1 {

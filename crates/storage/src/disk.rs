@@ -12,8 +12,8 @@ use std::sync::{Mutex, PoisonError};
 
 pub use handles::{Access, OpenFile, SharedDisk};
 
-/// A soft limit on the open files of a [`RealDisk`]. Above this limit, the disk closes each file
-/// after syncing it.
+/// A soft limit on how many files a [`RealDisk`] keeps open. While more files are open, it closes
+/// each file after syncing it.
 const MAX_OPEN_FILES: usize = 16;
 
 /// Files in one flat directory.
@@ -118,8 +118,8 @@ pub(crate) fn write_again<D: Disk>(disk: &mut D, name: &str, len: u64) -> io::Re
 pub struct RealDisk {
     directory: PathBuf,
     open: BTreeMap<String, File>,
-    /// The most recently read file that is not in `open`. The disk holds on to this file's handle,
-    /// so that a reader can continue even if another process removes the file.
+    /// The name and handle of the file that was read last, not counting the files in `self.open`.
+    /// Keeping the handle lets a reader continue even if another process removes the file.
     last_read: Mutex<Option<(String, File)>>,
 }
 
@@ -204,8 +204,9 @@ impl Disk for RealDisk {
         match self.open.get(name) {
             Some(file) if self.open.len() <= MAX_OPEN_FILES => file.sync_data(),
             Some(file) => file.sync_data().map(|()| drop(self.open.remove(name))),
-            // Close the file again after the sync. A store syncs all its files when it starts, and
-            // thousands of open files could exceed the process's file descriptor limit.
+            // Open the file only for this sync, without keeping the handle. A store syncs all its
+            // files when it starts, and thousands of open files could exceed the process's file
+            // descriptor limit.
             None => File::open(self.path(name))?.sync_data(),
         }
     }

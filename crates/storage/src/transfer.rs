@@ -1,9 +1,9 @@
-//! The transfer file, which holds the state parts that a replica has fetched so far (T2). The
-//! replica keeps no other copy of them.
+//! The transfer file, which a replica fills while it fetches a state from its peers (T2). The state
+//! is divided into parts. The file holds the replica's only copy of the parts fetched so far.
 //!
-//! The file is a sequence of entries. The first entry is a list of parts. If the replica switches
-//! to fetching a later state, it appends that state's list of parts. All other entries are parts,
-//! or slices of large parts.
+//! The file is a sequence of entries. The first entry lists the parts that make up the state. If
+//! the replica switches to fetching a later state, it appends that state's list of parts. All other
+//! entries are parts, or slices of large parts.
 //!
 //! | bytes | field of an entry |
 //! |---|---|
@@ -32,8 +32,8 @@ const CHECKSUM_AT: usize = 4;
 const PREVIOUS_AT: usize = 12;
 const MESSAGE_AT: usize = 20;
 
-/// The entries of one part. Each entry on disk points to its predecessor, so only the last offset
-/// is kept in memory.
+/// The file entries that hold one part of the fetched state. They form a linked list on disk: each
+/// entry stores the offset of the previous one. So only the last entry's offset is kept in memory.
 #[derive(Clone, Copy, Debug, Default)]
 struct Chain {
     /// The offset of the last entry, or zero if there is none.
@@ -48,12 +48,12 @@ impl Chain {
     }
 }
 
-/// The file with the fetched parts.
+/// The file that holds the parts of a state that this replica has fetched so far.
 #[derive(Debug)]
 pub struct TransferFile<D> {
     disk: D,
     caps: Caps,
-    /// The entries of the state being fetched, keyed by part index.
+    /// Where each fetched part of the state is in the file. The key is the part's index.
     chains: BTreeMap<usize, Chain>,
     /// The offset of the next entry; zero if no transfer has begun.
     end: u64,
@@ -62,8 +62,9 @@ pub struct TransferFile<D> {
 }
 
 impl<D: Disk> TransferFile<D> {
-    /// Opens the transfer file on `disk`, and verifies its entries one at a time. Also returns the
-    /// transfer to resume. If there is nothing to resume, removes the file.
+    /// Opens the transfer file on `disk`, and verifies its entries one at a time. If the file holds
+    /// an interrupted state transfer, also returns that transfer so that the replica can resume it.
+    /// Otherwise removes the file.
     ///
     /// # Errors
     /// If the disk fails.
@@ -81,7 +82,9 @@ impl<D: Disk> TransferFile<D> {
         })
     }
 
-    /// Like [`TransferFile::open`]. `certified` verifies the certificate in a list of parts.
+    /// Like [`TransferFile::open`], but the caller supplies the certificate check. The function
+    /// `certified` receives a message that lists a state's parts. It returns the list only if the
+    /// message's certificate is valid.
     fn open_with(
         disk: D,
         caps: &Caps,
@@ -97,7 +100,8 @@ impl<D: Disk> TransferFile<D> {
         Ok((file, resumed))
     }
 
-    /// Replays the entries, and skips those that fail verification.
+    /// Reads the file's entries in order, to rebuild the progress of an interrupted transfer. Skips
+    /// entries that fail verification.
     fn scan(
         &mut self,
         certified: impl Fn(Message) -> Option<StateParts>,
@@ -154,7 +158,8 @@ impl<D: Disk> TransferFile<D> {
         Some(())
     }
 
-    /// Returns the part index of `message`, and the chain to append `message` to.
+    /// Returns the index of the state part that `message` belongs to, and the chain of file entries
+    /// that `message` will extend.
     fn chain_before(&self, message: &Message) -> Option<(usize, Chain)> {
         match message {
             Message::StateLeaves(part) => Some((part.index as usize, Chain::default())),
@@ -180,7 +185,8 @@ impl<D: Disk> TransferFile<D> {
         if 2 * live > self.end { self.append(&list) } else { self.rewrite(&list) }
     }
 
-    /// Rewrites the file so that it contains only `list` and the entries in `chains`.
+    /// Rewrites the file to free the space of discarded parts. The new file holds `list`, which is
+    /// the encoded list of parts, followed by the entries in `self.chains`.
     fn rewrite(&mut self, list: &[u8]) -> io::Result<()> {
         self.disk.create(DRAFT, 0)?;
         self.disk.write_at(DRAFT, 0, list)?;
@@ -201,7 +207,8 @@ impl<D: Disk> TransferFile<D> {
         self.disk.sync_directory()
     }
 
-    /// Appends the verified part or slice in `message`. A complete part replaces any slices stored
+    /// Appends `message` to the file. The message must already be verified, and holds either one
+    /// part of the state or one slice of a large part. A complete part replaces any slices stored
     /// for that part.
     ///
     /// # Errors
@@ -225,9 +232,10 @@ impl<D: Disk> TransferFile<D> {
         Ok(())
     }
 
-    /// Reads the kept parts and slices one at a time, in ascending order of key hashes. Each item
-    /// of the iterator holds the leaves of one part or slice, in no particular order. An item may
-    /// be empty. A damaged entry yields an error.
+    /// Reads the fetched state back from the file. Each item of the iterator holds the leaves of
+    /// one part, or of one slice of a large part. The items come in ascending order of key hashes,
+    /// but the leaves within an item are unordered. An item may be empty. A damaged entry yields an
+    /// error.
     pub fn leaves(&self) -> impl Iterator<Item = io::Result<PartLeaves>> {
         let offsets = self.chains.values().flat_map(|chain| match self.offsets(*chain) {
             Ok(offsets) => offsets.into_iter().map(Ok).collect(),

@@ -1,6 +1,6 @@
 //! Statements: the signed votes of members, in a fixed layout (M1).
 //!
-//! To add a kind of statement, give it a variant, a tag and a layout in this file. Then add a
+//! To add a kind of statement, give it a variant, a tag and a layout in this file. Then add a test
 //! scenario, add a row to table D of `docs/protocol.md`, and update the following files under
 //! `crates`:
 //! - `crypto/src/attested.rs`: verification
@@ -15,8 +15,8 @@ use crate::layout::Writer;
 use crate::mutants::{Mutant, mutant};
 use bincode::{Decode, Encode};
 
-/// A vote that a member signs (M1). The enum covers every kind of statement except READ-MARK, which
-/// is not a vote and is defined in `quorate-proof`.
+/// A vote that a member signs (M1). Members sign one more kind of statement, the READ-MARK, when
+/// they answer reads. A READ-MARK is not a vote, so `quorate-proof` defines it separately.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum Statement {
     /// The primary proposes a batch. The proposal is also the primary's vote (N1).
@@ -37,7 +37,7 @@ pub enum Statement {
         /// The digest of the batch.
         digest: Digest,
     },
-    /// A member has the prepared certificate of a slot (N6).
+    /// The signer declares that it holds a prepared certificate for the batch in this slot (N6).
     Commit {
         /// The view of the certificate.
         view: View,
@@ -53,34 +53,38 @@ pub enum Statement {
         /// The hash of the block's header.
         header: Digest,
     },
-    /// A member has enough data on disk to restore the state after block `seq` (K1).
+    /// The signer declares that it has enough data on disk to restore the state after block `seq`
+    /// (K1).
     Checkpoint {
         /// The height of the block.
         seq: Seq,
         /// The hash of the block's header.
         header: Digest,
     },
-    /// A member has left all views below `view` (V2).
+    /// The signer asks to move to `view`, and no longer takes part in any lower view (V2).
     ViewChange {
         /// The view that the member wants to move to.
         view: View,
         /// The member's stable checkpoint.
         stable_checkpoint: Seq,
-        /// H(C): the hash of the proof of `stable_checkpoint`.
+        /// The hash of the proof that the checkpoint is stable. `docs/formats.md` calls this hash
+        /// H(C).
         checkpoint_proof: Digest,
-        /// H(P): the hash of the prepared certificates above `stable_checkpoint`.
+        /// The hash of the member's prepared certificates for slots above `stable_checkpoint`.
+        /// `docs/formats.md` calls this hash H(P).
         prepared: Digest,
     },
     /// The new primary begins its view (V7).
     NewView {
-        /// The view that begins.
+        /// The new view.
         view: View,
-        /// The senders and digests of exactly q VIEW-CHANGEs, sorted by sender.
+        /// The sender and digest of each VIEW-CHANGE on which the new view is based, sorted by
+        /// sender. Their number is exactly the quorum size q.
         chosen: Vec<(ReplicaId, Digest)>,
         /// The highest stable checkpoint among the VIEW-CHANGEs in `chosen`.
         min: Seq,
-        /// The digests of the batches that begin the view, one for each slot from `min + 1` on.
-        /// `docs/protocol.md` calls this list O.
+        /// The digests of the batches that the new primary proposes first, one for each slot from
+        /// `min + 1` on. `docs/protocol.md` calls this list O.
         proposals: Vec<Digest>,
     },
 }
@@ -214,7 +218,7 @@ impl Statement {
 /// the statement comes from `signer`, no matter who relayed it (M3).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct SignedStatement {
-    /// The epoch, which the signature also covers.
+    /// The epoch in which the statement was made. It is part of the signed bytes.
     pub epoch: Epoch,
     /// The member that signed.
     pub signer: ReplicaId,

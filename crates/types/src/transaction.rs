@@ -64,8 +64,8 @@ impl Transaction {
         Operations::from_payload(&self.payload).ok()
     }
 
-    /// The signed bytes (M6). The hash of these bytes is the transaction's id, so the client knows
-    /// the id before it signs.
+    /// The bytes that the client signs (M6). Their hash is the transaction's id. The id therefore
+    /// does not depend on the signature, and the client knows it before signing.
     ///
     /// # Panics
     /// If `app` is longer than 65,535 bytes. [`Transaction::within_limits`] rejects such names
@@ -117,8 +117,8 @@ impl Transaction {
         Self::FIXED_BYTES + self.app.len() + self.payload.len()
     }
 
-    /// Whether `app` and the transaction as a whole are within their size limits (N2). The ledger's
-    /// limit `max_transaction_bytes` includes the signature.
+    /// Whether the application name and the whole transaction are within their size limits (N2).
+    /// The signature counts towards `max_transaction_bytes`.
     pub fn within_limits(&self, max_transaction_bytes: u32) -> bool {
         self.app.len() <= limits::MAX_APP_BYTES
             && self.signed_len() + Signature::LEN <= max_transaction_bytes as usize
@@ -152,8 +152,9 @@ impl Batch {
     /// The canonical bytes whose hash is the batch's digest (M5): tag ‖ time ‖ count ‖ (id ‖
     /// signature)*.
     ///
-    /// A transaction's id is the hash of its signed bytes, so the time, the ids and the signatures
-    /// determine the whole batch. The caller computes the ids, since this crate computes no hashes.
+    /// The transactions themselves are left out. The digest still covers them, because each id is
+    /// the hash of a transaction's signed bytes. The caller computes the ids, since this crate
+    /// computes no hashes.
     ///
     /// # Panics
     /// If there is not exactly one id for each transaction.

@@ -71,8 +71,8 @@ impl<'p> Case<'p> {
     }
 }
 
-/// Fills the testnets, and puts a load on each in turn. The order of the testnets flips with every
-/// round.
+/// Fills each testnet with its number of keys, then measures the write throughput of one testnet at
+/// a time. Each round measures the testnets in the reverse order of the previous round.
 ///
 /// # Errors
 /// If a command or a write fails, or two members' ledgers differ.
@@ -98,9 +98,10 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
     Ok(text(&cases))
 }
 
-/// A table of medians, with one row for each testnet. The last column compares each testnet with
-/// the first one. A round measures each testnet once. Only runs from the same round are compared,
-/// because the speed of a shared machine drifts over time.
+/// Formats the medians as a table, with one row for each testnet. The last column gives the
+/// testnet's throughput as a percentage of the first testnet's. The speed of a shared machine
+/// drifts over time, so the percentage is computed separately for each round. (A round measures
+/// each testnet once.)
 fn text(cases: &[Case<'_>]) -> String {
     let mut text = String::from("| ledger | tx/s (least–most) | p99, ms | CPU-s per 1,000 |");
     text += " of the first row (least–most) |\n|---|---|---|---|---|\n";

@@ -83,11 +83,12 @@ impl<'a> System<'a> {
     }
 }
 
-/// Measures all systems in each case. Each run reverses the order of the systems.
+/// Measures etcd and Quorate for each combination of client count and value size. The systems take
+/// turns, and their order is reversed after each run.
 ///
 /// # Errors
-/// If etcd is not installed, a command or a write fails, or `etcdctl` gets more writes per second
-/// from etcd than this program does.
+/// If etcd is not installed, or if a command or a write fails. Also if this program's load
+/// generator is slower than `etcdctl`, which would make the comparison unfair to etcd.
 pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
     let runtime = Runtime::new().map_err(|why| why.to_string())?;
     let old = plan.old.as_deref().map(crate::absolute).transpose()?;

@@ -38,7 +38,7 @@ pub use transport::{config, preface, wire};
 /// A fuzz target, which panics if its input causes a property violation.
 pub type Target = fn(&[u8]);
 
-/// All targets with the names of their corpora.
+/// Every fuzz target, with the name of its corpus directory.
 pub const TARGETS: &[(&str, Target)] = &[
     ("message", message),
     ("record", record),

@@ -110,7 +110,8 @@ fn named_keys(kind: &str, keys: &[String]) -> Result<Vec<NamedKey>> {
     keys.iter().enumerate().map(named).collect()
 }
 
-/// Reads the genesis from `file`. Without `file`, returns the genesis of the ledger in use.
+/// Reads the genesis from `file`. If `file` is `None`, returns the genesis of the ledger that the
+/// CLI is configured to use.
 fn given_or_in_use(context: &Context, file: Option<&Path>) -> Result<TrustRoot> {
     match file {
         Some(file) => read_genesis(file),
@@ -133,8 +134,8 @@ fn public_key(text: &str) -> Result<PublicKey> {
     })
 }
 
-/// Reads a member given as `MEMBER.toml@HOST:PORT`. Checks the proofs of possession for its vote
-/// key and its transport key (G5).
+/// Reads a member given as `MEMBER.toml@HOST:PORT`. The file must be signed with both the member's
+/// vote key and its transport key, as proof that the member possesses them (G5).
 fn read_member(text: &str, scheme: &str) -> Result<GenesisMember> {
     let (path, address) = text.rsplit_once('@').ok_or_else(|| {
         Failure::input(format!("{text:?} is not a member"), "a member is given as MEMBER.toml@HOST:PORT")
@@ -300,8 +301,8 @@ mod tests {
         genesis
     }
 
-    /// Members check that they agree on a genesis by comparing their printouts of it. A crafted
-    /// name must not inject extra lines into the printout.
+    /// Members check that they agree on a genesis by comparing their printouts of it. So a name
+    /// that contains control characters must not be able to add fake lines to the printout.
     #[test]
     fn the_text_shows_what_members_agree_on() {
         let trust = TrustRoot::from_genesis(example()).unwrap();

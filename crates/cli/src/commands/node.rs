@@ -51,9 +51,9 @@ pub(crate) fn downgrade(context: &Context, file: &NodeFile) -> Result {
     Ok(())
 }
 
-/// Replaces a lost disk in two steps (L2). The user runs the command twice. The first run creates a
-/// data directory, with which the node follows the ledger without voting. The second run asks the
-/// members to admit the new directory, so that the node can vote again.
+/// Restores a member that has lost its disk (L2). The user runs the command twice. The first run
+/// creates a new data directory. The node can then follow the ledger, but cannot vote. The second
+/// run asks the members to admit the new directory, so that the node can vote again.
 pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
     let config = load_config(file)?;
     let dir = config.node.dir.display().to_string();
@@ -76,9 +76,9 @@ pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
 }
 
 /// Turns transparent huge pages off for this process. Huge pages speed up access to a large cache,
-/// but add up to 40 MiB of resident memory, and the amount varies. The node calls this function if
-/// the operator has shrunk the cache. A small cache suggests that low and steady memory use matters
-/// more than speed.
+/// but cost a varying amount of extra resident memory, up to 40 MiB. The node calls this function
+/// if the operator has reduced the cache size, since that operator probably values low and steady
+/// memory use over speed.
 fn avoid_huge_pages() {
     // Ignore an error: the node still works with huge pages, and only uses more memory.
     let _ = nix::sys::prctl::set_thp_disable(true);

@@ -9,16 +9,17 @@ use quorate_node::certificate_warning;
 use serde_json::{Value, json};
 use std::time::Instant;
 
-/// The warning that one lost operator key would block all changes, because every operator must
-/// approve each change.
+/// The warning for a ledger whose changes need the approval of every operator. If one operator
+/// loses a key, no change can ever be approved again.
 const NO_SPARE_KEY: &str = "warning: every operator must approve each change, so if one key is lost, the \
                             members, clients and operators can never change again; add a spare key: \
                             quorate operator add NAME KEY --spare-of OPERATOR; or require fewer approvals: \
                             quorate operator approvals NUMBER";
 
 /// Prints the state of every queried replica, and returns the exit code. The code is 0 if the
-/// ledger can tolerate one more failed replica, and 10 if it cannot. The code is 7 if there is no
-/// quorum or if replicas disagree on a block's result.
+/// ledger would still have a quorum after one more replica fails. It is 10 if the ledger has a
+/// quorum but no replica to spare. It is 7 if there is no quorum, or if replicas disagree on a
+/// block's result.
 pub(crate) async fn run(context: &Context) -> Result<u8> {
     let client = context.client_or_no_quorum().await?;
     let asked = Instant::now();
@@ -152,21 +153,21 @@ fn document(endpoint: &str, answer: &Result<v1::Status, String>) -> Value {
 }
 
 /// Formats the active version of the ledger's rules. If the node supports a newer version, the text
-/// names both versions, such as `1 of 2`. The version of an application's rules follows after a
-/// comma.
+/// names both versions, such as `1 of 2`. If the application has its own versioned rules, their
+/// version follows after a comma.
 fn rules(status: &v1::Status) -> String {
     let text = |rules: &v1::RulesStatus| match rules.active == rules.known {
         true => rules.active.to_string(),
         false => format!("{} of {}", rules.active, rules.known),
     };
     let texts: Vec<String> = status.rules.iter().map(text).collect();
-    // A node that reports no rules supports only version 1.
+    // If a node reports no version of the ledger's rules, it supports only version 1.
     if texts.is_empty() { "1".to_owned() } else { texts.join(", ") }
 }
 
 /// Builds the table row for one replica. `view` is the epoch and view in which most replicas vote.
-/// Only the primary of that view is shown as primary. A primary of any other view is shown as a
-/// backup.
+/// The row says "primary" only for the primary of that view. If a replica is the primary of some
+/// other view, its row says "backup".
 #[expect(deprecated, reason = "older nodes send only the old fields")]
 fn row(endpoint: &str, answer: &Result<v1::Status, String>, view: Option<(u64, u64)>) -> Vec<String> {
     let dash = || "-".to_owned();

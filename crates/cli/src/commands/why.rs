@@ -25,9 +25,9 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(800);
 /// code, because the ledger itself still works.
 const APPLICATION: &str = "application";
 
-/// The name that a replica reports while it waits for a slot's batch. A finding about a missing
-/// batch has the same name in its `phase` field. The JSON output keeps the name "body", but the
-/// text output translates it to "batch".
+/// The phase that a replica reports while it waits for a slot's batch. This value is also the
+/// `phase` of a finding about a missing batch. The JSON output shows it as "body", and the text
+/// output as "batch".
 const BATCH: &str = "body";
 
 /// A diagnosed problem, with its cause and a suggested fix.
@@ -72,8 +72,8 @@ pub(crate) async fn run(context: &Context) -> Result<u8> {
     Ok(match (commits, present) {
         (Commits::Blocked, _) => NO_QUORUM_EXIT,
         (_, present) if present < now.quorum => NO_QUORUM_EXIT,
-        // An application panic fails a transaction but leaves the ledger working, so it does not
-        // affect the exit code.
+        // A panic in the application does not affect the exit code: only one transaction fails, and
+        // the ledger keeps working.
         _ if findings.iter().any(|finding| finding.phase != APPLICATION) => DEGRADED_EXIT,
         _ => 0,
     })
@@ -90,8 +90,8 @@ fn verdict(commits: Commits, present: usize, quorum: usize) -> String {
 }
 
 impl Snapshot<'_> {
-    /// Collects all findings. If the ledger is blocked, also looks for missing votes, stalled view
-    /// changes and unsigned checkpoints.
+    /// Lists the problems that the replicas' answers reveal. If the ledger cannot commit, the
+    /// search also covers missing votes, stalled view changes and unsigned checkpoints.
     fn findings(&self, commits: Commits) -> Vec<Finding> {
         let mut findings: Vec<Finding> =
             (0..self.names.len()).filter_map(|member| self.of_member(member)).collect();

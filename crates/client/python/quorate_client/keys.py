@@ -41,7 +41,7 @@ class KeyFileError(QuorateError, ValueError):
 
 
 def _reduced(top: int) -> int:
-    """The value that one bech32m step XORs into the checksum, given the checksum's five highest bits."""
+    """What one bech32m step XORs into the checksum when its five highest bits equal `top`."""
     generators = enumerate((0x3B6A57B2, 0x26508E6D, 0x1EA119FA, 0x3D4233DD, 0x2A1462B3))
     return reduce(xor, (generator for bit, generator in generators if top >> bit & 1), 0)
 
@@ -99,14 +99,15 @@ def public_keys_from_texts(texts: Sequence[str]) -> list[bytes]:
 
 
 def check_public_key(key: bytes) -> bool:
-    """Whether `key` is canonical and not of small order. Any other key is weak, and no member or
-    client may use it. A signature under a weak key proves nothing.
+    """Whether `key` is safe to use. Returns false for a weak key: a curve point that has small
+    order or is not canonically encoded. A signature under a weak key proves nothing, so no member
+    or client may use such a key.
     """
     return zip215.is_strong(key)
 
 
 def verify_strict(key: bytes, message: bytes, signature: bytes) -> bool:
-    """Verifies a signature of a member, by the strict rule of libsodium."""
+    """Verifies a member's signature under libsodium's strict Ed25519 validation rules."""
     try:
         VerifyKey(key).verify(message, signature)
     except (BadSignatureError, ValueError):
@@ -115,12 +116,12 @@ def verify_strict(key: bytes, message: bytes, signature: bytes) -> bool:
 
 
 def verify_client(key: bytes, message: bytes, signature: bytes) -> bool:
-    """Verifies a signature of a client, by the rule of ZIP-215."""
+    """Verifies a client's signature under the Ed25519 validation rules of ZIP-215."""
     return verify_strict(key, message, signature) or zip215.verify(key, message, signature)
 
 
 def _seed(text: str, name: str | Path) -> bytes:
-    """The first private key in a text. If there is no usable key, the error says why."""
+    """Returns the seed of the first private key in the PEM `text`, or raises `KeyFileError`."""
     blocks = (block.partition("-----") for block in text.split("-----BEGIN ")[1:])
     found = next(((label, rest) for label, _, rest in blocks if label.endswith(_LABEL)), None)
     if found is None:
@@ -156,7 +157,7 @@ class Key:
 
     @classmethod
     def read(cls, path: str | Path) -> Key:
-        """Reads an unencrypted PKCS#8 PEM file, such as `quorate key new` or OpenSSL writes.
+        """Reads an unencrypted PKCS#8 PEM file, as written by `quorate key new` or OpenSSL.
 
         Also accepts the file after an editor or mail program has changed its encoding or line
         endings.

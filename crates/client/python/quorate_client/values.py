@@ -7,8 +7,9 @@ from typing import Literal
 
 from .layout import Reader
 
-# `current`: the read is linearizable and proven. `proven`: the key had the value at a block
-# that a quorum signed. `local`: only one node says that the key has the value.
+# How far the result of a read can be trusted. A `local` value is only one node's claim. A `proven`
+# value comes with a proof that the key had this value at a block that a quorum signed. A `current`
+# value is proven, and the read is also linearizable.
 Guarantee = Literal["current", "proven", "local"]
 
 
@@ -16,7 +17,7 @@ Guarantee = Literal["current", "proven", "local"]
 class LocalValue:
     """The value of a key on one node. The node may be behind, and the value is not proven.
 
-    `silent_ms` is how long the node had been out of contact with a quorum, by its own report.
+    `silent_ms` is how long the node says it had been out of contact with a quorum.
     """
 
     node: str
@@ -28,13 +29,14 @@ class LocalValue:
 
 @dataclass(frozen=True)
 class ProvenValue:
-    """The value of a key at one block, which `signers` signed.
+    """The value that a key had at block `height`. The members in `signers` signed that block.
 
-    `value` is `None` if the key was absent.
+    `value` is `None` if the key was absent. `written` is the height of the block that set the key.
 
-    `written` is the height of the block that set the key. The guarantee `proven` means that the
-    value was right at that block; `current` means that the read is linearizable. `silent_ms` is how
-    long the node had been out of contact with a quorum, by its own report.
+    If `guarantee` is `proven`, the value was correct at block `height` but may be stale by now.
+    If `guarantee` is `current`, the read is linearizable.
+
+    `silent_ms` is how long the answering node says it had been out of contact with a quorum.
     """
 
     height: int

@@ -1,4 +1,4 @@
-"""Lists from nodes of earlier versions, which know fewer queries. These tests need no ledger."""
+"""Tests listing keys and topics on older nodes, which support fewer queries. Needs no ledger."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ from quorate_client.wire import message
 
 
 class EarlierNode:
-    """A stand-in for a client. Its only gateway returns `names` both as its list of keys and as its list of topics."""
+    """A fake client whose only gateway acts like a node of an earlier version.
+
+    The gateway returns `names` whether it is asked for keys or for topics.
+    """
 
     def __init__(self, count: int) -> None:
         self.names = [f"{number:04}".encode() for number in range(count)]

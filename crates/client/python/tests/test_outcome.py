@@ -1,4 +1,4 @@
-"""The truth values, texts and exceptions of outcomes. These tests need no ledger."""
+"""Tests `bool()`, `str()` and the exceptions of transaction outcomes. No ledger is needed."""
 
 from __future__ import annotations
 
@@ -35,7 +35,10 @@ from quorate_client.transaction import payload
 
 
 def proven(kind: type[Any], result: Result, **transaction: Any) -> Any:
-    """Builds an outcome from a test vector's receipt, after replacing its transaction and result."""
+    """Builds an outcome of class `kind` from a valid receipt in the test vectors.
+
+    `result` replaces the receipt's result. The keyword arguments replace fields of its transaction.
+    """
     file = json.loads((ROOT / "docs/vectors/receipts.json").read_text(encoding="utf-8"))
     receipt = Receipt.from_json(next(vector["text"] for vector in file["receipts"] if vector["valid"]))
     verified = replace(receipt.verify(Trust.of(Genesis.parse(file["genesis"]))), result=result)
@@ -94,7 +97,7 @@ def test_text_of_others_cannot_change_a_terminal() -> None:
 
 
 def ignored(statement: str) -> bool:
-    """Whether running `statement` triggers the warning about an ignored outcome."""
+    """Runs the Python code in `statement`. Returns whether it issues an `IgnoredOutcomeWarning`."""
     code = f"import asyncio\nasync def later():\n    return lost()\nasync def run():\n    {statement}\nasyncio.run(run())"
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")

@@ -2,8 +2,8 @@
 
 use std::error::Error;
 
-/// Why a request to the gateway at `url` failed. Also inspects the source errors of `status`, since
-/// the status message alone does not say why a connection broke.
+/// Describes why a request to the gateway at `url` failed. The text includes the errors that caused
+/// `status`, because the status message alone does not say why a connection broke.
 pub(crate) fn reason(url: &str, status: &tonic::Status) -> String {
     let mut texts = vec![status.message().to_owned()];
     let mut cause = status.source();
@@ -34,8 +34,8 @@ fn hint(has_tls: bool, text: &str) -> Option<&'static str> {
             Some("the gateway's certificate is marked as that of an authority")
         }
         true if says(&["received fatal alert"]) => Some("the gateway refuses the client certificate"),
-        // This hint is a guess. The connection can close before the client has read the TLS alert
-        // that gives the gateway's reason.
+        // The gateway sends its reason in a TLS alert, but the connection can close before the
+        // client has read the alert. So this hint can only guess the reason.
         true if says(&["broken pipe", "reset", "canceled"]) => {
             Some("the gateway ended the connection; it may demand a client certificate")
         }

@@ -36,7 +36,7 @@ async fn connect(trust: TrustRoot) -> Result<Client, Box<dyn Error>> {
     Ok(Client::builder().genesis(trust).key_file(var("QUORATE_KEY")?)?.connect().await?)
 }
 
-/// The entry that a receipt proves, with the time of its block.
+/// Verifies the JSON receipt in `file`. Returns the block's time and the audit entry as one line.
 fn check(trust: &TrustRoot, file: &str) -> Result<String, Box<dyn Error>> {
     let receipt = Receipt::from_json(file)?;
     let verified = receipt.verify(trust)?;

@@ -1,4 +1,5 @@
-//! The bytes of a page. Numbers and fields are encoded as in [`super::row`].
+//! The encoding of a page, the unit in which the state tree is stored on disk. Numbers and fields
+//! are encoded as in [`super::row`].
 //!
 //! ```text
 //! page    = 1 row | 2 subtree subtree | 3 (bound link)+
@@ -15,7 +16,8 @@ use super::row::{put_field, put_number, take_field, take_number};
 use quorate_types::Digest;
 use std::sync::Arc;
 
-/// A page has at most as many levels as the Merkle tree.
+/// The maximum depth of the subtree in a page, which equals the depth of the whole Merkle tree. The
+/// decoder rejects deeper pages.
 const LEVELS: usize = 256;
 
 const EMPTY: u8 = 0;
@@ -28,8 +30,9 @@ pub(super) fn checksum(page: &[u8]) -> [u8; 8] {
     twox_hash::XxHash3_64::oneshot(page).to_be_bytes()
 }
 
-/// Encodes `node`. Its descendants must already be in the log, except for the forks that go into
-/// the same page as `node`.
+/// Encodes `node` as one page. The page refers to other pages by their addresses, so the
+/// descendants of `node` must already be in the page log. The exception is forks (inner Merkle
+/// nodes) that are encoded inside this same page.
 pub(super) fn encode(node: &Node, out: &mut Vec<u8>) {
     match node {
         Node::Empty => out.push(EMPTY),

@@ -1,5 +1,5 @@
-//! Finds out whether this node can accept transactions. `grpc.health.v1`, `/readyz` and the node's
-//! status all show the result.
+//! The readiness check: can this node accept transactions? The answer appears in the gRPC service
+//! `grpc.health.v1`, at `/readyz` and in the node's status.
 
 use crate::diagnostics::stall::results_text;
 use crate::pipeline::shared::Shared;
@@ -12,18 +12,18 @@ use tonic_health::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-/// How often a watched status is checked for a change.
+/// How often the gRPC `Watch` call checks whether the health status has changed.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// If this member has not heard from a quorum for this long, it assumes that nothing can commit. An
-/// idle ledger does not reach this limit, since members send each other a message at least every
-/// second.
+/// idle ledger causes no false alarm, because even idle members send each other a message at least
+/// once a second.
 const MAX_SILENCE_MS: u64 = 4_000;
 /// The services that a health check can name. The empty name stands for the whole server.
 const KNOWN_SERVICES: [&str; 2] = ["", "quorate.v1.Ledger"];
 
-/// Returns why this node cannot accept transactions, or why no quorum can commit them. Returns
-/// `None` if the node is ready. The check ignores how long ago the last block committed, because an
-/// idle ledger's nodes must count as ready.
+/// Returns the reason why this node is not ready, or `None` if it is ready. A node is ready if it
+/// can accept transactions and a quorum can commit them. The age of the last block does not matter,
+/// because an idle ledger makes no blocks and its nodes are still ready.
 pub(crate) fn why_not_ready(shared: &Shared) -> Option<String> {
     let published = shared.published();
     let status = published.status;

@@ -124,7 +124,7 @@ pub(crate) async fn run(directory: PathBuf, max_bytes: Option<u64>, shared: Arc<
     }
 }
 
-/// Logs an alarm when it begins and when it ends.
+/// Stores the current disk space warning. Writes to the log only when a warning appears or clears.
 fn log_alarm(shared: &Shared, alarm: Option<String>) {
     let before = shared.replace_disk_alarm(alarm.clone());
     match (before, alarm) {

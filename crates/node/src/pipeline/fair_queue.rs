@@ -45,12 +45,14 @@ pub(crate) const MAX_ITEMS_ON_PROBATION: usize = 128;
 /// `REST_FACTOR` times as long as the batch took to verify. These sources can therefore use at most
 /// a twentieth of a CPU core.
 const REST_FACTOR: u32 = 19;
-/// The budget of a client on probation per turn, unless its first item needs more. Small batches
-/// keep the pauses short, so that a new stream of an honest client soon gets its turn.
+/// How many signature checks a client on probation gets per turn. If its first item needs more
+/// checks, the client gets enough for that item. The number is small because the pause after an
+/// invalid signature grows with the batch (see [`REST_FACTOR`]). An honest client's new stream may
+/// be on probation too, and would have to wait out a long pause.
 const PROBATION_QUANTUM: usize = 4;
-/// When any client sends an invalid signature, a period of this length begins. During that period,
-/// the first item of every new stream is on probation. Without this rule, a client could escape
-/// probation by opening a new stream.
+/// For this long after any client has sent an invalid signature, the queue distrusts every new
+/// client stream: it puts the stream on probation for its first item. Otherwise the offending
+/// client could escape its own probation by opening a new stream.
 const WARY_PERIOD: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug)]
@@ -86,7 +88,8 @@ struct Class<T> {
     on_probation: VecDeque<Source>,
     /// Whether the last turn went to a source on probation.
     served_probation: bool,
-    /// Whether the last turn on probation went to a new stream.
+    /// Sources on probation are either new streams or senders of invalid signatures, and the two
+    /// kinds take turns. This field is true if a new stream was served last.
     served_new_stream: bool,
     waiting: usize,
     /// When a source of this class last sent an invalid signature.
@@ -130,7 +133,8 @@ pub(crate) struct FairQueue<T> {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Next<T> {
     Items(Vec<(Source, T)>),
-    /// All waiting items are from sources on probation, which must wait this long.
+    /// Poll again after this delay. An invalid signature has made the queue pause the sources on
+    /// probation, and no other source has queued items.
     After(Duration),
     Nothing,
 }
@@ -158,8 +162,9 @@ impl<T> Class<T> {
         self.waiting += 1;
     }
 
-    /// Takes the source on probation whose turn it is. Turns alternate between new streams, which
-    /// are probably honest, and sources that have sent an invalid signature.
+    /// Picks the next source to serve from those on probation. It alternates between two kinds:
+    /// sources that have sent an invalid signature, and new client streams. New streams are on
+    /// probation only as a precaution (see [`WARY_PERIOD`]), and are probably honest.
     fn next_on_probation(&mut self) -> Option<Source> {
         let is_new = |source: &Source| self.lanes.get(source).is_some_and(|lane| lane.probation == 1);
         let at = self.on_probation.iter().position(|source| is_new(source) != self.served_new_stream);
@@ -176,8 +181,8 @@ impl<T> Class<T> {
         })
     }
 
-    /// Whether there is a source to serve now. While `resting` is true, sources on probation must
-    /// wait.
+    /// Whether any source has items that may be taken now. `resting` is true if the sources on
+    /// probation are paused, in which case their items do not count.
     fn is_ready(&self, resting: bool) -> bool {
         !self.trusted.is_empty() || (!resting && !self.on_probation.is_empty())
     }
@@ -214,8 +219,8 @@ impl<T> Class<T> {
             batch.items.push((source, item));
             self.waiting -= 1;
         }
-        // Do not remove the lane when it becomes empty. A client's lane stays until its stream
-        // ends, because the lane records how long its source stays on probation.
+        // Keep the lane even if it is empty, because removing it would end the source's probation
+        // early. A client's lane is removed only when its stream ends.
         if lane.items.is_empty() {
             lane.credit = 0;
         } else if lane.probation > 0 {
@@ -266,7 +271,7 @@ impl<T> State<T> {
         self.peers.is_ready(resting) || self.clients.is_ready(resting)
     }
 
-    /// The next batch, with about `max_cost` signatures.
+    /// Takes the next batch of items. Together they need about `max_cost` signature checks.
     fn next(&mut self, max_cost: usize) -> Vec<(Source, T)> {
         let resting = !self.closed && self.resting().is_some();
         let mut batch = Batch { items: Vec::new(), cost: 0, max_cost, sealed: false };
@@ -373,8 +378,9 @@ impl<T> FairQueue<T> {
         state.peers.waiting + state.clients.waiting
     }
 
-    /// Puts `source` on probation. `took` is the time spent verifying the batch that contained the
-    /// invalid signature.
+    /// Puts `source` on probation because it sent an invalid signature, and pauses all sources on
+    /// probation. The pause is proportional to `took`, the time spent verifying the batch with that
+    /// signature.
     pub(crate) fn report_invalid(&self, source: Source, took: Duration) {
         let mut state = self.state();
         state.rest_until = Some(Instant::now() + took * REST_FACTOR);

@@ -1,6 +1,6 @@
-//! The clients of a Twins scenario. They send each request to two random processes at once, twins
-//! included. The two copies of a member therefore receive requests in different orders. Clients
-//! retry until they learn the outcome.
+//! The clients of a Twins scenario. They send each request to two randomly chosen processes at
+//! once. The two copies of a twinned member count as separate processes, so they receive requests
+//! in different orders. Clients retry until they learn the outcome.
 
 use crate::cluster::{Cluster, StoredOutcome};
 use quorate_engine::Answer;
@@ -33,8 +33,9 @@ impl Requests {
         self.waiting.len()
     }
 
-    /// Handles answers, creates new requests if `more` is set, and resends those that are due for a
-    /// retry.
+    /// Runs one step of the clients. They handle the answers that have arrived, and resend
+    /// unanswered requests that are due for a retry. If `more` is true, they also create new
+    /// requests.
     pub(super) fn act(&mut self, cluster: &mut Cluster, more: bool) {
         while let Some((token, answer)) = cluster.answers.pop_front() {
             self.on_answer(cluster, token, &answer);
@@ -79,7 +80,8 @@ impl Requests {
                 return;
             }
             let gateway = cluster.random.pick(&up);
-            // Check again: the previous iteration's submission may have crashed this gateway.
+            // The list `up` may be stale: the gateway may have crashed while it handled the request
+            // in the previous iteration.
             if cluster.is_up(gateway) {
                 let token = cluster.submit(gateway, waiting.transaction.clone());
                 self.tokens.insert(token, (gateway, number));

@@ -1,4 +1,4 @@
-//! Reads the state in a data directory or a backup, without changing any file.
+//! Reads the state from a node's data directory or from a backup copy, without changing any file.
 
 use super::folder::Folder;
 use super::manifest::Manifest;
@@ -49,9 +49,9 @@ impl std::fmt::Debug for StateReader {
     }
 }
 
-/// Opens the state in `directory`, which has either a state store or a state file. A state store
-/// can be read while its node is running, because the reader keeps the last checkpoint's files
-/// open.
+/// Opens the state in `directory`. The state is in one of two formats: a state store or a single
+/// state file. A state store can be read while its node is running. The reader keeps the last
+/// checkpoint's files open, so it can go on even if the node removes them.
 ///
 /// # Errors
 /// If the state is damaged or cannot be read.
@@ -66,8 +66,9 @@ pub fn open_state(directory: &Path, ledger: LedgerId) -> io::Result<OpenedState>
     let folder = Folder::new(Arc::new(RealDisk::open(&store)?), ledger);
     while let Some(manifest) = Manifest::read(&folder)? {
         match open_store(&folder, &manifest) {
-            // The node has meanwhile committed a later checkpoint and removed an old file. Retry
-            // with the new manifest.
+            // The manifest has changed since it was read. So the running node has stored a later
+            // checkpoint, and may have removed a file that the old manifest lists. Retry with the
+            // new manifest.
             Err(_) if Manifest::read(&folder)? != Some(manifest) => {}
             opened => return opened.map(OpenedState::Open),
         }
@@ -98,7 +99,8 @@ impl StateReader {
         self.position
     }
 
-    /// The proof of the state, if it was stored with one.
+    /// The header and certificate of the block that produced this state, if they were stored with
+    /// the state.
     pub fn proof(&self) -> Option<&StateProof> {
         self.proof.as_ref()
     }
@@ -120,8 +122,9 @@ impl StateReader {
         Ok(self.leaves_below(key)?.next().transpose()?.is_some_and(|(first, _)| first == key))
     }
 
-    /// Computes the root of the state from all keys and values. For a large state file, this method
-    /// creates an unnamed temporary file in `folder`. The temporary file takes 64 bytes per key.
+    /// Computes the state's Merkle root from all keys and values. If the state is in a large state
+    /// file, the computation needs 64 bytes per key of temporary disk space. It uses an unnamed
+    /// file in `folder`.
     pub fn root(&self, folder: &Path) -> io::Result<Digest> {
         match &self.source {
             Source::Store(tree, _) => tree.verify().map(|()| tree.root()),
@@ -129,8 +132,8 @@ impl StateReader {
         }
     }
 
-    /// Verifies the index's checksums. Does nothing for a state file, whose checksums cannot be
-    /// verified in read-only mode.
+    /// Verifies the checksums of the state store's index. Does nothing if the state is a single
+    /// state file, because that format's checksums cannot be verified in read-only mode.
     pub fn check_index(&self) -> io::Result<()> {
         match &self.source {
             Source::Store(_, index) => index.check(),

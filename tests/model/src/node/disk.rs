@@ -9,7 +9,7 @@ pub(super) struct Disk {
     pub(super) unsynced: Vec<Record>,
 }
 
-/// A log that also lists the records that were written through it.
+/// A log that appends records to `disk`, and keeps a copy of each in `written`.
 pub(super) struct RecordingLog<'d> {
     pub(super) disk: &'d mut Disk,
     pub(super) written: Vec<Record>,

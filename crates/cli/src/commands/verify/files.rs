@@ -1,4 +1,4 @@
-//! Finds and reads the files in which a node, or a backup, keeps a ledger.
+//! Finds and reads a ledger's files, either in a node's directory or in a backup copy.
 
 use crate::failure::{Failure, Result};
 use quorate_client::ErrorCode;
@@ -38,12 +38,12 @@ impl LedgerFiles {
             return Ok(Self { named: path.to_owned(), blocks, data, handovers: path.join("handovers") });
         }
         let what = format!("{} holds no ledger", path.display());
-        let why = "it has neither a directory blocks or data/blocks, nor *.blk files";
+        let why = "it contains no blocks/ directory, no data/blocks/ directory and no *.blk files";
         Err(Failure::input(what, why).fix("name the directory of a node, or its data directory"))
     }
 
-    /// Applies the stored handovers to `trust`, so that it knows the members of later epochs. A
-    /// handover lists the next epoch's members and is signed by the outgoing members.
+    /// Adds the members of later epochs to `trust`, by applying the stored handovers. A handover
+    /// lists the next epoch's members and is signed by the outgoing members.
     pub(crate) fn follow(&self, mut trust: TrustRoot) -> Result<TrustRoot> {
         let Ok(disk) = RealDisk::open(&self.handovers) else { return Ok(trust) };
         let handovers = Handovers::new(disk, trust.ledger());

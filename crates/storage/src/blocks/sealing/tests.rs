@@ -12,7 +12,8 @@ fn open<D: Disk>(disk: D, file_bytes: usize, durable: u64) -> BlockStore<D> {
     BlockStore::open_with(disk, LEDGER, file_bytes, Seq::new(durable)).unwrap()
 }
 
-/// Appends a block. Certificates come late and out of order, and some never come.
+/// Appends a block. After some blocks, also appends the certificates of two earlier blocks. So the
+/// store receives certificates late and out of order, and some blocks never get one.
 fn grow(store: &mut Store) {
     let height = store.tip().next().get();
     store.append(block(height)).unwrap();

@@ -19,8 +19,9 @@ use std::convert::Infallible;
 use std::future::ready;
 use utoipa::IntoParams;
 
-/// If a stream begins with a past block, the node first scans this many blocks below that block.
-/// From them, it learns the expiry times of keys that have since left the state.
+/// How many extra blocks the node reads before the first block of an event stream that starts in
+/// the past. Each event lists the keys that expired in its block. The state no longer holds expired
+/// keys, so the node must learn their expiry times from the earlier blocks that wrote them.
 const BLOCKS_BEFORE: u64 = 256;
 
 /// A block with its transactions and its signers. Ask for height 0 to get the newest block.
@@ -82,8 +83,9 @@ pub(super) async fn events(
             Err(Problem::pruned(service.lacks(Seq::new(first))))
         };
     }
-    // A stream that begins with past blocks also reports the keys that expired in those blocks. The
-    // state no longer has these keys, so the node reads their expiry times from earlier blocks.
+    // Events for past blocks must list the keys that expired in those blocks, but the state no
+    // longer has these keys. So start reading earlier, to learn the keys' expiry times from the
+    // blocks that wrote them.
     let mut from_height = first;
     if first <= newest {
         from_height = first.saturating_sub(BLOCKS_BEFORE).max(service.first_block()?.get());
@@ -134,7 +136,8 @@ async fn expiries(service: &Service) -> Result<Expiries, Problem> {
             return Ok(expiries);
         }
         after = answer.next;
-        // Let other tasks run, since the connections to peers use the same threads.
+        // Yield between pages. The connections to peers run on the same threads, so a long loop
+        // would delay them.
         tokio::task::yield_now().await;
     }
 }

@@ -76,8 +76,9 @@ impl Encoding {
     }
 }
 
-/// The path and query of the next page of a list. `names` lists query parameters as (name, value)
-/// pairs. Each value is a key or a topic, and is encoded for the URL.
+/// Builds the relative URL of a list's next page. `names` holds the query parameters as (name,
+/// value) pairs. Each value is a key or a topic in raw bytes, which this function encodes for the
+/// URL.
 pub(super) fn next_page(path: &str, names: &[(&str, &[u8])], limit: u32) -> String {
     let encoding = Encoding::of(names.iter().map(|(_, bytes)| *bytes));
     let names = names.iter().filter(|(_, bytes)| !bytes.is_empty());
