@@ -1,6 +1,6 @@
-//! Computes `QUORATE_CODE`, which identifies the code under simulation. The value is a hash of the
-//! simulated crates, the simulator itself and the versions of all external dependencies. Unit tests
-//! and programs (`bin`) are left out, because they cannot affect a simulated run.
+//! Computes `QUORATE_CODE`, a fingerprint of the code that the simulator runs. The value is a hash
+//! of the simulated crates, the simulator itself and the versions of all external dependencies.
+//! Unit tests and programs (`bin`) are left out, because they cannot affect a simulated run.
 
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
@@ -45,7 +45,8 @@ fn values<'lock>(package: &'lock str, name: &str) -> Vec<&'lock str> {
 fn dependencies(lock: &str) -> String {
     let packages: Vec<&str> = lock.split("[[package]]").skip(1).collect();
     let named = |dependency: &str| {
-        // The lock file writes "name version" when it holds several versions of a package.
+        // A dependency is listed as "name", or as "name version" if the lock file has several
+        // versions of the package.
         let (name, version) =
             dependency.split_once(' ').map_or((dependency, None), |(name, v)| (name, Some(v)));
         packages.iter().position(|package| {

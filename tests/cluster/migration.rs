@@ -1,7 +1,8 @@
-//! Migrates the stored ledgers that have format 1. The test repeats each migration many times, and
-//! kills the node partway through. Each kill comes one disk write later than the previous kill.
-//! Finally, the test downgrades the ledgers to format 1 again. The top of `upgrades.rs` says how to
-//! build the old program.
+//! Tests the migration of data directories from format 1, using ledgers saved by an old version of
+//! the program. The test repeats each migration many times, and kills the node partway through.
+//! Each kill comes one disk write later than the previous kill. Finally, the test downgrades the
+//! ledgers to format 1 again. The comment at the top of `upgrades.rs` says how to build the old
+//! version.
 
 use crate::disk_shim::DiskShim;
 use crate::harness::{Net, Place, copy, until};
@@ -13,9 +14,9 @@ use std::process::Command;
 
 const SIGKILL: i32 = 9;
 
-/// Runs node0 until it has migrated its state and removed the old state file. The disk shim counts
-/// the node's changes to the disk, and kills the node at change number `kill_at`. Returns whether
-/// that kill interrupted the migration.
+/// Runs node0 until it has migrated its state and removed the old state file. `DiskShim` intercepts
+/// and counts the node's changes to the disk, and kills the node at change number `kill_at`.
+/// Returns whether that kill interrupted the migration.
 fn migrate(net: &Net<'_>, kill_at: u32) -> bool {
     let log = net.place.path("migration.log");
     let mut command = net.command(&["node", "run", "--dir", "node0"]);

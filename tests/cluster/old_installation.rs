@@ -1,6 +1,6 @@
-//! Checks that this program works in an installation that was set up for commit 244d9de. The folder
-//! `installed` holds that commit's systemd unit file, alerts and operator documentation. The test
-//! takes the configuration and the scripts from that documentation.
+//! Checks that this program works in an installation that was set up for an older version, commit
+//! 244d9de. The folder `installed` holds that commit's systemd unit file, alerts and operator
+//! documentation. The test takes the configuration and the scripts from that documentation.
 
 use crate::harness::{Place, TIME_LIMIT};
 use crate::machines::{Machine, Network};
@@ -36,7 +36,8 @@ fn files_and_scripts_of_an_old_installation_work_unchanged() {
             std::fs::copy(machine.home.join(&member), alice.home.join(&member)).unwrap();
         }
     }
-    // In the documentation, `qpk1...` is a placeholder for a public key that a command has printed.
+    // The documented command has the placeholder `qpk1...` where the user pastes a public key. Fill
+    // in the real keys.
     let genesis = genesis.replace("--client qpk1...", "--client $(quorate key show client.pem)");
     alice.run(&genesis.replace("--operator qpk1...", "--operator $(quorate key show operator.pem)"));
     for (machine, name) in machines.iter().zip(NAMES) {
@@ -48,8 +49,8 @@ fn files_and_scripts_of_an_old_installation_work_unchanged() {
         ));
         start(machine, name, "");
     }
-    // The current unit file has `Type=notify`, so systemd waits for the node to report readiness.
-    // This socket stands in for systemd and receives the report.
+    // Also test what today's unit file needs. It has `Type=notify`, so systemd waits for the node
+    // to report that it is ready. This socket stands in for systemd and receives the report.
     let systemd = UnixDatagram::bind(alice.home.join("notify")).unwrap();
     systemd.set_read_timeout(Some(TIME_LIMIT)).unwrap();
     alice.until(&format!("QUORATE_GENESIS=genesis.toml {ALL_VOTE}"));

@@ -54,7 +54,7 @@ async fn sign_and_submit(client: Client, sender: PublicKey) -> Result<Option<Fai
     })
 }
 
-/// A program that tries only once to take the lease `mine`.
+/// Example code that makes one attempt to take a lease. It is never run; it only has to compile.
 #[allow(dead_code)]
 async fn try_once(client: Client) -> Result<bool, Error> {
     let candidate = client.candidate("mine", Duration::from_secs(15), "a program")?;

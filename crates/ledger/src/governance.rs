@@ -30,7 +30,8 @@ pub(crate) fn member_set(leaves: &Leaves, epoch: Epoch) -> Option<MemberSet> {
 }
 
 /// Decodes a leaf that stores a member set. Only block execution writes such leaves, and a quorum
-/// certifies them. An invalid leaf therefore means a bug.
+/// certifies them. An invalid leaf can therefore only come from a bug, so this function panics on
+/// it.
 pub(crate) fn read(leaf: &[u8]) -> MemberSet {
     MemberSet::from_bytes(leaf).expect("execution must have written a valid member set")
 }
@@ -48,12 +49,12 @@ pub(crate) fn proposals(leaves: &Leaves) -> impl Iterator<Item = (TransactionId,
 pub(crate) struct Epochs {
     /// The members that vote on the next block.
     pub(crate) members: Members,
-    /// The hash of `members`, for headers.
+    /// The hash of `members`. Block headers contain this hash.
     pub(crate) hash: quorate_types::Digest,
     /// The final height of the epoch that contains the last executed block. `None` until a
     /// membership change sets that height (G1).
     pub(crate) closes: Option<Seq>,
-    /// The keys of all members so far, in any epoch (G5).
+    /// The keys of all current and former members. A new member must not reuse them (G5).
     pub(crate) keys: BTreeSet<PublicKey>,
     /// The ids of all data directories that members have used, in any epoch.
     stores: BTreeSet<StoreId>,
@@ -67,9 +68,9 @@ impl Epochs {
     pub(crate) fn after(config: &LedgerConfig, leaves: &Leaves, height: Seq) -> Self {
         let sets = prefixed(leaves, &StateKey::MEMBER_SETS, &[]).map(|(_, leaf)| read(leaf));
         let sets: Vec<MemberSet> = sets.collect();
-        // Each member set votes on the blocks from `set.after + 1` through the next set's `after`.
-        // So the last set with `after <= height` votes on the next block. The last set with
-        // `after < height` voted on block `height` itself.
+        // Each member set takes over at block `set.after + 1`. Find two sets: `next` votes on block
+        // `height + 1`, and `own` voted on block `height`. They differ only if block `height` ended
+        // an epoch.
         let next = sets
             .iter()
             .rposition(|set| set.after <= height)
@@ -117,9 +118,10 @@ impl GovernanceCall<'_> {
         if let Ok(asked) = AccessRequest::from_payload(payload) {
             return self.change_access(asked, state);
         }
-        // A raise (a rules upgrade) that failed its preconditions falls through to this line. The
-        // raise does not decode as `Governance`, so it fails as malformed. An older program cannot
-        // decode any raise, so it records the same failure. Old and new replicas therefore agree.
+        // If the payload is a raise (a rules upgrade) whose preconditions failed, it also arrives
+        // here. It does not decode as `Governance`, so its result is `Malformed`. That is
+        // deliberate: older versions of the program do not know raises and record `Malformed` too,
+        // so old and new replicas agree on the result.
         let Ok(asked) = Governance::from_payload(payload) else {
             return failed(FailReason::Malformed, Vec::new());
         };
@@ -181,7 +183,8 @@ impl GovernanceCall<'_> {
         ready: Option<Ready>,
         state: &BlockState<'_>,
     ) -> Result<Changes, Refusal> {
-        // Refuse an impossible change at once, instead of when the last approval arrives.
+        // Check now that the membership change is possible. Otherwise an impossible change would be
+        // refused only when its last required approval arrives.
         self.seats_after(&change, state)?;
         let (waiting, expired) = self.waiting_proposals(state);
         if waiting.len() >= self.active.max_proposals {
@@ -195,9 +198,9 @@ impl GovernanceCall<'_> {
         Ok(changes)
     }
 
-    /// Separates the pending membership proposals from the expired ones. Returns the proposer of
-    /// each pending proposal, and the state changes that remove the expired proposals. The ledger
-    /// applies these removals when it executes the next proposal.
+    /// Scans the stored membership proposals, and returns two things: the proposer of each proposal
+    /// that is still pending, and the state changes that would delete the expired proposals. The
+    /// ledger applies these deletions whenever it stores a new proposal.
     pub(crate) fn waiting_proposals(&self, state: &BlockState<'_>) -> (Vec<PublicKey>, Changes) {
         let (mut waiting, mut expired) = (Vec::new(), Changes::new());
         for (key, leaf) in state.prefixed(&StateKey::PROPOSALS) {
@@ -209,8 +212,8 @@ impl GovernanceCall<'_> {
         (waiting, expired)
     }
 
-    /// Applies the proposed change if `pending` has enough approvals. Stores `pending` in the state
-    /// if approvals are still missing.
+    /// If the proposal `pending` has enough approvals, applies its membership change. Otherwise
+    /// stores the proposal in the state, where it waits for more approvals.
     fn advance(
         &self,
         id: TransactionId,
@@ -348,9 +351,9 @@ impl GovernanceCall<'_> {
         Ok(())
     }
 
-    /// G5: checks a joining member. No current or former member may have used the same keys or data
-    /// directory. There is one exception: a member that replaces a member of the same name may keep
-    /// the old keys and data directory.
+    /// G5: checks a joining member. Its keys and its data directory must differ from those of every
+    /// current and former member. There is one exception: if it replaces a member of the same name,
+    /// it may reuse that member's keys and data directory.
     fn check_joiner(
         &self,
         joiner: &Joiner,

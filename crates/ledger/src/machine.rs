@@ -70,8 +70,9 @@ pub struct Machine {
     /// known.
     epochs: Epochs,
     pending_work: PendingWork,
-    /// The checkpoint states that the store has yet to collect with `take_checkpoint`, oldest
-    /// first. Execution can be several checkpoints ahead of the store (K1).
+    /// The states at recent checkpoints, oldest first. Each waits here until the state store
+    /// collects it with `take_checkpoint`. Several may be waiting, because execution can run ahead
+    /// of the store (K1).
     checkpoints: VecDeque<StoredState>,
 }
 
@@ -117,8 +118,8 @@ impl Machine {
         Self::genesis_in(genesis, program, &Tree::default())
     }
 
-    /// Like [`Machine::genesis`], but builds the state on `empty`, an empty tree. The machine
-    /// writes the state to that tree's page log.
+    /// Like [`Machine::genesis`], but keeps the state on disk. The caller passes an empty state
+    /// tree as `empty`, and the machine writes the state to that tree's on-disk log of pages.
     ///
     /// # Errors
     /// Fails like [`Machine::genesis`], and also on a disk error.
@@ -207,7 +208,7 @@ impl Machine {
         self.epochs.members.epoch()
     }
 
-    /// The versions of the rules that the next block follows.
+    /// The versions of the rules by which the next block is executed.
     pub fn versions(&self) -> Versions {
         self.state.read().versions()
     }
@@ -221,8 +222,9 @@ impl Machine {
         self.program.rules_in(self.state.read().leaves()).map(|_| ())
     }
 
-    /// Checks that this program supports the rules that `stored` follows. Returns their version
-    /// numbers. Call this function before you [install](Machine::install) the state.
+    /// Checks that this program supports the rules that are in force in the state `stored`. Returns
+    /// the version numbers of those rules. Call this function before you
+    /// [install](Machine::install) the state.
     ///
     /// # Errors
     /// If `stored` cannot be read, or follows rules that the program does not know.
@@ -243,7 +245,7 @@ impl Machine {
         self.try_execute(seq, batch).expect("a state in memory reads no pages")
     }
 
-    /// Executes the next batch (N9); `None` is the null batch (M5).
+    /// Executes the next batch (N9). Pass `None` as `batch` to execute the null batch (M5).
     ///
     /// # Errors
     /// If a page of the state cannot be read or written. The process must then stop (D3).
@@ -291,8 +293,8 @@ impl Machine {
             MerkleTree::new(transactions().zip(results).map(|((id, _), result)| result.leaf_bytes(&id)))
         };
         // Hash the results before taking the write lock, so that readers are blocked for less time.
-        // This works only if the block has no blind puts, whose outputs are not final yet (see
-        // `kv/blind_puts.rs`).
+        // If the block has blind puts, hashing must wait. A blind put skips reading the old value,
+        // so its output is corrected below, when the writes are applied (see `kv/blind_puts.rs`).
         let results_tree = blind_puts.is_empty().then(|| hash_results(&results));
         let own_changes = own_changes(&changes);
         let mut state = self.state.write();
@@ -330,7 +332,7 @@ impl Machine {
 
     /// Simulates a memory fault by flipping a bit in the in-memory value of `key`. This replica's
     /// later headers then differ from those of its peers. Testnets and simulations use the fault to
-    /// test divergence detection (K4). Returns whether `key` has a value.
+    /// test divergence detection (K4). Returns `false` if `key` has no value to corrupt.
     pub fn corrupt(&mut self, key: &[u8]) -> bool {
         self.state.write().corrupt(key)
     }
@@ -347,9 +349,10 @@ impl Machine {
         Ok(())
     }
 
-    /// Returns the latest available state at or below height `upto`, and discards earlier ones. The
-    /// available states are the current state and the checkpoint states that no earlier call has
-    /// returned or discarded. Always returns `None` if the machine keeps its state only in memory.
+    /// The machine queues its state at each checkpoint. This function removes all queued states at
+    /// or below height `upto`, and returns the newest of them. If `upto` is the current height, it
+    /// first adds the current state to the queue. Always returns `None` if the machine keeps its
+    /// state only in memory.
     ///
     /// # Errors
     /// Returns the same errors as [`Machine::try_execute`].
@@ -390,8 +393,8 @@ fn stored_state(
 fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> io::Result<PendingWork> {
     let unchanged = BlockState::new(state.leaves(), &state.tree);
     let closing = epochs.closes.filter(|last| *last > state.height()).map(|_| state.time());
-    // If the program does not know the rules, the process exits before the next block. In that case
-    // there is no need to ask the application.
+    // Ask the application whether it needs a block. Skip the question if this program does not
+    // support the ledger's current rules, because the process then exits before the next block.
     let obligation = program.rules_in(state.leaves()).ok().and_then(|rules| {
         let application = &*program.application;
         let namespace = Namespace::new(&unchanged, application.name(), rules);

@@ -1,4 +1,5 @@
-//! Execution of a raise: a transaction that makes the ledger follow the next version of its rules.
+//! Executes raises. A raise is a transaction that upgrades the ledger to the next version of its
+//! rules.
 
 use crate::governance::{GovernanceCall, member_set};
 use crate::leaves::{Changes, prefixed};
@@ -15,10 +16,10 @@ impl GovernanceCall<'_> {
     ///
     /// The preconditions are the same in every version of the rules.
     ///
-    /// Replicas verify the signatures in a raise here, not before ordering. Older programs cannot
-    /// verify them, so a check before ordering would make replicas disagree on which batches are
-    /// valid. This function checks the signatures last, so that an impossible raise costs little
-    /// time.
+    /// The signatures inside a raise are verified here, during execution, and not before the raise
+    /// is ordered. Older versions of the program cannot verify them, so an earlier check would make
+    /// old and new replicas disagree on which batches are valid. Verifying signatures is slow, so
+    /// this function checks all other preconditions first.
     pub(crate) fn raise(&self, asked: &Raise, state: &BlockState<'_>) -> Option<Changes> {
         let target = &asked.target;
         let known = target.application == raise::LEDGER || target.application == self.application;
@@ -52,9 +53,10 @@ impl GovernanceCall<'_> {
         all_hold.then(|| Changes::from([(key, Some(Arc::from(target.version.to_be_bytes())))]))
     }
 
-    /// Whether `asked` has exactly the required number of operator approvals (A4). A ledger without
-    /// operators needs no approvals. On such a ledger, the members' signed declarations are enough:
-    /// they show that each member's administrator agrees to the raise.
+    /// Whether the raise `asked` has exactly the required number of operator approvals (A4). A
+    /// ledger without operators needs no approvals. Every raise also carries a signed declaration
+    /// from each member, and these declarations already show that the members' administrators
+    /// agree.
     fn has_approvals(&self, asked: &Raise, state: &BlockState<'_>) -> bool {
         if prefixed(state.leaves(), &StateKey::OPERATORS, &[]).next().is_none() {
             return asked.approvals.is_empty();
@@ -69,8 +71,8 @@ impl GovernanceCall<'_> {
     }
 }
 
-/// Whether `declarations` has exactly one entry for each member. A declaration states that the
-/// member's program knows the new rules. If the current epoch names a data directory for the
+/// Whether `declarations` has exactly one entry for each member. In its declaration, a member
+/// confirms that its program supports the new rules. If `members` lists a data directory for the
 /// member, the declaration must name the same directory.
 fn declares_everyone(members: &MemberSet, declarations: &[Declaration]) -> bool {
     let declares = |seat: &quorate_types::Seat| {

@@ -1,4 +1,4 @@
-//! An endpoint's handle on a UDP socket that a later endpoint can take over.
+//! Lets a QUIC endpoint take over the UDP socket of an earlier endpoint.
 //!
 //! After a QUIC connection closes, it keeps its socket open for three more probe timeouts (QUIC's
 //! retransmission timer). Each epoch has its own endpoint. If the next epoch's endpoint had to wait
@@ -20,8 +20,9 @@ use std::task::{Context, Poll};
 pub(crate) const JUMBO_PAYLOAD_BYTES: u16 = 8_952;
 /// The kernel can send or receive several packets in one call, up to this total size.
 const MAX_CALL_BYTES: usize = 65_507;
-/// The size of the socket's buffers. A proposal arrives in one burst, which overflows Linux's
-/// default of 208 KiB. Linux grants at most `net.core.rmem_max` and `net.core.wmem_max`.
+/// The size to request for the socket's buffers. Linux's default of 208 KiB is too small, because
+/// all packets of a proposal arrive in one burst. Linux caps the requested size at
+/// `net.core.rmem_max` for receiving and `net.core.wmem_max` for sending.
 const BUFFER_BYTES: usize = 4 << 20;
 
 #[derive(Debug)]
@@ -32,15 +33,15 @@ pub(crate) struct SocketHandle {
 
 impl SocketHandle {
     pub(crate) fn new(socket: &UdpSocket) -> io::Result<Arc<Self>> {
-        // Smaller buffers only cause retransmissions, so errors are ignored.
+        // Ignore a failure to enlarge the buffers: small buffers only cause more retransmissions.
         let options = SockRef::from(socket);
         let _ = (options.set_recv_buffer_size(BUFFER_BYTES), options.set_send_buffer_size(BUFFER_BYTES));
         let inner = TokioRuntime.wrap_udp_socket(socket.try_clone()?)?;
         Ok(Arc::new(Self { inner, receives: AtomicBool::new(true) }))
     }
 
-    /// Stops reading from the socket, so that further packets stay in its buffer for the next
-    /// endpoint. This handle can still send.
+    /// Stops reading from the socket, so that incoming packets wait in the socket's buffer until
+    /// the next epoch's endpoint reads them. This handle can still send.
     pub(crate) fn stop_receiving(&self) {
         self.receives.store(false, Ordering::Relaxed);
     }
@@ -77,7 +78,8 @@ impl AsyncUdpSocket for SocketHandle {
     }
 
     fn max_receive_segments(&self) -> usize {
-        // The endpoint sizes each receive buffer for this many packets of the largest size.
+        // The QUIC endpoint makes each receive buffer large enough for this many packets of maximum
+        // size. Cap the number, because one call never receives more than `MAX_CALL_BYTES`.
         self.inner.max_receive_segments().min(MAX_CALL_BYTES.div_ceil(usize::from(JUMBO_PAYLOAD_BYTES)))
     }
 

@@ -24,14 +24,16 @@ pub(crate) struct Peers {
     /// Each peer's deferred state-transfer requests. They wait until the peer's byte budget is
     /// refilled.
     pub(crate) deferred: BTreeMap<ReplicaId, Vec<Fetch>>,
-    /// When each peer was last sent certified blocks that it had not asked for.
+    /// For each peer, the last time that this replica sent it certified blocks without being asked.
     pub(crate) supplied: BTreeMap<ReplicaId, Monotonic>,
     /// R2: messages for views or slots that this replica has not reached yet. Only a few are kept
     /// per peer.
     pub(crate) future: BTreeMap<ReplicaId, VecDeque<CheckedMessage>>,
-    /// Each peer's highest PRE-PREPARE, PREPARE or COMMIT. Used to answer the peer's HELLO (D6).
+    /// Each peer's highest PRE-PREPARE, PREPARE or COMMIT. When the peer restarts and sends HELLO,
+    /// this replica sends the statement back, so that the peer can check its log for losses (D6).
     pub(crate) highest_vote: BTreeMap<ReplicaId, SignedStatement>,
-    /// Each peer's highest VIEW-CHANGE or NEW-VIEW. Used to answer the peer's HELLO (D6).
+    /// Each peer's highest VIEW-CHANGE or NEW-VIEW. When the peer restarts and sends HELLO, this
+    /// replica sends the statement back, so that the peer can check its log for losses (D6).
     pub(crate) highest_view: BTreeMap<ReplicaId, SignedStatement>,
     /// Maps each peer that has pruned old blocks to the first block that it still has.
     pub(crate) pruned: BTreeMap<ReplicaId, Seq>,
@@ -45,7 +47,7 @@ pub(crate) struct Peers {
 pub(crate) struct BlockFetch {
     /// The peer to ask next.
     pub(crate) next_peer: u16,
-    /// Whether the input being handled has delivered a block.
+    /// Whether the input that the replica is currently processing has delivered a block.
     pub(crate) progressed: bool,
     /// A peer that is so far ahead that this replica must fetch blocks. The gap is too large for
     /// the peer to close by resending the messages of individual slots.
@@ -57,7 +59,7 @@ pub(crate) struct BlockFetch {
 }
 
 impl Peers {
-    /// The length of the longest per-peer queue of early messages (R2).
+    /// The largest number of messages buffered from any one peer for future views or slots (R2).
     pub(crate) fn most_future(&self) -> usize {
         self.future.values().map(VecDeque::len).max().unwrap_or(0)
     }
@@ -75,21 +77,22 @@ impl Peers {
         self.pruned.len()
     }
 
-    /// The peers that suspect `view`, and why.
+    /// The peers that suspect the primary of `view` to be faulty, each with its reason.
     pub(crate) fn suspicions(&self, view: View) -> impl Iterator<Item = (ReplicaId, Suspicion)> + '_ {
         let of_view = self.status.iter().filter(move |(_, status)| status.view == view);
         of_view.filter_map(|(peer, status)| Some((*peer, status.suspicion?)))
     }
 
-    /// Whether `peer` suspects `view`, according to its latest STATUS (V1).
+    /// Whether `peer` suspects the primary of `view`, according to its latest STATUS (V1).
     pub(crate) fn suspects(&self, peer: ReplicaId, view: View) -> bool {
         self.status.get(&peer).is_some_and(|status| status.view == view && status.suspicion.is_some())
     }
 }
 
 impl<S: Signer> Replica<S> {
-    /// R2: buffers `message`, because this replica has not reached `view`. Only a few messages are
-    /// kept per peer. Peers resend a dropped message in response to a later STATUS.
+    /// R2: buffers `message`, which belongs to a `view` that this replica has not reached yet. The
+    /// buffer holds only a few messages per peer. Dropping a message is harmless: the peer resends
+    /// it when this replica's STATUS shows that it is missing.
     pub(crate) fn buffer_future(&mut self, from: ReplicaId, view: View, message: CheckedMessage) -> Verdict {
         const MAX_VIEWS_AHEAD: u64 = 1_024;
         if view.above(self.view.number()) > MAX_VIEWS_AHEAD {

@@ -2,8 +2,8 @@
 
 use quorate_types::{ReplicaId, SignedStatement};
 
-/// What a replica did with an input. A replica returns no errors: it ignores useless inputs and
-/// keeps proof of misbehaviour.
+/// What a replica did with an input. A bad input never causes an error. The replica either ignores
+/// it, or keeps it as evidence that the sender is faulty.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[must_use]
 pub enum Verdict {

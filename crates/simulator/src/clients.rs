@@ -22,8 +22,9 @@ pub struct Workload {
     pub keys: u64,
     /// The number of bytes added to every value.
     pub value_bytes: usize,
-    /// The probability that a client also signs a rival when it starts a transaction. A rival is a
-    /// different transaction with the same number (behaviour 43).
+    /// The probability that a client, when it starts a transaction, also signs a different
+    /// transaction with the same number. This second transaction is called a rival (Byzantine
+    /// behaviour 43).
     pub rivals: u64,
     /// The share of submissions that go to two gateways at once.
     pub copies: u64,
@@ -57,7 +58,8 @@ pub(crate) struct Clients {
 impl Clients {
     pub(crate) fn new(workload: Workload) -> Self {
         Self {
-            // The last entry is for the operator. `join` appends entries for other senders later.
+            // One transaction counter for each client, then one for the operator. `join` appends
+            // counters for further senders.
             next: vec![0; workload.clients + 1],
             workload,
             waiting: BTreeMap::new(),
@@ -105,15 +107,15 @@ impl Clients {
         self.next.clone()
     }
 
-    /// The transactions that still need an outcome. Transactions from unauthorized senders, such as
-    /// removed clients, need no outcome.
+    /// The transactions that the cluster has yet to answer. Leaves out transactions from
+    /// unauthorized senders, such as removed clients, because the cluster owes them no answer.
     fn entitled(&self, cluster: &Cluster) -> impl Iterator<Item = &(usize, u64, u8)> {
         let may_send = |waiting: &Waiting| cluster.may_send(&waiting.transaction.transaction.sender);
         self.waiting.iter().filter(move |(_, waiting)| may_send(waiting)).map(|(key, _)| key)
     }
 
-    /// Counts the transactions that began before `marks` was taken and still need an outcome.
-    /// `marks` comes from [`Self::marks`].
+    /// Counts the transactions that still need an outcome, but only those that had already begun
+    /// when [`Self::marks`] returned `marks`.
     pub(crate) fn waiting_since(&self, cluster: &Cluster, marks: &[u64]) -> usize {
         self.entitled(cluster).filter(|(client, number, _)| *number < marks[*client]).count()
     }
@@ -171,8 +173,8 @@ impl Clients {
         }
     }
 
-    /// Sends a transaction that must never execute: its number is beyond every session window, or
-    /// its signature is damaged (behaviours 44 and 45).
+    /// Sends an invalid transaction, which the ledger must never execute. Either its number is far
+    /// too high for its session, or its signature is damaged (behaviours 44 and 45).
     fn send_nonsense(&self, cluster: &mut Cluster) {
         let client = cluster.random.index(self.workload.clients);
         let operations = operations(&mut cluster.random, &self.workload, (client, 0, 9));
@@ -209,14 +211,16 @@ impl Clients {
                 self.waiting.remove(&key);
                 self.answered += 1;
             }
-            // After a restart, a gateway knows that the number is used, but has forgotten the
-            // outcome. So search the gateway's block store for the outcome, as a real node does.
+            // A restarted gateway knows that the transaction's number was used, but has forgotten
+            // the transaction's outcome. So search the gateway's block store for the outcome, as a
+            // real node does.
             Answer::Refused(refusal) if refusal.code == ErrorCode::NumberUsed => {
                 let done = match cluster.stored_outcome(gateway, &waiting.transaction) {
                     StoredOutcome::Proven => true,
                     StoredOutcome::Pending => false,
-                    // This gateway has pruned the block. Another gateway may still have the block,
-                    // so the client retries until all honest members have pruned it.
+                    // This gateway has pruned the block with the outcome, but another gateway may
+                    // still have it. The client gives up only once all honest members have pruned
+                    // the block.
                     StoredOutcome::Pruned => cluster.is_outcome_pruned(&waiting.transaction),
                 };
                 if done {
@@ -240,14 +244,15 @@ fn gateway(cluster: &mut Cluster) -> ReplicaId {
     ReplicaId::new(u16::try_from(cluster.random.below(n)).unwrap_or(0))
 }
 
-/// Draws a read or write of shared keys, so that the order of execution affects the results.
+/// Draws a random read or write. All clients use the same keys, so that the order of execution
+/// affects the results.
 pub(crate) fn operations(
     random: &mut Random,
     workload: &Workload,
     (client, number, rival): (usize, u64, u8),
 ) -> Operations {
-    // Draw a random number only if the run uses leases. In other runs, the extra draw would change
-    // all later random choices.
+    // Test `leases > 0` first, so that a run without leases consumes no random number here.
+    // Consuming one would shift all of that run's later random choices.
     if workload.leases > 0 && random.permille(workload.leases) {
         return Operations(vec![of_lease(random, client)]);
     }
@@ -265,8 +270,8 @@ pub(crate) fn operations(
     Operations(vec![operation])
 }
 
-/// Picks a random lease operation. All clients compete for the same two leases. For a write that
-/// requires a lease, the client guesses the fencing token.
+/// Picks a random lease operation. All clients compete for the same two leases. If the operation is
+/// a write guarded by a lease, its fencing token is a random guess, which may be wrong.
 fn of_lease(random: &mut Random, client: usize) -> Operation {
     let name = format!("lease{}", random.below(2)).into_bytes();
     let holder = [u8::try_from(client).unwrap_or(u8::MAX); 16];

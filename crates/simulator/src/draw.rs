@@ -1,7 +1,7 @@
 //! Generates a random run configuration from a seed. Each seed switches whole classes of faults on
 //! or off, so that some runs have only one class (swarm testing: Groce et al., ISSTA 2012). Every
-//! function with a `seed` parameter draws from its own random stream, and so does not affect other
-//! random choices.
+//! function here that takes a `seed` derives its own random stream from it. Changing one such
+//! function therefore does not change what the others draw.
 
 use crate::adversary::numbers;
 use crate::clients::Workload;
@@ -10,15 +10,18 @@ use crate::link::LinkFaults;
 use crate::random::Random;
 use quorate_types::{Parameters, ReplicaId};
 
-/// Behaviour 37 signs with an old key, so it is enabled only together with key rotation.
+/// Byzantine behaviour 37 signs with a key that has been replaced, so it is enabled only in runs
+/// that rotate keys.
 const RETIRED_KEY: u16 = 37;
-/// Behaviour 55 attacks leases, so it is enabled only in runs with leases.
+/// Byzantine behaviour 55 attacks leases with backdated proposals, so it is enabled only in runs
+/// with leases.
 const OLD_TIMES: u16 = 55;
-/// Behaviour 57 forges a certificate with a single signer. A separate random stream decides whether
-/// to enable the behaviour, so that other random choices are not affected.
+/// Byzantine behaviour 57 forges a certificate with a single signer. Whether a run enables it is
+/// drawn from a separate random stream, so that this draw does not change the run's other random
+/// choices.
 const ONE_SIGNER: u16 = 57;
-/// Behaviour 58 proposes requests from removed clients, so it is enabled only in runs that can
-/// remove clients.
+/// Byzantine behaviour 58 proposes requests from removed clients, so it is enabled only in runs
+/// that can remove clients.
 const DROPPED_REQUESTS: u16 = 58;
 
 /// A hardware fault of a member. The member counts as faulty.
@@ -73,9 +76,11 @@ pub struct Draw {
     pub workload: Workload,
     /// The maximum length of the fault phase, in steps of 20 ms.
     pub steps: u64,
-    /// The fault phase ends early after this many blocks.
+    /// The fault phase ends early once the ledger has this many blocks, but never before a minimum
+    /// number of steps.
     pub blocks: u64,
-    /// Byzantine replicas with their behaviours (docs/assurance.md).
+    /// The Byzantine replicas, each with the numbers of its attacks. docs/assurance.md lists these
+    /// attacks as numbered behaviours.
     pub liars: Vec<(ReplicaId, Vec<u16>)>,
     /// Members with faulty disks or memory.
     pub faulty_hardware: Vec<(ReplicaId, HardwareFault)>,
@@ -88,21 +93,23 @@ pub struct Draw {
     /// The batching threshold (N1). While a block is in flight, the primary proposes a further
     /// block only if at least this many requests are waiting.
     pub gather_requests: usize,
-    /// For each member, how many blocks it keeps before its last saved state; `None` keeps all. A
-    /// replica that needs older blocks must use state transfer (section T of docs/protocol.md).
+    /// For each member, how many old blocks it keeps, counting back from the height of its last
+    /// saved state. `None` keeps all blocks. A lagging replica that needs pruned blocks must use
+    /// state transfer (section T of docs/protocol.md).
     pub retain_blocks: Vec<Option<u64>>,
-    /// Whether clients keep sending in the healing phase. Even under this load, the cluster must
-    /// answer the transactions that were submitted before the healing phase.
+    /// Whether clients keep sending new transactions in the healing phase, which follows the fault
+    /// phase. Even under this load, the cluster must answer the transactions that were submitted
+    /// before the healing phase.
     pub load_while_healing: bool,
     /// The approximate message delay in the healing phase, in microseconds. For 20 % of seeds, the
     /// delay may be too long for the initial view timeout (V6).
     pub healed_delay: u64,
-    /// Members whose NEW-VIEW messages are lost even in the healing phase. The list is empty except
-    /// in tests of the liveness check.
+    /// Members whose NEW-VIEW messages are lost even in the healing phase. Only tests of the
+    /// liveness check fill this list, to stall the cluster on purpose.
     pub no_new_views_of: Vec<ReplicaId>,
-    /// Whether more than f members are Byzantine. The ledger may then fork. After a fork, signed
-    /// statements must prove that more than f members are faulty. The run also checks that replicas
-    /// neither panic nor exceed their memory bounds.
+    /// Whether more than f members are Byzantine. The ledger may then fork. If it does, the run
+    /// checks that the members' signed statements prove more than f of them faulty. The run also
+    /// checks that replicas neither panic nor exceed their memory bounds.
     pub too_many_liars: bool,
     /// Whether the run has no faults at all.
     pub calm: bool,
@@ -129,9 +136,9 @@ fn changes(seed: u64) -> u64 {
     on(&mut Random::new(seed ^ 0x0C4A_96E5), 200, 40)
 }
 
-/// Draws the rate of access changes. An access change must not cause a view change. A run can check
-/// this rule only if it has no faults, because faults cause view changes too. So more of the
-/// fault-free runs get access changes.
+/// Draws the rate at which access rights change. Fault-free (`calm`) runs are more likely to get
+/// such changes, because only these runs can check that an access change never causes a view
+/// change. In other runs, a fault could have caused the view change.
 fn access_changes(seed: u64, calm: bool) -> u64 {
     let mut random = Random::new(seed ^ 0x4D24_6B84);
     if random.permille(if calm { 400 } else { 100 }) { random.between(100, 600) } else { 0 }
@@ -141,8 +148,9 @@ fn kills(seed: u64) -> u64 {
     on(&mut Random::new(seed ^ 0x0F11_1ED5), 300, 30)
 }
 
-/// Draws the attacks on the membership. Behaviours 35 and 37 need a Byzantine replica. The operator
-/// carries out behaviour 36.
+/// Draws the attacks on membership changes. Behaviours 35 and 37 are left out if the run has no
+/// Byzantine replica to carry them out. Behaviour 36 needs none, because the operator carries it
+/// out.
 fn membership_attacks(seed: u64, liars: &[(ReplicaId, Vec<u16>)]) -> Vec<u16> {
     let mut random = Random::new(seed ^ 0xAB05_E5ED);
     let drawn: Vec<u16> = [35, 36, 37].into_iter().filter(|_| random.permille(60)).collect();
@@ -163,8 +171,8 @@ fn with_memory_faults(
     faulty_hardware.into_iter().map(|(member, fault)| (member, drawn(fault))).collect()
 }
 
-/// Adds behaviours to the first Byzantine replica, if there is one. These behaviours are drawn from
-/// separate random streams.
+/// May give the first Byzantine replica further behaviours: those that the main random draw leaves
+/// out, and that have random streams of their own.
 fn add_separate_behaviours(
     seed: u64,
     membership_attacks: &[u16],
@@ -173,9 +181,9 @@ fn add_separate_behaviours(
 ) {
     let old_times = leases(seed) > 0 && Random::new(seed ^ 0x01D7_13E5).permille(400);
     if old_times {
-        // Behaviour 55 backdates proposals. The longer the view timeout, the older the timestamps
-        // that backups accept without suspecting the primary (N2). So use a long timeout, to let
-        // the primary backdate further.
+        // With behaviour 55, the primary puts old timestamps on its proposals. Backups suspect the
+        // primary if a timestamp is too old, and the tolerated age grows with the view timeout
+        // (N2). So use a long timeout, which lets the primary use older timestamps.
         (parameters.view_timeout_ms, parameters.view_timeout_max_ms) = (1_000, 8_000);
     }
     let one_signer = Random::new(seed ^ 0x051A_6E12).permille(80);
@@ -262,8 +270,8 @@ impl Draw {
             access_changes: if too_many_liars { 0 } else { access_changes(seed, false) },
             membership_attacks,
             workload: Workload { leases: leases(seed), ..workload(random) },
-            // With this many steps, more than half of the seeds reach their target of `blocks`
-            // blocks.
+            // The step limit is high enough that more than half of the runs reach the block count
+            // in the next field before they run out of steps.
             steps: random.between(280, 900) * 3 / 2 / (1 + u64::from(n > 7)),
             blocks: random.between(101, 112),
             liars,
@@ -285,10 +293,11 @@ impl Draw {
     /// Picks a message delay that may be too long for the initial view timeout, but never for the
     /// maximum timeout (V6).
     ///
-    /// A view change and a commit together take five message delays. Jitter can stretch each delay
-    /// to 1.5 times the returned value, so the five delays total at most 7.5 times that value. The
-    /// returned value is at most an eighth of the maximum timeout, as measured on the fastest
-    /// clock. So all five delays fit into that timeout.
+    /// The maximum timeout must leave time for a view change and a commit, which together take five
+    /// messages in a row. With jitter, each message takes up to 1.5 times the chosen delay, so all
+    /// five take up to 7.5 times that delay. This function therefore picks at most an eighth of the
+    /// maximum timeout. It uses the timeout of the member with the fastest clock, which expires
+    /// first.
     ///
     /// In some runs the maximum timeout is 32 times the initial timeout. The delay that this
     /// function picks is then so long that replicas make progress only after they have doubled
@@ -342,8 +351,8 @@ impl Draw {
     }
 }
 
-/// Returns one number for each member. With a probability of `chance` permille, the numbers come
-/// from `draw`. Otherwise all of them are `usual`.
+/// Returns one number for each member. With a probability of `chance` permille, calls `draw` once
+/// for each member. Otherwise every member gets the default value `usual`.
 fn drawn(
     random: &mut Random,
     chance: u64,
@@ -427,7 +436,8 @@ fn faulty(random: &mut Random, n: u16, most_liars: usize, f: usize) -> Faulty {
         let count = random.between(1, 3);
         let mut ways: Vec<u16> = (0..count).map(|_| all[random.index(all.len())]).collect();
         if beyond && random.permille(700) {
-            // If more than f replicas have behaviour 48, they can fork the ledger.
+            // This run has more than f Byzantine replicas. Prefer behaviour 48, with which they
+            // collude to fork the ledger.
             ways = vec![48];
         }
         ways

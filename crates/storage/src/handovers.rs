@@ -44,8 +44,9 @@ impl<D: Disk> Handovers<D> {
         self.disk.sync_directory()
     }
 
-    /// Given a log's `records`, returns the height at which the previous epoch ended. Returns zero
-    /// if the log belongs to epoch 0, or if the previous epoch's handover is missing.
+    /// Finds the epoch to which the log with these `records` belongs, and returns the height at
+    /// which the epoch before it ended. Returns zero if the log belongs to epoch 0, or if the
+    /// previous epoch's handover is missing.
     ///
     /// # Errors
     /// If the disk fails or the handover's file is damaged.

@@ -30,7 +30,8 @@ pub struct Members {
     epoch: Epoch,
     /// The last block of the previous epoch. The members vote on the slots after that block (G2).
     after: Seq,
-    /// The certificate of block `after`. Present only if the member set came from a handover.
+    /// The certificate for the previous epoch's last block. Present only if this member set was
+    /// read from a handover.
     closing: Option<BlockCertificate>,
     quorums: Quorums,
     members: Vec<Member>,
@@ -139,7 +140,8 @@ impl Members {
         self.iter().find(|(_, member)| member.vote == *key).map(|(id, _)| id)
     }
 
-    /// The primary of a view: member `(epoch + view) mod n` (N).
+    /// The primary of a view, which is the member with index `(epoch + view) mod n`. See section N
+    /// of `docs/protocol.md`.
     pub fn primary(&self, view: View) -> ReplicaId {
         let n = u64::from(self.count());
         let index = (self.epoch.get() % n + view.get() % n) % n;

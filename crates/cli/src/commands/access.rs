@@ -64,7 +64,7 @@ pub(crate) async fn run_operators(context: &Context, command: Operators) -> Resu
     decide(context, change).await
 }
 
-/// Proposes one change as an operator.
+/// Acts as an operator and proposes `change`, a change to the ledger's access rights.
 pub(crate) async fn decide(context: &Context, change: AccessChange) -> Result {
     Council::meet(context).await?.decide(change).await
 }
@@ -134,7 +134,7 @@ async fn rotate(context: &Context, to: &Path, at_once: bool) -> Result {
         "replaced": public_key_to_text(&old),
     });
     context.output.data(&document, || {
-        let old = if at_once { "the old key is revoked" } else { "the old key ends in an hour" };
+        let old = if at_once { "the old key is revoked" } else { "the old key expires in an hour" };
         format!("sign with {} from now on; {old}", to.display())
     });
     Ok(())
@@ -146,7 +146,7 @@ async fn settle(context: &Context, client: &Client, height: u64) {
     let late = client.access().settle(height).await;
     if !late.is_empty() {
         context.output.note(format!(
-            "warning: {} has not executed block {height} yet, so it does not know the change",
+            "warning: {} has not executed block {height}, so it does not see the change yet",
             late.join(", ")
         ));
     }
@@ -168,7 +168,7 @@ pub(crate) async fn approve(context: &Context, client: &Client, proposal: Transa
     Council::of(context, client.clone()).await?.report(&[proposal], &done, &words, json!({})).await
 }
 
-/// Formats `rights` as text. The rights come from a state that a quorum of members has signed.
+/// Formats a key's rights as text, followed by a line that names the block whose state proves them.
 pub(crate) fn rights_text(rights: &KeyRights) -> String {
     let name = rights.name().map_or_else(String::new, |name| format!("{}  ", word(name)));
     format!(

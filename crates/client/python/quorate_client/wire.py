@@ -23,12 +23,12 @@ for _file in descriptor_pb2.FileDescriptorSet.FromString((files(__package__) / "
     _POOL.Add(_file)
 SERVICE = _POOL.FindServiceByName("quorate.v1.Ledger")
 _KINDS = {1: "attest", 2: "checkpoint"}
-# Limits that no honest answer exceeds.
+# Size limits for the fields of a gateway's answer. An honest gateway never exceeds them.
 _MAX_APP_BYTES, _MAX_VOTES, _MAX_SIBLINGS, _MAX_LINKS = 32, 100, 32, 1_024
 
 
 def message(name: str) -> Any:
-    """The class of a message."""
+    """Returns the Python class of the protobuf message `quorate.v1.<name>`."""
     return message_factory.GetMessageClass(_POOL.FindMessageTypeByName(f"quorate.v1.{name}"))
 
 
@@ -96,7 +96,7 @@ def handover_from(wire: Any) -> Handover:
 
 
 def state_from(wire: Any) -> ProvenState:
-    """Converts an answer without verifying it."""
+    """Converts a protobuf answer to a `ProvenState`. Does not verify its proofs."""
 
     def leaf(of: Any) -> tuple[bytes | None, StatePath]:
         end = _exactly(of.terminal, 64) if of.terminal else None
@@ -117,7 +117,7 @@ def state_from(wire: Any) -> ProvenState:
 
 
 def receipt_from(wire: Any) -> Receipt:
-    """Converts an answer without verifying it."""
+    """Converts a protobuf answer to a `Receipt`. Does not verify its proofs."""
 
     def path(of: Any) -> Path:
         if len(of.siblings) > _MAX_SIBLINGS:

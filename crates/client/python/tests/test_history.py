@@ -1,4 +1,4 @@
-"""Who wrote a key or a topic, and when."""
+"""Tests the history queries, which report who wrote to a key or a topic, and when."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from quorate_client.names import names_in
 def test_an_expiry_is_a_write_of_the_first_block_without_the_key() -> None:
     walk, sender = Walk(), bytes(32)
     put = ("put", b"1")
-    # Each block is a tuple of height, time and steps. The newest block comes first. At time 10, the
-    # key gets a time to live of 5 ms.
+    # Each block is (height, time in ms, operations on the key), and the newest comes first. Block 1
+    # writes the key at time 10 with a time to live of 5 ms, so the key expires in block 3.
     blocks = [
         (3, 15, [Step(1, b"c", sender, put)]),
         (2, 14, []),

@@ -1,4 +1,4 @@
-"""A genesis that names many clients. These tests need no ledger."""
+"""Tests parsing a genesis that lists many clients. These tests need no running ledger."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from quorate_client.keys import KeyFileError, public_key_from_text, public_key_t
 
 
 def clients(count: int) -> str:
-    """Tables of clients, as `quorate` writes them."""
+    """Returns `count` `[[client]]` tables for a genesis file, in the layout that `quorate` writes."""
     keys = (public_key_to_text(hashlib.sha256(b"%d" % number).digest()) for number in range(count))
     return "".join(f'\n[[client]]\nname = "client {number}"\nkey = "{key}"\n' for number, key in enumerate(keys))
 

@@ -1,4 +1,4 @@
-"""`ledger.binpb` is `proto/quorate/v1/ledger.proto`, compiled."""
+"""Checks that `ledger.binpb`, the compiled form of `proto/quorate/v1/ledger.proto`, is current."""
 
 from __future__ import annotations
 

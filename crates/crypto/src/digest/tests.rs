@@ -1,5 +1,5 @@
-//! Tests that `sha256_short` computes SHA-256, and that empty batches and the null batch have
-//! different digests (M5).
+//! Tests that `sha256_short` computes SHA-256, and that an ordinary batch without transactions
+//! never has the digest of the null batch (M5).
 
 use super::*;
 use crate::HashedBatch;

@@ -1,5 +1,5 @@
-//! TLS for the client API. TLS keeps requests and answers confidential. With or without TLS,
-//! clients verify receipts and proofs against the members' signatures.
+//! TLS for the client API. TLS keeps requests and answers confidential. Clients do not need TLS to
+//! trust receipts and proofs, because they always check the members' signatures on them.
 
 use crate::api::access_log::AccessLog;
 use crate::api::certificate::{RenewedTls, Served, expiry_ms};

@@ -23,7 +23,7 @@ struct Lossy<'c, W> {
 }
 
 impl<W: Write> Write for Lossy<'_, W> {
-    /// `tracing` passes one whole line in each call.
+    /// `tracing` passes one whole line in each call, so each failed call counts as one lost line.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         if self.to.write_all(line).is_err() {
             self.lost.fetch_add(1, Ordering::Relaxed);
@@ -44,8 +44,9 @@ const PIPE_BYTES: usize = 4_096;
 /// not wait for stderr again: it writes the next line only if stderr is ready at once.
 static IS_STUCK: AtomicBool = AtomicBool::new(false);
 
-/// Writes log lines to stderr without blocking indefinitely. A stalled reader, such as a terminal
-/// after Ctrl-S or a hung service, must not stop the replica.
+/// Writes log lines to stderr without blocking indefinitely. The replica must keep running even if
+/// nothing reads stderr, for example because Ctrl-S has paused the terminal or the logging service
+/// hangs.
 struct Stderr;
 
 impl Write for Stderr {
@@ -88,10 +89,10 @@ fn level(word: &str) -> Option<&'static str> {
     })
 }
 
-/// Translates `text`, the value of `log.level`, into filter directives for `tracing`. Rejects an
-/// unknown level, since `tracing` would mistake the level for a module name and log only that
-/// module. If `text` sets no overall level and only lists modules, the unlisted modules log at
-/// level `warn`.
+/// Translates `text`, the value of `log.level`, into filter directives for `tracing`. Rejects a
+/// misspelled or unknown level, because `tracing` would take the word for a module name and
+/// suppress the logs of all real modules. If `text` sets no overall level and only lists modules,
+/// the unlisted modules log at level `warn`.
 fn directives(text: &str) -> Result<String, String> {
     let unknown = |word: &str| {
         format!("{word:?} is not a log level. The levels are off, error, warn, info, debug and trace")

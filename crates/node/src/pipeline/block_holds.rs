@@ -1,6 +1,6 @@
-//! Delays the pruning of blocks during a state transfer. After fetching a state, a peer needs the
-//! blocks that follow it. If those blocks were pruned during each long transfer, the peer would
-//! have to start over again and again.
+//! Delays the pruning of blocks while a peer fetches a state from this replica. Afterwards, the
+//! peer needs the blocks that follow that state. If those blocks were pruned during each long
+//! transfer, the peer would have to start over again and again.
 
 use quorate_storage::supply::transfer_time;
 use quorate_types::Seq;
@@ -9,16 +9,16 @@ use std::time::Instant;
 
 #[derive(Debug, Default)]
 pub(crate) struct BlockHolds {
-    /// Maps the height of each served state to a deadline. The blocks above that height are kept
-    /// until the deadline.
+    /// For each state that peers are fetching from this replica, maps the state's height to a
+    /// deadline. The blocks above that height are kept until the deadline.
     until: BTreeMap<Seq, Instant>,
     /// The height of the newest state that this replica has served.
     highest: Seq,
 }
 
 impl BlockHolds {
-    /// Records that a peer is fetching the state at `height`. `bytes` is the size of the state, and
-    /// determines how long the later blocks are kept.
+    /// Records that a peer is fetching the state at `height`. The blocks above that height are then
+    /// kept for as long as the transfer may take, which depends on the state's size in `bytes`.
     pub(crate) fn serve(&mut self, height: Seq, bytes: u64, now: Instant) {
         if height > self.highest {
             self.highest = height;

@@ -16,8 +16,8 @@ use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog, Transfer
 use quorate_types::{Members, Record};
 use std::sync::Arc;
 
-/// An open data directory, and this node's identity as a member. The identity is for the epoch of
-/// the directory's log.
+/// An open data directory, and this node's identity as a member of the epoch that the directory's
+/// log belongs to.
 pub(crate) struct Loaded {
     pub(crate) member: LocalMember,
     pub(crate) metrics: Arc<Metrics>,
@@ -34,7 +34,8 @@ pub(crate) struct Loaded {
 /// The data that the protocol needs to resume after a restart.
 pub(crate) struct Resume {
     pub(crate) recovered: Recovered,
-    /// The log records as read at startup. Empty unless `node.record` is set.
+    /// The records that the log held at startup. Empty unless the setting `node.record` tells the
+    /// node to record its inputs for `quorate debug replay`.
     pub(crate) records: Vec<Record>,
     /// The parts of a state that were fetched before the node stopped.
     pub(crate) fetched_parts: Option<ResumedTransfer>,
@@ -47,9 +48,9 @@ pub(crate) struct Previous {
     /// The previous epoch's stores, still open. By reusing them, the node keeps its cache and need
     /// not execute blocks again.
     pub(crate) stores: Option<Stores>,
-    /// Whether the last call of [`load`] reused `stores`. If `load` reports damage after reusing
-    /// the stores, the caller can call `load` again. The second call may succeed, since it opens
-    /// the stores afresh from disk.
+    /// Whether the last call of [`load`] reused `stores`. The caller needs to know this when `load`
+    /// reports damage. If the stores were reused, a second call may still succeed, because it opens
+    /// them afresh from disk.
     pub(crate) was_taken_over: bool,
     /// The node holds a lock on this file, so that other processes can tell that the node is
     /// running. See [`DataDirectory::show_running`].
@@ -58,8 +59,8 @@ pub(crate) struct Previous {
     pub(crate) peer_socket: Option<std::net::UdpSocket>,
 }
 
-/// Opens the data directory. Takes the open stores out of `previous`. Creates `previous.metrics` if
-/// that field is `None`.
+/// Opens the data directory. If `previous` holds stores that are still open and match the log,
+/// reuses them instead of opening them again. Creates `previous.metrics` if that field is `None`.
 pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) -> Result<Loaded, NodeError> {
     let mut directory = DataDirectory::open(&config.node.dir, &keys.identities())?;
     previous.running = directory.show_running();
@@ -115,8 +116,9 @@ pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) ->
     Ok(Loaded { member, metrics, directory, log, stores, handovers, transfer, resume })
 }
 
-/// Finds the member that has this node's keys. `members` is the member set of the log's epoch. The
-/// function follows the stored handovers from the genesis to that epoch.
+/// Finds the member that has this node's keys in `members`, the member set of the log's epoch.
+/// First verifies that set: the stored handovers must lead from the genesis to exactly these
+/// members.
 fn find_seat(
     keys: &Keys,
     handovers: &Handovers<RealDisk>,

@@ -1,5 +1,6 @@
-//! Behaviour 26: the new primary's NEW-VIEW lists the wrong VIEW-CHANGEs. It names a sender twice,
-//! a sender that is not a member, or an unknown VIEW-CHANGE.
+//! Behaviour 26: the new primary's NEW-VIEW lists the wrong VIEW-CHANGEs. The list has one of three
+//! defects: a sender appears twice, a sender is not a member, or an entry refers to an unknown
+//! VIEW-CHANGE.
 
 use super::{Behaviour, Held, Liar, at_once, flipped};
 use quorate_types::{Message, NewView, ReplicaId, Statement};

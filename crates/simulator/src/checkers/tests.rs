@@ -52,7 +52,7 @@ fn commit(view: u64, seq: u64, byte: u8) -> Statement {
     Statement::Commit { view: View::new(view), seq: Seq::new(seq), digest: digest(byte) }
 }
 
-/// A prepared certificate of view 0 without signatures.
+/// Builds a `PreparedCertificate` for slot `seq` in view 0. It contains no signatures.
 fn entry(cluster: &Cluster, seq: u64) -> PreparedCertificate {
     PreparedCertificate {
         epoch: cluster.members().epoch(),
@@ -300,8 +300,8 @@ fn s11_a_state_that_the_model_does_not_reach() {
     // expects a different result for the second block's put.
     let missed = Reference::of(&cluster.genesis).block(&second, &machine.state(), parameters);
     assert_eq!(missed.unwrap_err().property, "S11 reference ledger");
-    // `behind` skipped the second block. The checker detects the state mismatch even though the
-    // third block is empty.
+    // The model `behind` skipped the second block, so its state differs from the machine's. The
+    // checker must notice this even in an empty block, which has no results to compare.
     let third = execute(&mut machine, Vec::new());
     let unchanged = behind.block(&third, &machine.state(), parameters);
     assert_eq!(unchanged.unwrap_err().property, "S11 reference ledger");
@@ -325,8 +325,8 @@ fn g4_a_member_that_keeps_a_key_that_it_replaced() {
     assert!(!reference::follows(&change, &before, &others), "another member left");
 }
 
-/// The members of the next epoch. `signers` is how many members sign the certificate that closes
-/// the previous epoch.
+/// Builds the member set of the next epoch, including a certificate for the current epoch's last
+/// block. `signers` is the number of signatures in that certificate.
 fn next_epoch(cluster: &Cluster, members: Vec<quorate_types::Member>, signers: u16) -> Members {
     let block = execute(&mut machine(cluster), Vec::new());
     let closing = certificate(&block, cluster, signers);
@@ -430,8 +430,9 @@ fn s18_a_signature_that_holds_in_one_domain_only() {
         let message = vote(&cluster, ONE, statement);
         assert!(domains::separate(cluster.members(), &message).is_ok());
     }
-    // The check requires that a statement's signed bytes change if the ledger ID is replaced with
-    // `[9; 32]`. To make the check fail, use a ledger whose real ID is already `[9; 32]`.
+    // `domains::separate` replaces the ledger ID with `[9; 32]` and expects the statement's signed
+    // bytes to change. To provoke a violation, use a ledger whose real ID is already `[9; 32]`, so
+    // that the bytes stay the same.
     let own = Cluster::new(&Setup::of(4), Network::Manual(VecDeque::new()), 1);
     let mut genesis = own.genesis.clone();
     genesis.name = "other".to_owned();
@@ -458,7 +459,8 @@ fn m5_repair_beyond_its_budget() {
         Message::Batch(Arc::new(Batch { time: LedgerTime(EPOCH_MS), transactions }))
     };
     let batches: Vec<Message> = (0..8).map(|_| batch(4_000)).collect();
-    // The messages for the last resent slot may exceed the budget.
+    // Four batches exceed the budget of 8,000 bytes, but pass: the checker lets a replica finish
+    // resending its last slot, even beyond the budget.
     assert!(repairs::within(ONE, 8_000, batches[..4].iter()).is_ok());
     let beyond = repairs::within(ONE, 8_000, batches.iter()).unwrap_err();
     assert_eq!(beyond.property, "M5 repair within its budget");

@@ -12,7 +12,7 @@ use quorate_types::{ReplicaId, Seq};
 pub enum DiskFault {
     /// All data is lost, and the operator starts with empty disks.
     Lost,
-    /// An old backup is restored.
+    /// The disks are replaced with an outdated copy of themselves.
     Old,
     /// A bit of the log flips.
     LogBit,
@@ -83,9 +83,9 @@ impl Cluster {
         }
     }
 
-    /// Makes `member` prune old blocks. `blocks` is the minimum number of blocks to keep below the
-    /// height of the member's last saved state. Pruning removes only whole files, so more blocks
-    /// may remain.
+    /// Makes `member` prune old blocks. Counting back from the height of its last saved state, the
+    /// member keeps at least the number of blocks given in `blocks`. Pruning removes only whole
+    /// files, so more blocks may remain.
     pub fn set_retain_blocks(&mut self, member: ReplicaId, blocks: u64) {
         self.nodes[member.index()].retain_blocks = Some(blocks);
     }
@@ -101,8 +101,8 @@ impl Cluster {
         self.nodes[member.index()].process.as_ref().map(|process| process.blocks.first())
     }
 
-    /// The heights at which `member` may have signed wrong headers. The member signs nothing more
-    /// for those heights (K4).
+    /// The heights for which `member` no longer signs anything, because it may already have signed
+    /// wrong headers for them (K4).
     pub fn disputed(&self, member: ReplicaId) -> Option<Disputed> {
         self.nodes[member.index()].process.as_ref()?.blocks.disputed()
     }
@@ -172,8 +172,8 @@ impl Cluster {
         disks.state.lie_about_syncs();
     }
 
-    /// Cuts `member`'s power if its disks are full or faulty. The member can then restart with
-    /// working disks.
+    /// Repairs `member`'s disks if they are full or failing. These simulated faults last until the
+    /// next crash, so this function crashes the member.
     pub fn mend_disks(&mut self, member: ReplicaId) {
         let disks = &self.nodes[member.index()].disks;
         if disks.log.fails() || disks.blocks.fails() || disks.state.fails() {
@@ -203,8 +203,9 @@ impl Cluster {
         node.backup = Some(image);
     }
 
-    /// Damages the disks of a member that is down. Also tells `expected_log`, the model of the
-    /// member's log, that records may be missing. Does not mark the member as faulty.
+    /// Damages the disks of a member that is down. Also updates `expected_log`, the simulator's
+    /// model of the member's log, so that the model allows for the lost records. Does not mark the
+    /// member as faulty.
     pub fn damage(&mut self, member: ReplicaId, fault: DiskFault) {
         let node = &mut self.nodes[member.index()];
         match fault {
@@ -230,9 +231,9 @@ impl Cluster {
         }
     }
 
-    /// A hash of the coarse state of the cluster, used to count distinct states. The hash covers
-    /// whether links are cut. It also covers each member's phase, what the member waits for, and
-    /// its lead over the slowest member.
+    /// Hashes a rough summary of the cluster, so that the simulator can count how many different
+    /// situations it has reached. The summary says whether links are cut. For each member, it gives
+    /// the phase, what the member is waiting for, and how far it is ahead of the slowest member.
     pub fn abstract_state(&self) -> u64 {
         let statuses: Vec<_> = self
             .nodes

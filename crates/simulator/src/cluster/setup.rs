@@ -1,4 +1,5 @@
-//! Builds the genesis of a simulated cluster, and signs for its members and clients.
+//! Builds the genesis of a simulated cluster, and signs messages on behalf of its members and
+//! clients.
 
 use super::{Cluster, EPOCH_MS};
 use crate::replica::{transport_key, vote_key};

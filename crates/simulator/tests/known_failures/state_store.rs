@@ -7,7 +7,8 @@ use quorate_types::Seq;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Writes `count` values. The state outgrows the cache, so replicas read pages from disk.
+/// Writes `count` values. The values are large enough that the state outgrows the cache, which
+/// forces replicas to read pages from disk.
 fn write(world: &mut World, count: u16) {
     for _ in 0..count {
         let key = world.cluster.random.below(60);
@@ -26,7 +27,8 @@ fn filled(retain_blocks: Option<u64>) -> World {
     world
 }
 
-/// Checks that member 3 votes. Stops another member, so that no quorum can form without member 3.
+/// Checks that member 3 votes. To do so, stops another member and waits for a transaction to
+/// commit, which now needs member 3's vote.
 fn votes(mut world: World) {
     world.cluster.crash(id(1));
     world.lost = BTreeSet::from([id(1)]);
@@ -35,9 +37,10 @@ fn votes(mut world: World) {
     assert!(world.cluster.checkers.violations.is_empty(), "{:?}", world.cluster.checkers.violations);
 }
 
-/// Stops member 3 while it writes a checkpoint. Each round of the test stops the member at a later
-/// disk write. The power fails either immediately or right after the restart. The checkers report a
-/// violation if the replica finds its state damaged.
+/// Checks that a crash while writing a checkpoint never damages the stored state. The test kills
+/// member 3 again and again, each time at a later disk write. It then cuts the member's power,
+/// either at once or just after restarting the member. The checkers report a violation if the
+/// member ever finds its state damaged.
 pub(crate) fn crashes_damage_no_state() {
     let mut world = filled(None);
     for (operations, restarts) in (0..24).flat_map(|operations| [(operations, false), (operations, true)]) {
@@ -61,8 +64,8 @@ fn d1_a_crash_at_any_write_leaves_a_whole_state() {
     crashes_damage_no_state();
 }
 
-/// Flips bits in member 3's state store and checks that the member recovers. The member is not
-/// marked as faulty, so all properties still apply to it.
+/// Flips bits in member 3's state store and checks that the member recovers. The test does not mark
+/// the member as faulty, so the checkers still require it to behave like a correct member.
 pub(crate) fn damage_is_repaired(retain_blocks: Option<u64>) {
     let mut world = filled(retain_blocks);
     assert_eq!(world.cluster.first_block(id(3)) > Some(Seq::new(1)), retain_blocks.is_some());

@@ -11,7 +11,7 @@ use crate::frame::{FrameBinding, OVERHEAD, Position};
 use quorate_types::{LedgerId, Seq};
 use std::io;
 
-/// The number of blocks in each group but the last.
+/// The number of blocks whose locations share one frame. The last frame may hold fewer.
 const GROUP_BLOCKS: usize = 32;
 const GROUP_BYTES: usize = OVERHEAD + GROUP_BLOCKS * BlockLocation::BYTES;
 const HEAD_BYTES: usize = OVERHEAD + 6 * 8;
@@ -27,9 +27,9 @@ pub(super) struct Head {
     pub(super) count: usize,
     /// The height of the file's last block that has its own certificate, or zero.
     pub(super) proven: Seq,
-    /// The furthest position to which the `*.places` file refers. Normally this is the end of the
-    /// block file. If later files hold certificates for this file's blocks, `reach` is the end of
-    /// the last such certificate.
+    /// The highest position in the block store that the `*.places` file points to. Normally this is
+    /// the end of the sealed file. But a block's certificate may lie in a later block file. In that
+    /// case, `reach` is the end of the last certificate for a block of the sealed file.
     pub(super) reach: Position,
 }
 
@@ -44,8 +44,9 @@ fn number_of(name: &str) -> Option<u64> {
     (name_of(number) == name).then_some(number)
 }
 
-/// Sets the highest bit of the file number, so that a frame from a `*.places` file is never valid
-/// in a block file.
+/// Binds frames to the `*.places` file with number `file`. Its block file has the same number, so
+/// this binding sets the number's highest bit to tell the two apart. A frame from a `*.places` file
+/// is then never valid in a block file.
 fn binding(ledger: LedgerId, file: u64) -> FrameBinding {
     FrameBinding::new(ledger, file | 1 << 63)
 }
@@ -64,13 +65,15 @@ fn read_frame<D: Disk>(
 }
 
 impl Head {
-    /// The height of the file's last block, or of the preceding block if the file has no blocks.
+    /// The height of the file's last block. If the file has no blocks, the height of the last block
+    /// in earlier files.
     pub(super) fn last(&self) -> Seq {
         self.first.plus(self.count as u64).previous()
     }
 
-    /// Reads the head for the block file `file`. Returns `None` if the head is unreadable or does
-    /// not match the block file's length. The caller then scans the block file.
+    /// Reads the `Head` from the `*.places` file that belongs to block file number `file`. Returns
+    /// `None` if the head is unreadable or does not match the block file's length. In that case the
+    /// caller must scan the block file instead.
     pub(super) fn read<D: Disk>(disk: &D, ledger: LedgerId, file: u64) -> Option<Self> {
         let payload = read_frame(disk, ledger, file, 0, HEAD_BYTES).ok()?;
         let number = |at: usize| Some(u64::from_be_bytes(*payload.get(at * 8..)?.first_chunk()?));
@@ -132,9 +135,9 @@ impl Head {
 }
 
 /// Durably removes each `*.places` or `*.places.new` file whose number satisfies `unwanted`.
-/// Removes the oldest file first. At startup, the store uses `*.places` files only up to the first
-/// missing one. So if a crash interrupts the removal, the store ignores the files that were not
-/// removed yet.
+/// Removing the oldest file first makes a crash halfway through harmless: at startup, the store
+/// stops reading `*.places` files at the first gap, so it ignores the unwanted files that remain
+/// after the gap.
 pub(super) fn remove<D: Disk>(disk: &mut D, unwanted: impl Fn(u64) -> bool) -> io::Result<()> {
     let mut names = disk.list()?;
     names.retain(|name| number_of(name).is_some_and(&unwanted));
@@ -143,8 +146,9 @@ pub(super) fn remove<D: Disk>(disk: &mut D, unwanted: impl Fn(u64) -> bool) -> i
     if names.is_empty() { Ok(()) } else { disk.sync_directory() }
 }
 
-/// Durably removes all `*.places` files, so that the next startup scans every block file. A store
-/// that is still open may then fail with `InvalidData` when it looks up a sealed block.
+/// Durably removes all `*.places` files, which index the sealed block files. The next startup must
+/// then scan every block file. If a block store is still open, it loses these indexes, so a lookup
+/// in a sealed file may fail with `InvalidData`.
 ///
 /// # Errors
 /// If the disk fails.

@@ -18,8 +18,8 @@ pub(super) struct Floor {
     pub(super) syncs: f64,
 }
 
-/// Measures the limits. `keys` is the number of different signing keys to use; at most 1,024 are
-/// used.
+/// Measures the rates of signature verification and of disk syncs. `keys` is the number of
+/// different signing keys to use, capped at 1,024.
 pub(super) fn measure(keys: usize) -> Result<Floor> {
     let keys: Vec<Ed25519Signer> = (0..keys.min(1_024)).map(|_| Ed25519Signer::generate()).collect();
     let claim = |index: usize| {

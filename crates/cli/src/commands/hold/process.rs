@@ -1,5 +1,5 @@
 //! Manages the process tree of a command that runs under a lease. No process in the tree outlives
-//! the lease holder.
+//! this `quorate` process, which holds the lease.
 
 use crate::args::Hold;
 use crate::failure::{Failure, Result};
@@ -25,9 +25,9 @@ pub(super) struct Process {
     /// Whether the command has a process group of its own. On a terminal, the command must share
     /// this process's group so that job control works.
     own_group: bool,
-    /// The children that this process had before it started the guard. They do not belong to the
-    /// command and must not be killed. For example, if a shell starts this program with `exec`, the
-    /// shell's children become children of this process.
+    /// The children that this process already had before it started `guard`. For example, if a
+    /// shell starts this program with `exec`, this process inherits the shell's children. They do
+    /// not belong to the command and must not be killed.
     others: Vec<Pid>,
 }
 
@@ -63,8 +63,8 @@ impl Process {
             never = reap_orphans(pid) => match never {},
         };
         if status.signal().is_some() {
-            // Someone killed the guard before it could clean up. Kill the command's descendants
-            // from this process instead.
+            // The guard process normally kills the command's descendants, but it was killed before
+            // it could do so. Kill them from this process instead.
             end_rest(Duration::ZERO, &self.others).await;
         }
         Ok(status)
@@ -84,8 +84,9 @@ impl Process {
         }
     }
 
-    /// Forwards the signal `what` to the command. If the command shares this process's group, skips
-    /// terminal signals such as Ctrl-C. The terminal has already sent them to the whole group.
+    /// Forwards the signal `what` to the command. The exception is a terminal signal such as Ctrl-C
+    /// while the command is in the same process group as this process. The terminal signals the
+    /// whole group, so the command has already received it.
     pub(super) fn pass_on(&self, what: Signal) {
         let of_terminal = [Signal::SIGINT, Signal::SIGQUIT, Signal::SIGHUP, Signal::SIGWINCH].contains(&what);
         if self.own_group || !of_terminal {
@@ -94,8 +95,8 @@ impl Process {
     }
 }
 
-/// Fails if `command` would run as another user, as with `sudo`. This process could not stop the
-/// command after losing the lease.
+/// Fails if `command` would run as another user, as with `sudo`. This process may not signal
+/// another user's processes, so it would be unable to stop the command if it lost the lease.
 pub(super) fn check(command: &[String]) -> Result {
     match command.first() {
         Some(program) if changes_user(program) => Err(Failure::input(
@@ -121,9 +122,9 @@ fn lists(holders: &str, lease: &Lease) -> bool {
     holders.split(',').any(|holder| holder == hex::encode(lease.holder))
 }
 
-/// Whether this process was started by a command that runs under `lease`. If so, waiting for
-/// `lease` to end would deadlock, because that command keeps the lease while it waits for this
-/// process.
+/// Whether this process was started by a command that runs under `lease`. If so, this process must
+/// not wait for `lease` to end. That would deadlock, because the command keeps the lease until this
+/// process exits.
 pub(super) fn runs_under(lease: &Lease) -> bool {
     lists(&holders(), lease)
 }

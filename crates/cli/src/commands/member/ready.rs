@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 /// The pause before a node is asked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
 
-/// Signs a READY for a node that is not a member yet. The node fetches the ledger's state only
-/// after joining, so it has no height of its own to report. Instead, the READY contains the height
-/// of the newest certified block that this command has verified.
+/// Signs a READY for a node that is not a member yet. A READY normally states the height that the
+/// node has reached. But a new node has no height, because it fetches the ledger's state only after
+/// joining. This READY therefore states the height of the newest certified block that this command
+/// has verified.
 pub(super) async fn at_newest_block(client: &Client, vote: &Ed25519Signer, store: StoreId) -> Result<Ready> {
     let block = client.block(0).await?;
     let height = match &block.certificate {
@@ -51,16 +52,16 @@ async fn height_of_node(client: &Client, store: StoreId) -> Result<Seq> {
     let height = answers.filter(|ready| ready.store == store.0).map(|ready| ready.height).max();
     let height = height.ok_or_else(|| {
         Failure::new(ErrorCode::NotReady)
-            .what("the node of this directory does not answer")
-            .why("only the node itself knows up to which block it follows the ledger")
-            .fix("start the node, and name its client API as well: --endpoint HOST:PORT,...")
+            .what("the node that uses this directory does not answer")
+            .why("only the node itself knows how far it has caught up with the ledger")
+            .fix("start the node, and add its client API address to --endpoint HOST:PORT,...")
     })?;
     let height = Seq::new(height).min(known);
-    // G3: the ledger refuses a READY whose height is more than two checkpoint intervals below the
-    // ledger's height.
+    // G3: a READY states how far the node has caught up. The ledger would refuse it if the node is
+    // more than two checkpoint intervals behind, so fail now.
     if known.above(height) > 2 * client.trust().genesis().parameters.checkpoint_every {
         return Err(Failure::new(ErrorCode::NotReady)
-            .what("the node of this directory has not caught up yet")
+            .what("the node that uses this directory has not caught up yet")
             .why(format!("the node has executed block {height}, but the other nodes are at block {known}"))
             .fix(
                 "wait until quorate status shows the same height for all nodes, then run this command again",
@@ -114,7 +115,7 @@ pub(super) fn from_text(text: &str) -> Result<Ready> {
             "the text after --ready cannot be read",
             "it is not what quorate member ready prints",
         )
-        .fix("run quorate member ready where the new node is, and copy its whole output")),
+        .fix("run quorate member ready on the new node's machine, and copy its whole output")),
     }
 }
 

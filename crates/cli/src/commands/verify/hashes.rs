@@ -1,6 +1,6 @@
 //! Keeps old header hashes in a temporary file, so that memory use does not grow with the ledger.
-//! Checking a certificate needs the hash of its block. In the block files, a certificate can come
-//! arbitrarily far after its block, so no hash may be discarded.
+//! The hashes cannot simply be discarded: to check a certificate, the verifier needs the hash of
+//! the certified block, and that block may lie arbitrarily far back in the block files.
 
 use quorate_proof::chain::Chain;
 use quorate_types::{Digest, Seq};

@@ -2,8 +2,9 @@ use super::*;
 
 const TWO_HOURS_MS: u64 = 7_200_000;
 
-/// The ledger's time is two hours ahead of the local clock. If validity periods started at the
-/// local time, the ledger would refuse every transaction as expired.
+/// In this test, the ledger's time is two hours ahead of the local clock. The client must then
+/// compute each transaction's expiry from the ledger's time. Otherwise the ledger would refuse
+/// every transaction as already expired.
 #[test]
 fn validity_counts_from_the_ledgers_time_if_that_is_later() {
     let clock = Clock::measure([wall_ms(); 4].into_iter(), 3).unwrap();
@@ -21,8 +22,9 @@ fn validity_counts_from_the_clock_if_the_ledger_is_idle() {
     assert!(clock.signing_ms() >= before);
 }
 
-/// The local clock is right, but the only gateway's clock is two minutes slow. The client computes
-/// validity periods from the slow clock, until a proof of expiry shows the ledger's time.
+/// The client has one gateway, whose clock is two minutes slow. At first the client computes expiry
+/// times from that slow clock, although its own clock is right. Once a transaction expires, the
+/// proof of expiry reveals the ledger's real time, and the client uses that time instead.
 #[test]
 fn a_gateways_clock_counts_until_a_transaction_has_expired() {
     const MINUTES_MS: u64 = 120_000;

@@ -1,5 +1,6 @@
-//! Valid and invalid receipts and proofs of expiry, as test vectors for other implementations:
-//! `docs/vectors/receipts.json` and `expiries.json`.
+//! Generates the test vectors in `docs/vectors/receipts.json` and `expiries.json`, with which other
+//! implementations can test their verifiers. The first file holds receipts, and the second holds
+//! proofs that a transaction has expired. Both contain valid and invalid examples.
 
 #[path = "../../../tests/kept/mod.rs"]
 mod kept;
@@ -14,7 +15,8 @@ use quorate_types::{
 };
 use serde_json::{Value, json};
 
-/// Each file must contain at least this many invalid proofs to be a useful test.
+/// The minimum number of invalid proofs in each file of test vectors. With fewer, the file would be
+/// too weak a test of a verifier.
 const MIN_REFUSED_RECEIPTS: usize = 200;
 const MIN_REFUSED_EXPIRIES: usize = 60;
 
@@ -79,7 +81,8 @@ fn bad(trust: &TrustRoot) -> Vec<(&'static str, Receipt)> {
     ]
 }
 
-/// Changes the last digit of the value in a line. `None` if the line has no value.
+/// Corrupts one line of a proof's JSON text: changes the last hex digit of the value, or turns
+/// `"attest"` into `"checkpoint"`. Returns `None` if the line has no such value.
 fn changed(line: &str) -> Option<String> {
     if line.contains("\"attest\"") {
         return Some(line.replace("attest", "checkpoint"));
@@ -111,9 +114,10 @@ fn changes(holds: &dyn Fn(&str) -> bool, (kind, place): (&str, usize), text: &st
     found
 }
 
-/// Checks that `holds` accepts the valid files and refuses the invalid ones. Changing or removing a
-/// line of a valid file must make `holds` refuse it. Also checks that the files match the vectors
-/// stored in `docs/vectors`. `texts` must list the valid files first.
+/// Tests the verifier `holds` on the files in `texts`, which must list the valid files first. The
+/// verifier must accept the valid files and refuse the invalid ones. It must also refuse a valid
+/// file once a line is changed or removed. Finally, this function compares the files with the test
+/// vectors stored in `docs/vectors`.
 fn keep(
     (file, kind, kinds): (&str, &str, &str),
     texts: &[(&str, String, bool)],

@@ -32,7 +32,7 @@ impl Run<'_> {
         let mut holds = self.check_answers()?;
         let (blocks, versions) = ledger::read(&Testnet::node_dir(self.dir, 0), self.trust)?;
         self.history.nothing_is_lost(&blocks).map_err(wrong)?;
-        holds.push(format!("every acknowledged transaction is in the ledger of {} blocks", blocks.len()));
+        holds.push(format!("every acknowledged transaction is in the ledger ({} blocks)", blocks.len()));
         // Checking the reads requires the full history of each key, so skip the check if blocks
         // were pruned.
         let pruned = blocks.first_key_value().is_some_and(|(first, _)| first.get() > 1);
@@ -61,7 +61,7 @@ impl Run<'_> {
         let seen: Vec<Seen> = history.seen.iter().cloned().chain(reads::current(self.reads)).collect();
         register::linearizable(&seen).map_err(wrong)?;
         holds.push(format!(
-            "{} reads and writes of keys are linearizable by the clients' own records",
+            "{} reads and writes of keys are linearizable, as the clients recorded them",
             seen.len()
         ));
         if let Some(first) = self.events.first() {
@@ -76,8 +76,8 @@ impl Run<'_> {
     fn check_ledgers(&self, pruned: bool) -> Result<String> {
         let node = |index: usize| Testnet::node_dir(self.dir, index).display().to_string();
         for index in 0..self.testnet.node.len() {
-            // Replaying the first replica's ledger is enough, because the other ledgers must equal
-            // it.
+            // `--replay` executes all blocks again. Do that only for the first replica, because the
+            // other ledgers are compared with its ledger below.
             let replay: &[&str] = if index == 0 && !pruned { &["--replay"] } else { &[] };
             self.verify(&[&[node(index).as_str()], replay].concat())?;
             if index > 0 {
@@ -89,8 +89,8 @@ impl Run<'_> {
     }
 
     fn verify(&self, arguments: &[&str]) -> Result {
-        // A build may have replaced the executable on disk, but /proc/self/exe always refers to the
-        // running program.
+        // Run `verify` with this same program. Its usual path is unreliable, because a rebuild may
+        // have replaced the file there. /proc/self/exe always refers to the running program.
         let mut command = std::process::Command::new("/proc/self/exe");
         command.args(["-q", "--genesis"]).arg(self.dir.join("genesis.toml")).arg("verify").args(arguments);
         let output = command.output().map_err(|error| Failure::io(self.dir, &error))?;

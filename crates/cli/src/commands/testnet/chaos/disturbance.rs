@@ -23,7 +23,7 @@ pub(super) enum Kind {
     Lossy,
     /// Some packets from and to the replica arrive twice.
     Doubled,
-    /// The links from the replica to the others carry only a few bytes per second.
+    /// The replica's outgoing links are throttled to a few bytes per second.
     Thin,
 }
 
@@ -118,9 +118,9 @@ impl Disturbance {
         }
     }
 
-    /// Returns a description of the disturbance's effect, and whether there was any. `before` is
-    /// the supervisor's status from before the disturbance. `during` is the status from just before
-    /// the disturbance ended.
+    /// Describes the disturbance's effect, and returns `true` with the text if it had any effect.
+    /// Compares two status reports on the testnet: `before` was taken before the disturbance began,
+    /// and `during` just before it ended.
     pub(super) fn effect(&self, before: &Reply, during: &Reply) -> (String, bool) {
         let state = during.nodes.get(self.node).map(|node| node.state.clone()).unwrap_or_default();
         match self.kind {
@@ -141,7 +141,8 @@ impl Disturbance {
         }
     }
 
-    /// How much `counter` grew on the disturbed links between `before` and `during`.
+    /// How much `counter` grew on the disturbed links. `before` holds the counts from before the
+    /// disturbance, and `during` holds the counts taken while it lasted.
     fn grown(&self, before: &Reply, during: &Reply, counter: fn(&Counts) -> u64) -> u64 {
         let sum = |reply: &Reply| -> u64 {
             let affected = reply.links.iter().filter(|link| self.directions.contains(&(link.from, link.to)));

@@ -96,9 +96,9 @@ pub(super) async fn kv_list(
     Ok((headers, Json(Listed { height: answer.height, entries, next })).into_response())
 }
 
-/// Reads keys with their values until the JSON answer is full. This may take several calls of
-/// `read_local`. Each call returns only as much as fits into a gRPC answer, and a JSON answer may
-/// be larger.
+/// Reads keys with their values until the JSON answer is full. A JSON answer may be larger than a
+/// gRPC answer, but `read_local` returns at most one gRPC answer's worth of data. This function may
+/// therefore call it several times.
 fn entries_of_one_answer(
     service: &Service,
     prefix: &[u8],
