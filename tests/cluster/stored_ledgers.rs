@@ -5,7 +5,8 @@ use crate::harness::{Net, Place, all_equal, same_in_all, until};
 use std::path::Path;
 use std::process::Command;
 
-/// Unpacks a stored testnet. The replicas listen on their original addresses.
+/// Unpacks a testnet from an archive in `tests/ledgers`. Its replicas will listen on the addresses
+/// that they had when the archive was made.
 pub(crate) fn unpacked<'p>(place: &'p Place, format: &str, name: &str) -> Net<'p> {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/ledgers").join(format).join(name);
     let archive = archive.with_extension("tar.gz");
@@ -37,9 +38,9 @@ fn commits_new_transactions(net: &Net<'_>) {
     net.succeed(&["kv", "put", "after", "1"]);
     net.succeed(&["rules", "raise"]);
     runs_with_rules(net, 2);
-    // The next backup must hold a state from after the change of rules. A backup takes its state
-    // from the last checkpoint, so commit enough blocks to reach a new checkpoint. Every 8th block
-    // is a checkpoint.
+    // The test now needs a backup of a state that uses the new rules. `backup create` copies the
+    // state of the last checkpoint, so first commit enough blocks to reach a new checkpoint. Every
+    // 8th block is a checkpoint.
     let raised = executed(net);
     for number in 0..9 {
         net.succeed(&["kv", "put", "later", &number.to_string()]);
@@ -63,8 +64,9 @@ fn commits_new_transactions(net: &Net<'_>) {
     net.succeed(&["verify", "compare", "node0", "node1"]);
 }
 
-/// The ledger holds keys, topics, leases, failed transactions, an unknown operation, a premature
-/// attempt to raise the rules version, a key that is too long, and a change of members.
+/// The stored ledger was written to make the replay cover many cases. It has keys, topics, leases
+/// and a change of members. It also has transactions that failed. These include an unknown
+/// operation, a key that is too long, and a premature attempt to raise the rules version.
 #[test]
 fn a_whole_ledger_of_format_1_replays_to_the_same_headers_and_goes_on() {
     let place = Place::beside_others(91);
@@ -89,7 +91,8 @@ fn a_ledger_of_format_1_without_its_first_blocks_opens_and_goes_on() {
     commits_new_transactions(&net);
 }
 
-/// This stored ledger contains a topic, several index files, and block files that are sealed.
+/// The stored ledger for this test contains a topic and several index files. It also has sealed
+/// block files, to which the replica no longer appends.
 #[test]
 fn a_ledger_of_format_3_opens_whole_and_goes_on() {
     let place = Place::beside_others(108);

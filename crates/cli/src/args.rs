@@ -151,7 +151,7 @@ pub(crate) enum Command {
     /// Run, stop and resume a ledger on this machine, and inject faults into its replicas and links
     #[command(subcommand, alias = "testnets")]
     Testnet(Testnet),
-    /// Submit, look up, cancel and measure transactions
+    /// Submit, look up, cancel and benchmark transactions
     #[command(subcommand, alias = "txs")]
     Tx(Tx),
     /// Read, write and watch keys and their values
@@ -375,7 +375,7 @@ pub(crate) enum VerifyWhat {
     /// Find the first block, transaction and key in which two ledgers differ. Also show which
     /// version the members signed
     Compare {
-        /// Directory of a node, its data directory, or a directory of block files
+        /// Node directory, data directory or block directory of the first ledger
         a: PathBuf,
         /// Node directory, data directory or block directory of the second ledger
         b: PathBuf,

@@ -10,7 +10,8 @@ use quorate_types::ErrorCode;
 use serde_json::json;
 use std::net::SocketAddr;
 
-/// Why a command failed. Any message that is not set falls back to the default for the error code.
+/// Why a command failed. Each error code has default texts for `what`, `why` and `fix`. The default
+/// is shown for any of these fields that is not set.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) code: ErrorCode,
@@ -55,7 +56,7 @@ impl Failure {
         self
     }
 
-    /// Whether `why` equals the reason stored in this failure.
+    /// Whether this failure has the given reason. Compares the two reasons as text.
     pub(crate) fn is_why(&self, why: impl ToString) -> bool {
         self.why.as_ref() == Some(&why.to_string())
     }
@@ -64,7 +65,7 @@ impl Failure {
     pub(crate) fn io(path: &std::path::Path, error: &std::io::Error) -> Self {
         match error.kind() {
             std::io::ErrorKind::PermissionDenied => Self::new(ErrorCode::Permissions)
-                .what(format!("this user may not use {}", path.display()))
+                .what(format!("this user may not access {}", path.display()))
                 .why(error.to_string())
                 .fix("check the owner and the permissions of the file and its directory"),
             kind => {
@@ -100,8 +101,8 @@ impl Failure {
         }
     }
 
-    /// Replaces the error code with `code`. Messages that are not set then fall back to the
-    /// defaults for `code`.
+    /// Replaces the error code with `code`. Texts that were set explicitly stay. For every other
+    /// text, the failure shows the default of the new code.
     #[must_use]
     pub(crate) fn recoded(mut self, code: ErrorCode) -> Self {
         self.code = code;
@@ -203,7 +204,7 @@ impl From<KeyError> for Failure {
                 .fix("check the passphrase file"),
             KeyError::EmptyPassphrase(_) => failure
                 .why("the first line of the passphrase file has no text")
-                .fix("write the passphrase into the first line"),
+                .fix("put the passphrase on the first line of that file"),
             KeyError::NotText(..) => {
                 failure.why("the file is not text").fix("check that this is the right file")
             }
@@ -276,7 +277,8 @@ fn unreachable_fix(why: &str) -> &'static str {
     )
 }
 
-/// Describes the process that listens on `port`, if /proc reveals that process.
+/// Says which process already listens on `port`. Returns a generic text if that process cannot be
+/// found in /proc.
 fn holder(protocol: &str, port: u16) -> String {
     let found = crate::process::holder_of_port(protocol, port);
     found.unwrap_or_else(|| "another process listens on it".to_owned())

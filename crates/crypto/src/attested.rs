@@ -1,5 +1,6 @@
-//! Checks each kind of message and log record. A check recomputes every digest (M3) but only
-//! collects the signatures. The verifier can then verify all signatures in one call.
+//! The first step in verifying a message or a log record. This step recomputes every digest (M3)
+//! and collects the signatures, without verifying them. The caller then verifies all collected
+//! signatures in one call.
 
 use crate::checked::{CheckedBlock, CheckedMessage, CheckedRecord};
 use crate::claim::{Claim, Rule};
@@ -18,9 +19,10 @@ use quorate_types::{
 };
 use std::sync::Arc;
 
-/// Adds the sender's signature on the transaction `signed` to `claims`. For a membership change,
-/// also adds the signatures in the payload (G5). If that payload is malformed, only the sender's
-/// signature is added, and the transaction later fails in execution.
+/// Appends the signatures of a transaction to `claims`, the list of signatures to verify. Every
+/// transaction has its sender's signature. A membership change has further signatures in its
+/// payload (G5). If that payload is malformed, only the sender's signature is added, and the
+/// transaction later fails in execution.
 ///
 /// Returns the transaction's id, which is the hash of the bytes that the sender signed (M6). A
 /// caller that already knows the id can pass it as `id` to avoid hashing the transaction again.
@@ -37,15 +39,17 @@ pub fn add_claims_of(
     if transaction.app == governance::APP {
         let asked = Governance::from_payload(&transaction.payload);
         let proofs = asked.iter().flat_map(|asked| asked.proofs(&transaction.ledger));
-        // Use the strict rule, which refuses keys of small order. A signature under such a key
-        // proves nothing.
+        // These signatures must prove that someone holds a private key. Anyone can forge a
+        // signature for a public key of small order, so use strict verification, which refuses such
+        // keys.
         let strict = |(key, message, signature)| Claim::new(key, message, signature, Rule::Strict);
         claims.extend(proofs.map(strict));
     }
     TransactionId(digest.0)
 }
 
-/// Checks one item and collects its signatures. Statements must be signed by `members`.
+/// Checks one message or log record, and collects its signatures in `out`. The signer of each
+/// statement must be one of `members`.
 struct Claims<'a> {
     members: &'a Members,
     out: &'a mut Vec<Claim>,
@@ -64,8 +68,9 @@ impl Claims<'_> {
         }
         let member = self.members.get(signer).ok_or(Malformed::NotAMember)?;
         let rule = match statement.kind() {
-            // Clients verify ATTESTs and CHECKPOINTs too, with any Ed25519 library. Only the strict
-            // rule ensures that every library accepts the signature (M8).
+            // Clients also verify ATTESTs and CHECKPOINTs, and they may use any Ed25519 library.
+            // Libraries disagree about edge cases, so require strict RFC 8032 signatures, which
+            // every library accepts (M8).
             StatementKind::Attest | StatementKind::Checkpoint => Rule::Strict,
             _ => Rule::Zip215,
         };
@@ -260,9 +265,9 @@ impl Claims<'_> {
         if certificate.header != header_hash(header) || certificate.height != header.height {
             return Err(Malformed::DigestMismatch);
         }
-        // Computing the root can cost thousands of hashes. A faulty peer can make this replica pay
-        // that cost even if the certificate is forged: the caller verifies the certificate's
-        // signatures only afterwards, together with those of other items.
+        // Computing the root can cost thousands of hashes. The certificate's signatures are not
+        // verified yet at this point, because the caller verifies all collected signatures together
+        // later. So a faulty peer can cause this work even with a forged certificate.
         if root_of(parts) != Some(header.state_root) {
             return Err(Malformed::DigestMismatch);
         }
@@ -347,9 +352,10 @@ impl Attested for Message {
             }
             Message::StateParts(mut state) => {
                 claims.state_parts(&state)?;
-                // If the state belongs to the previous epoch's last block, `state_parts` does not
-                // verify the peer's certificate. An unverified certificate must not be stored with
-                // the state, so use the verified one from the handover instead.
+                // The peer's certificate will be stored with the state, so it must be a verified
+                // one. But `state_parts` skips its signatures if the state is that of the previous
+                // epoch's last block. In that case, replace it with the verified certificate from
+                // the handover.
                 if let Some(closing) =
                     members.closing().filter(|known| known.header == state.certificate.header)
                 {
@@ -372,9 +378,9 @@ impl Attested for Record {
             Record::Anchor { epoch, view, active, stable_checkpoint, local_checkpoint } => {
                 claims.checkpoint_proof(&stable_checkpoint)?;
                 if let CheckpointProof::Checkpoint(certificate) = &local_checkpoint {
-                    // Do not require a checkpoint certificate here: any block certificate will do.
-                    // While a replica catches up, its local checkpoint can be any certified block,
-                    // even at a height that is not a multiple of `checkpoint-every` (K2).
+                    // Accept any kind of block certificate, not only one made of CHECKPOINTs. While
+                    // a replica catches up, it may use any certified block as its local checkpoint
+                    // (K2). That block's height need not be a multiple of `checkpoint-every`.
                     claims.block_certificate(certificate)?;
                 }
                 CheckedRecord::Anchor { epoch, view, active, stable_checkpoint, local_checkpoint }

@@ -52,7 +52,8 @@ pub fn bit(key_hash: &Digest, depth: usize) -> bool {
 pub enum Terminal {
     /// An empty subtree, so the key is absent.
     Empty,
-    /// A subtree with one leaf. If the leaf belongs to another key, the requested key is absent.
+    /// A subtree with one leaf. If this leaf belongs to a different key than the one being looked
+    /// up, it proves that the looked-up key is absent.
     Leaf {
         /// The hash of the leaf's key.
         key_hash: Digest,

@@ -6,8 +6,9 @@ use quorate_types::{BlockCertificate, Header, Seq, TransactionId, TransactionNon
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Maps a transaction's id or nonce to its block height and index. A `BTreeMap` would be slower: a
-/// lookup would miss the CPU cache at every level of the tree.
+/// Maps a transaction's id or nonce to the transaction's place: the block height and the position
+/// in that block. A `BTreeMap` would be slower: a lookup would miss the CPU cache at every level of
+/// the tree.
 #[expect(clippy::disallowed_types, reason = "nothing iterates over these maps")]
 type Places<K> = std::collections::HashMap<K, (Seq, u32)>;
 
@@ -18,14 +19,14 @@ pub struct CertifiedOutcome {
     pub id: TransactionId,
     pub block: Arc<SealedBlock>,
     pub index: u32,
-    /// The headers that link the transaction's block to the block that `certificate` certifies
-    /// (M8).
+    /// `certificate` may belong to a later block than the transaction's. These headers then form
+    /// the hash chain between the two blocks (M8).
     pub links: Vec<Header>,
     pub certificate: BlockCertificate,
 }
 
-/// The most bytes of batches that a host keeps for receipts. The node reads older receipts from
-/// its disk.
+/// The maximum total size of the batches that the host keeps in memory to build receipts. For an
+/// older transaction, the node reads the block from disk.
 const MAX_BYTES: usize = 32 << 20;
 
 fn batch_bytes(block: &SealedBlock) -> usize {
@@ -45,7 +46,8 @@ pub(crate) struct RecentBlocks {
 }
 
 impl RecentBlocks {
-    /// Adds a block. A transaction that is void in `block` gets no outcome from this block (F4).
+    /// Adds a block, and indexes the outcomes of its transactions. Void transactions are not
+    /// indexed, since the block did not execute them (F4).
     pub(crate) fn add(&mut self, block: Arc<SealedBlock>) {
         let height = block.header.height;
         for (index, (id, signed, result)) in (0u32..).zip(block.transactions()) {
@@ -68,8 +70,9 @@ impl RecentBlocks {
             self.bytes -= batch_bytes(&old);
             self.certificates.remove(&old.header.height);
             for (id, signed, result) in old.transactions() {
-                // Skip void transactions, which this block never added to the index. A later block
-                // may have executed the same transaction, and that block's index entry must stay.
+                // Remove only the index entries that the evicted block added. It added none for its
+                // void transactions. If the index has an entry for a void transaction, that entry
+                // belongs to a later block that executed the transaction.
                 if result.is_outcome() {
                     self.by_id.remove(&id);
                     self.by_nonce.remove(&signed.transaction.nonce());
@@ -90,9 +93,9 @@ impl RecentBlocks {
         below.take_while(|at| !self.certificates.contains_key(at)).collect()
     }
 
-    /// M8: the proof of the block at `height`. The proof is the block's own certificate, if there
-    /// is one. If not, the proof is the certificate of the next certified block, with the headers
-    /// that link the two blocks.
+    /// Builds the proof for the block at `height` (M8). Uses the block's own certificate if it has
+    /// one. Otherwise uses the certificate of the next certified block, with the chain of headers
+    /// between the two blocks.
     fn proof(&self, height: Seq) -> Option<(Vec<Header>, BlockCertificate)> {
         let (at, certificate) = self.certificates.range(height..).next()?;
         let links: Vec<Header> =
@@ -100,8 +103,8 @@ impl RecentBlocks {
         Some((links, certificate.clone()))
     }
 
-    /// The index, id and nonce of each transaction that has its outcome in the block at `height`.
-    /// Omits void transactions.
+    /// Lists the transactions of the block at `height`, except the void ones. Each entry holds a
+    /// transaction's position in the block, its id and its nonce.
     pub(crate) fn places_in(&self, height: Seq) -> Vec<(u32, TransactionId, TransactionNonce)> {
         let Some(block) = self.blocks.get(&height) else { return Vec::new() };
         (0u32..)
@@ -118,8 +121,9 @@ impl RecentBlocks {
         Some(self.outcome(height, index, *id))
     }
 
-    /// The outcome of the transaction that used up `number`. Returns `None` if no recent block used
-    /// the number, and `Some(None)` if the block is not certified yet.
+    /// Looks up a transaction's outcome by its nonce (its number in a client's session). Returns
+    /// `None` if no recent block has an outcome for that nonce. Returns `Some(None)` if a block has
+    /// the outcome but is not certified yet.
     pub(crate) fn by_nonce(&self, number: &TransactionNonce) -> Option<Option<CertifiedOutcome>> {
         let (height, index) = self.by_nonce.get(number).copied()?;
         let id = *self.blocks.get(&height)?.batch.as_ref()?.ids().get(index as usize)?;
@@ -134,7 +138,7 @@ impl RecentBlocks {
     }
 }
 
-/// The receipt of an outcome.
+/// Builds the receipt that proves `outcome`.
 ///
 /// # Panics
 /// If the outcome's index is beyond the transactions of its block. A host never makes such an

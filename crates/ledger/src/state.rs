@@ -24,13 +24,13 @@ pub struct State {
     time: LedgerTime,
     header_hash: Digest,
     pub(crate) tree: Tree,
-    /// A copy of the ledger's own leaves, such as clients and sessions. Thanks to this copy,
-    /// queries on `State` never read from disk.
+    /// A copy of the tree's leaves that hold the ledger's own bookkeeping, such as clients and
+    /// sessions. Thanks to this copy, queries on `State` never read from disk.
     own: Leaves,
 }
 
-/// A handle on the state. Many threads can read the state while the machine executes blocks.
-/// Readers wait only while the machine applies the changes of a block.
+/// A shared handle on the state. Many threads can read the state while [`crate::Machine`] executes
+/// a block. Readers have to wait only while the block's changes are written to the state.
 #[derive(Clone, Debug)]
 pub struct SharedState(Arc<RwLock<State>>);
 
@@ -45,7 +45,8 @@ impl SharedState {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes a snapshot of the current state. Use it for reads that may block on disk I/O.
+    /// Takes a snapshot of the current state. Use a snapshot for reads that may wait for the disk.
+    /// Holding the guard from [`Self::read`] during such a read would stall execution.
     pub fn snapshot(&self) -> Snapshot {
         self.read().snapshot()
     }
@@ -56,8 +57,8 @@ impl SharedState {
 }
 
 impl State {
-    /// Creates the state as of the block that `header` describes. Reads the ledger's own leaves
-    /// from `tree`.
+    /// Creates the state as of the block that `header` describes. Copies the ledger's bookkeeping
+    /// entries, such as clients and sessions, from `tree` into memory.
     pub(crate) fn new(config: Arc<LedgerConfig>, header: &Header, tree: Tree) -> std::io::Result<Self> {
         let own = tree.leaves(&StateKey::OWN, &[]).map(|leaf| leaf.map(|(key, value)| (key, value.into())));
         let own = own.collect::<Result<_, _>>()?;
@@ -72,9 +73,10 @@ impl State {
     }
 
     /// Advances the state to the next block, and returns that block's header and header hash. The
-    /// caller must already have applied the block's changes to the tree. `own_changes` holds the
-    /// changes to the ledger's own leaves. The closure `header` builds the header from the new
-    /// state root and the updated leaves.
+    /// caller must already have applied the block's changes to the tree. This function applies
+    /// `own_changes` to the in-memory copy of the ledger's bookkeeping entries, such as clients and
+    /// sessions. It then calls `header` with the new state root and the updated copy, to build the
+    /// header.
     pub(crate) fn advance(
         &mut self,
         own_changes: &Changes,
@@ -86,7 +88,8 @@ impl State {
         (header, self.header_hash)
     }
 
-    /// See [`crate::Machine::corrupt`].
+    /// Simulates a memory fault by flipping a bit in the value of `key`. See
+    /// [`crate::Machine::corrupt`].
     pub(crate) fn corrupt(&mut self, key: &[u8]) -> bool {
         let Ok(Some(mut stored)) = self.snapshot().kv_get(key) else { return false };
         let Some(last) = stored.value.last_mut() else { return false };
@@ -95,12 +98,13 @@ impl State {
         self.tree.apply(&changes).is_ok()
     }
 
-    /// The versions of the rules that the next block follows.
+    /// Which versions of the execution rules apply to the next block.
     pub fn versions(&self) -> Versions {
         Versions::in_state(self.leaves(), &self.config.application)
     }
 
-    /// Builds an `AdmissionControl` from this state.
+    /// Copies the ledger's bookkeeping into an `AdmissionControl`, which predicts whether a
+    /// transaction would take effect.
     pub fn admission_control(&self) -> AdmissionControl {
         AdmissionControl::of(self)
     }
@@ -131,7 +135,7 @@ impl State {
         Snapshot { height: self.height, time: self.time, tree: self.tree.clone() }
     }
 
-    /// The ledger's own leaves.
+    /// The entries that the ledger keeps for its own bookkeeping, such as clients and sessions.
     pub(crate) fn leaves(&self) -> &Leaves {
         &self.own
     }
@@ -167,8 +171,8 @@ impl State {
         registry::approvals(self.get(&StateKey::Approvals), &self.config)
     }
 
-    /// Yields `(key, name, person)` for each operator. `person` is the owner's first key, which
-    /// identifies the owner.
+    /// Yields `(key, name, person)` for each operator. One person may own several operator keys.
+    /// `person` identifies the owner of `key` by that owner's original key.
     pub fn operators(&self) -> impl Iterator<Item = (PublicKey, String, PublicKey)> {
         prefixed(self.leaves(), &StateKey::OPERATORS, &[]).filter_map(|(key, name)| {
             let key = PublicKey(key.strip_prefix(&StateKey::OPERATORS)?.try_into().ok()?);
@@ -176,13 +180,14 @@ impl State {
         })
     }
 
-    /// Identifies the person who owns `operator`, by returning that person's first key.
+    /// Returns the original key of the person who owns the key `operator`. An operator may add or
+    /// replace keys, so the ledger identifies each person by their original key.
     pub fn person(&self, operator: PublicKey) -> PublicKey {
         registry::person(self.get(&StateKey::OperatorRecord(operator)), operator)
     }
 
-    /// The access proposals that still need approvals, including expired ones (A). An access
-    /// proposal changes clients, operators or settings.
+    /// An access proposal asks to change clients, operators or settings (A). Lists the access
+    /// proposals that still need approvals, including those that have expired.
     pub fn access_proposals(&self) -> impl Iterator<Item = (TransactionId, PendingAccess)> {
         prefixed(self.leaves(), &StateKey::ACCESS_PROPOSALS, &[]).filter_map(|(key, leaf)| {
             let id = key.strip_prefix(&StateKey::ACCESS_PROPOSALS)?.try_into().ok()?;
@@ -190,9 +195,10 @@ impl State {
         })
     }
 
-    /// The ledger's own leaves of one kind, such as [`StateKey::CLIENTS`], in order. Each item is a
-    /// key-value pair, with the prefix `kind` stripped from the key. Iteration starts after the key
-    /// `after`, which must also be given without the prefix.
+    /// Lists one kind of the entries that the ledger keeps for itself, such as the registered
+    /// clients. `kind` is the prefix of their keys, for example [`StateKey::CLIENTS`]. Yields
+    /// key-value pairs sorted by key, and strips the prefix from each key. Yields only keys that
+    /// are greater than `after`. Pass `after` without the prefix.
     pub fn of_kind<'a>(
         &'a self,
         kind: &'a [u8; 2],
@@ -224,18 +230,18 @@ impl State {
             .collect()
     }
 
-    /// Looks up `key` in the ledger's own namespace.
+    /// Looks up an entry that the ledger keeps for itself, such as a client or a session.
     ///
     /// # Panics
-    /// If `key` belongs to an application. [`Snapshot::get`] reads such keys.
+    /// If `key` belongs to an application. Use [`Snapshot::get`] for an application's keys.
     pub fn get(&self, key: &StateKey<'_>) -> Option<&[u8]> {
         let key = key.to_bytes();
         assert!(StateKey::is_own(&key), "only a snapshot can read the keys of an application");
         self.own.get(&key).map(AsRef::as_ref)
     }
 
-    /// The leaves whose key begins with `begin` and is greater than `after`. The returned keys omit
-    /// the prefix `begin`.
+    /// Lists the leaves under the key prefix `begin`, and strips that prefix from the returned
+    /// keys. If `after` is set, lists only the keys that are greater than it.
     fn list<'a>(
         &'a self,
         begin: &'a [u8],

@@ -1,4 +1,4 @@
-//! Tells operators what a replica waits for when nothing commits.
+//! Reports what a replica is waiting for, so that operators can find out why a ledger has stalled.
 
 use crate::replica::Replica;
 use crate::slot::Vote;
@@ -9,35 +9,39 @@ use quorate_types::{Monotonic, ReplicaId, Seq, Suspicion, View};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What a replica waits for, as far as it knows. The lists of members show whose messages have
-/// already arrived, not whose are missing. A listed member may be faulty.
+/// A replica's own report of what it is waiting for. Several fields list members. These are the
+/// members whose message has already arrived, so the replica is waiting for members that are not
+/// listed. Being listed does not mean that a member is correct.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Waits {
     /// How many votes are needed to commit a slot.
     pub quorum: usize,
-    /// The number of waiting requests. `oldest` says how long the oldest unproposed request has
-    /// waited.
+    /// The number of requests in the pool. The next field, `oldest`, is the longest time that any
+    /// of them has been waiting to be proposed.
     pub requests: usize,
     pub oldest: Option<Duration>,
-    /// The lowest unexecuted slot, if requests or proposals wait for it.
+    /// The progress of the next slot to execute. `None` if the replica is idle, with no requests or
+    /// proposals pending.
     pub slot: Option<SlotWait>,
     pub view_change: Option<ViewChangeWait>,
-    /// The members that have answered HELLO. `None` once enough have answered (D6).
+    /// The members that have answered the HELLO message that this replica sent at startup. Becomes
+    /// `None` once enough members have answered (D6).
     pub hello: Option<Vec<ReplicaId>>,
-    /// The next checkpoint and the members that have signed it. `None` unless the window is full
-    /// (K2).
+    /// The checkpoint that must become stable before the window can move, and the members that have
+    /// signed that checkpoint. Set only while the window is full (K2).
     pub checkpoint: Option<(Seq, Vec<ReplicaId>)>,
     /// The lowest executed block without a certificate, and the members that have attested it.
     pub certificate: Option<(Seq, Vec<ReplicaId>)>,
-    /// The lowest uncertified block for which replicas computed different results (K4).
+    /// Set if replicas executed the same block and got different results (K4). Describes the lowest
+    /// such block that has no certificate.
     pub two_results: Option<TwoResults>,
     /// The first block that this replica has not executed. `None` unless it is catching up (T1).
     pub fetching: Option<Seq>,
-    /// The members that suspect this view, and why. The list includes this replica if it suspects
-    /// the view.
+    /// The members that suspect the current primary, each with its reason. The list may include
+    /// this replica itself.
     pub suspicions: Vec<(ReplicaId, Suspicion)>,
-    /// The running timers after which the replica stops waiting and acts, with the time left on
-    /// each.
+    /// The running timers, each with its remaining time. When one expires, the replica stops
+    /// waiting and takes the action that [`WaitTimer`] describes.
     pub timers: Vec<(WaitTimer, Duration)>,
 }
 
@@ -55,7 +59,7 @@ pub struct SlotWait {
 pub enum SlotStep {
     /// The PRE-PREPARE of the primary.
     Proposal,
-    /// The transactions of a batch whose digest is known.
+    /// The batch itself. So far the replica knows only the batch's digest.
     Batch,
     /// PREPAREs of q−1 backups (N5).
     Prepares,
@@ -65,7 +69,7 @@ pub enum SlotStep {
     Execution,
 }
 
-/// A view that waits for its NEW-VIEW.
+/// The progress of a view change, while the replica waits for the NEW-VIEW.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ViewChangeWait {
     pub view: View,
@@ -77,8 +81,8 @@ pub struct ViewChangeWait {
     pub opened: bool,
 }
 
-/// A timer whose expiry ends a wait. Each variant says what the replica does when the timer
-/// expires.
+/// A timer that limits how long the replica waits. Each variant says what the replica does when the
+/// timer expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum WaitTimer {
     /// The replica suspects the primary (V10).
@@ -117,9 +121,10 @@ impl<S: Signer> Replica<S> {
         if self.progress.executed() < self.progress.committed() {
             return wait(SlotStep::Execution, Vec::new());
         }
-        // `obligation` is the ledger time at which the state needs another block (K6). That time
-        // may lie in the future. The request timer starts only when the block is due, so expect a
-        // proposal only if the timer is running.
+        // A block can be due even without requests, for example because a key expires (K6).
+        // `obligation` holds the time at which such a block is due, which may still lie in the
+        // future. The request timer starts at that time, so a running timer shows that the replica
+        // already expects a proposal.
         let obliged = self.obligation.is_some() && self.timers.is_set(Timer::Request);
         let expected = self.pool.len() > 0 || self.highest_proposed() >= seq || obliged;
         let Some(slot) = self.slots.get(&seq) else {
@@ -175,8 +180,8 @@ impl<S: Signer> Replica<S> {
         if self.progress.committed() < self.window_end() {
             return None;
         }
-        // Pick the highest checkpoint that any member has signed, because it would move the window
-        // furthest.
+        // Report the highest checkpoint that any member has signed. The window moves furthest if
+        // that checkpoint becomes stable.
         let signed = self.checkpoints.tallies.last_key_value();
         let none = || (self.progress.committed(), Vec::new());
         Some(signed.map_or_else(none, |(seq, tally)| (*seq, tally.keys().copied().collect())))

@@ -1,4 +1,4 @@
-//! A proof of expiry as a JSON file.
+//! The JSON file format for a proof that a transaction expired without being executed.
 
 use crate::expiry::Expiry;
 use crate::portable::{
@@ -14,10 +14,12 @@ struct File {
     schema: String,
     transaction: String,
     signature: String,
-    /// The leaf of the sender's session; null if the session does not exist.
+    /// The state entry for the session of the transaction's sender; null if the session does not
+    /// exist.
     session: Option<String>,
     session_path: Vec<String>,
-    /// The leaf at which the path ends; null if the path ends in an empty subtree.
+    /// The leaf at which the Merkle path `session_path` ends; null if the path ends in an empty
+    /// subtree.
     path_end: Option<PathEndFile>,
     #[serde(flatten)]
     proof: BlockProofFile,
@@ -27,7 +29,7 @@ impl Expiry {
     /// The value of the file's `schema` field.
     pub const SCHEMA: &'static str = "quorate.expiry.v1";
 
-    /// Writes the proof as a file that `quorate receipt verify` checks.
+    /// Encodes the proof as JSON, in the file format that `quorate receipt verify` reads.
     ///
     /// # Panics
     /// If the state does not have exactly one leaf. A verified proof always has exactly one.

@@ -32,7 +32,7 @@ pub enum TextFileError {
         /// The first byte that is not UTF-8.
         byte: u8,
     },
-    /// The text begins like UTF-16, but the rest is not valid UTF-16.
+    /// The first bytes indicate UTF-16, but the file is not valid UTF-16.
     BrokenUtf16,
 }
 
@@ -105,8 +105,8 @@ pub fn from_bytes(bytes: Vec<u8>) -> Result<String, TextFileError> {
     let mut bytes = match bytes[..] {
         [0xff, 0xfe, ..] => from_utf16(&bytes[2..], u16::from_le_bytes)?,
         [0xfe, 0xff, ..] => from_utf16(&bytes[2..], u16::from_be_bytes)?,
-        // The text has no byte-order mark. UTF-16 encodes an ASCII character as one zero byte and
-        // one non-zero byte. Assume UTF-16 if the first two bytes look like that.
+        // Without a byte-order mark, assume UTF-16 if exactly one of the first two bytes is zero.
+        // That is how UTF-16 encodes an ASCII character.
         [first, 0, ..] if first != 0 => from_utf16(&bytes, u16::from_le_bytes)?,
         [0, first, ..] if first != 0 => from_utf16(&bytes, u16::from_be_bytes)?,
         _ => bytes,
@@ -157,9 +157,10 @@ pub fn is_control(character: char) -> bool {
         )
 }
 
-/// Escapes each character of `json` for which [`is_control`] is true, except line breaks between
-/// values. The characters that this function escapes can occur only inside strings. In a JSON
-/// string, a character and its `\u` escape are equivalent, so the JSON keeps its meaning.
+/// Makes JSON text safe to print on a terminal. Replaces each control character (see
+/// [`is_control`]) with its `\u` escape, but keeps the line breaks between values. The JSON keeps
+/// its meaning: the replaced characters can occur only inside strings, where a character and its
+/// escape are equivalent.
 pub fn escaped_json(json: &str) -> String {
     let mut text = String::with_capacity(json.len());
     for character in json.chars() {

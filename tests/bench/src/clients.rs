@@ -19,8 +19,8 @@ const LOAD: Load = Load { clients: 64, size: 128, keys: 1, appends: None, reads:
 const MEMBERS: u16 = 4;
 /// The maximum number of clients that send transactions in the admission benchmark.
 const MAX_SENDERS: usize = 100;
-/// How many times a run alternates between the two ledgers, so that other programs slow both
-/// ledgers down equally.
+/// How many times a run switches between the two ledgers that it compares. With frequent switches,
+/// background load on the machine affects both ledgers equally.
 const TURNS: usize = 20;
 /// How long the operator may take to register all clients.
 const REGISTRATION_LIMIT: &str = "120s";
@@ -40,8 +40,8 @@ pub(crate) struct Plan {
 /// (a value for each ledger).
 type Row = (&'static str, usize, Vec<[f64; 2]>);
 
-/// The keys of `count` clients. The list for a smaller `count` is a prefix of the list for a larger
-/// one.
+/// The keys of `count` clients. Each client's key depends only on its position in the list, so
+/// ledgers with different numbers of clients share their first clients.
 fn clients(count: usize) -> Vec<NamedKey> {
     (0..count)
         .map(|number| NamedKey { name: format!("client {number}"), key: signer(number).public_key() })
@@ -55,8 +55,9 @@ fn signer(number: usize) -> Ed25519Signer {
     Ed25519Signer::from_seed(&seed)
 }
 
-/// Measures both ledgers `plan.runs` times. Admission is measured first, in this process. The
-/// remaining measurements use testnets.
+/// Measures a ledger with few registered clients and a ledger with many, each `plan.runs` times.
+/// First measures, inside this process, how long it takes to admit a transaction. Then starts
+/// testnets for the other measurements.
 ///
 /// # Errors
 /// If a command fails, a transaction is not admitted, or two replicas have different ledgers.
@@ -172,8 +173,9 @@ fn write(net: &Net<'_>, name: &str, text: &str) -> Result<(), String> {
     std::fs::write(net.place.path().join(name), text).map_err(|why| format!("{name}: {why}"))
 }
 
-/// Formats a table of medians and their spread. The last column compares the ledgers: for each run,
-/// it divides the second ledger's figure by the first ledger's.
+/// Formats the results as a table. Each cell shows the median, minimum and maximum over all runs.
+/// The last column is a ratio, computed for each run: the figure with many clients divided by the
+/// figure with few clients.
 fn text([few, many]: [usize; 2], rows: Vec<Row>) -> String {
     let mut text =
         format!("| median (least–most) | {few} clients | {many} clients | ratio |\n|---|---|---|---|\n");

@@ -1,4 +1,4 @@
-//! Defines the keys and values with which benchmarks fill a ledger, and writes them.
+//! Generates keys and values, and fills a benchmark's ledger with them.
 
 use quorate_client::{Client, Operation, Operations, Outcome};
 use quorate_types::limits;
@@ -10,8 +10,8 @@ use tokio::task::JoinSet;
 pub(crate) const PREFIX: &str = "size/";
 /// How long one transaction may take while a ledger fills.
 const COMMIT_LIMIT: Duration = Duration::from_secs(1_200);
-/// The benchmark spreads a large ledger's keys over at least this many transactions, so that
-/// checkpoints occur while the ledger fills.
+/// The minimum number of transactions in which the benchmark writes the keys of a large ledger.
+/// With only a few transactions, all keys would be written before the ledger reached a checkpoint.
 const TRANSACTIONS: u64 = 1_000;
 const IN_FLIGHT: usize = 4;
 
@@ -30,8 +30,9 @@ impl Contents {
         Self { keys, size, generation: 0 }
     }
 
-    /// The key and the value with this `number`. The value depends on the key and the generation,
-    /// so a reader notices if it gets an old value or the value of another key.
+    /// Generates the key and the value of the entry with index `number`. The value is derived from
+    /// the key and from `self.generation`, so a reader notices if it gets an old value or the value
+    /// of another key.
     pub(crate) fn entry(self, number: u64) -> (Vec<u8>, Vec<u8>) {
         let mut value = (scatter(number) ^ self.generation).to_le_bytes().repeat(self.size.div_ceil(8));
         value.truncate(self.size);
@@ -56,8 +57,9 @@ impl Contents {
         commit(client, puts((0..count.min(keys_in_one(self.size))).map(|_| self.random_entry()))).await
     }
 
-    /// Writes all entries, in the order of their keys, as an import would. This order is no easier
-    /// for the Merkle tree: the tree sorts keys by hash, so the writes land in random parts of it.
+    /// Writes all entries, in the order of their keys, as an import would. Sorted writes do not
+    /// make the benchmark easier for the Merkle tree. The tree places each key by its hash, so the
+    /// writes still land in random parts of the tree.
     pub(crate) async fn fill(self, client: &Client) -> Result<(), String> {
         let in_one = usize::try_from(self.keys / TRANSACTIONS)
             .unwrap_or(usize::MAX)

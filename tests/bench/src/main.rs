@@ -32,11 +32,12 @@ use std::time::Duration;
 /// Measure testnets of real processes.
 #[derive(Debug, Parser)]
 struct Options {
-    /// The `quorate` program to measure; by default the one in the directory of this program
+    /// The `quorate` program to measure; by default, the `quorate` in the same directory as this
+    /// benchmark program
     #[arg(long, global = true)]
     quorate: Option<PathBuf>,
-    /// Put the table into this file, between the lines `<!-- begin NAME -->` and `<!-- end NAME
-    /// -->`. NAME is the subcommand, or `busy` for `soak --busy`
+    /// Write the table of results into this file, between the lines `<!-- begin NAME -->` and
+    /// `<!-- end NAME -->`. NAME is the subcommand, or `busy` for `soak --busy`
     #[arg(long, global = true)]
     into: Option<PathBuf>,
     #[command(subcommand)]
@@ -45,8 +46,9 @@ struct Options {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Measure the standard set of cases: clients, value sizes, keys and members. Each run also
-    /// measures the cost of signatures and disk syncs alone, as a lower bound (the floor)
+    /// Measure the standard cases, which vary the value size and the number of clients, keys and
+    /// members. For comparison, each run also measures what signatures and disk syncs alone cost;
+    /// the report calls this lower bound the floor
     Standard {
         #[command(flatten)]
         runs: Runs,
@@ -54,8 +56,8 @@ enum Command {
         #[arg(long)]
         svg: Option<PathBuf>,
     },
-    /// Measure the throughput under attack by one member or one client; needs `quorate-byz` in the
-    /// directory of `quorate`
+    /// Measure the throughput while one member or one client attacks the ledger; the program
+    /// `quorate-byz` must be in the same directory as `quorate`
     Attack {
         #[command(flatten)]
         runs: Runs,
@@ -71,10 +73,10 @@ enum Command {
         #[arg(long, default_value_t = 32)]
         clients: u32,
     },
-    /// Repeatedly end the leader chosen by `quorate elect`, and measure how long a standby takes to
-    /// start its command
+    /// Measure the failover time of `quorate elect`: repeatedly kill the leader, and time how long
+    /// a standby takes to start its command
     Elect {
-        /// How many SIGKILLs to send, and then as many SIGTERMs
+        /// How many times to kill the leader with each signal: first SIGKILL, then SIGTERM
         #[arg(long, default_value_t = 20)]
         kills: usize,
         /// The values of `quorate elect --ttl` to measure
@@ -96,10 +98,10 @@ enum Command {
     /// Compare two ledgers, one with few registered clients and one with many. Measures the
     /// admission of transactions, the throughput, and a replica's startup time and memory
     Clients {
-        /// Registered clients of the first ledger
+        /// How many clients to register in the first ledger
         #[arg(long, default_value_t = 100, value_parser = at_least_one)]
         few: usize,
-        /// Registered clients of the second ledger
+        /// How many clients to register in the second ledger
         #[arg(long, default_value_t = 100_000, value_parser = at_least_one)]
         many: usize,
         /// How many times to measure each ledger
@@ -119,7 +121,8 @@ enum Command {
     Size(size::Plan),
     /// Compare the throughput of writes to random keys in ledgers with few and with many keys
     Keys(keys::Plan),
-    /// Put a long load on a testnet, record memory and disk, and fail if the view changes
+    /// Keep a testnet under load for a long time, and record its memory and disk usage; fail if a
+    /// view change occurs
     Soak(soak::Plan),
 }
 
@@ -155,7 +158,8 @@ fn at_least_one(text: &str) -> Result<usize, String> {
     }
 }
 
-/// The load generator shares the cores with the systems that it measures, so it must be light.
+/// Use a fast allocator. The load generator shares the CPU cores with the systems that it measures,
+/// so it must take little CPU time from them.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

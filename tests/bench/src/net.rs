@@ -18,7 +18,8 @@ use std::time::{Duration, Instant};
 pub(crate) struct Sample {
     /// Transactions per second.
     pub(crate) throughput: f64,
-    /// Milliseconds from signing to a verified receipt.
+    /// The median latency in milliseconds, from signing a transaction until its receipt is
+    /// verified.
     pub(crate) p50: f64,
     pub(crate) p99: f64,
     /// CPU seconds of all replicas per 1,000 transactions.
@@ -28,7 +29,7 @@ pub(crate) struct Sample {
     pub(crate) floor: f64,
     /// Transactions per block.
     pub(crate) per_block: f64,
-    /// How many 4 KiB syncs the disk completes per second.
+    /// How many times per second the disk can write and sync 4 KiB.
     pub(crate) syncs: f64,
 }
 
@@ -49,12 +50,13 @@ pub(crate) struct Load {
     pub(crate) clients: u32,
     /// Bytes per value.
     pub(crate) size: u32,
-    /// The number of client keys.
+    /// How many different keys the clients use to sign their transactions.
     pub(crate) keys: u32,
     /// How many times each transaction appends to a topic. If `None`, each transaction puts one
     /// value.
     pub(crate) appends: Option<u32>,
-    /// The consistency of the clients' reads. If `None`, the clients write.
+    /// If set, the clients read instead of writing. The value names the consistency level of the
+    /// reads.
     pub(crate) reads: Option<&'static str>,
 }
 
@@ -71,7 +73,8 @@ fn get(api: SocketAddr, path: &str, limit: Duration) -> std::io::Result<String> 
     Ok(answer)
 }
 
-/// Whether the replica at `api` can take transactions. Sleeps briefly before it returns false.
+/// Whether the replica at `api` can take transactions. Sleeps briefly before it returns false, so
+/// that callers can poll in a plain loop.
 pub(crate) fn is_ready(api: SocketAddr) -> bool {
     const INTERVAL: Duration = Duration::from_millis(2);
     let ready =
@@ -82,8 +85,8 @@ pub(crate) fn is_ready(api: SocketAddr) -> bool {
     ready
 }
 
-/// A testnet in a temporary directory. Its replicas end when this value is dropped, or when this
-/// process ends without dropping it.
+/// A testnet in a temporary directory. Its replicas stop when this value is dropped. They also stop
+/// if this process dies before it can drop the value.
 pub(crate) struct Net<'p> {
     program: &'p Path,
     members: u16,
@@ -92,7 +95,8 @@ pub(crate) struct Net<'p> {
 }
 
 impl<'p> Net<'p> {
-    /// Creates the testnet without starting it. Every key may send transactions.
+    /// Creates the testnet without starting it. The ledger is open: clients may send transactions
+    /// without being registered.
     pub(crate) fn new(program: &'p Path, members: u16) -> Result<Self, String> {
         Self::with(program, members, &["--open"])
     }
@@ -128,8 +132,9 @@ impl Net<'_> {
         command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().map_err(|why| why.to_string())
     }
 
-    /// Starts a stopped member as a child process of this thread. The testnet's supervisor does not
-    /// know about this process.
+    /// Starts a stopped member directly, as a child process of the calling thread. This bypasses
+    /// the supervisor that normally runs the testnet's replicas, so the supervisor does not know
+    /// about the child.
     pub(crate) fn spawn_member(&self, member: usize) -> Result<Running, String> {
         let log = std::fs::File::options().append(true).open(self.path(member, "node.log"));
         let mut command = self.command(&["node", "run", "--with-parent", &std::process::id().to_string()]);
@@ -195,7 +200,7 @@ impl Net<'_> {
         Ok(nodes.iter().map(|node| node["pid"].as_u64().and_then(|pid| u32::try_from(pid).ok())).collect())
     }
 
-    /// The process id of a member that must be running.
+    /// The process id of a member. Fails if the member is not running.
     pub(crate) fn pid(&self, member: usize) -> Result<u32, String> {
         self.pids()?.get(member).copied().flatten().ok_or_else(|| format!("member {member} does not run"))
     }
@@ -209,8 +214,8 @@ impl Net<'_> {
         api.and_then(|api| api.parse().ok()).ok_or_else(|| format!("testnet.toml has no member {member}"))
     }
 
-    /// Stops `member` and starts it again. Returns the seconds from the start until the member was
-    /// ready for transactions.
+    /// Stops `member` and starts it again. Returns how many seconds the restarted member took to
+    /// become ready for transactions.
     pub(crate) fn restart(&self, member: usize) -> Result<f64, String> {
         self.stop(member)?;
         self.start(member)
@@ -232,8 +237,8 @@ impl Net<'_> {
         Ok(start.elapsed().as_secs_f64())
     }
 
-    /// Returns the status of all members. Ignores the command's exit code, which is nonzero
-    /// whenever a member is not voting.
+    /// Runs `quorate status`, and returns the status of all members. Ignores the command's exit
+    /// code, which is nonzero whenever a member is not voting.
     fn status(&self) -> Result<Value, String> {
         let output = self.output(&["status"])?;
         serde_json::from_slice(&output.stdout).map_err(|why| why.to_string())
@@ -264,7 +269,7 @@ impl Net<'_> {
         Ok(self.members()?.iter().filter_map(|node| node["view"].as_u64()).max().unwrap_or(0))
     }
 
-    /// The primary of the highest view.
+    /// The current primary, as reported by the member with the highest view.
     pub(crate) fn primary(&self) -> Result<usize, String> {
         let members = self.members()?;
         let highest = members.iter().max_by_key(|node| node["view"].as_u64());
@@ -307,8 +312,8 @@ impl Net<'_> {
         Ok(())
     }
 
-    /// The height of the last executed block, if all `members` report the same height and hold no
-    /// requests.
+    /// The height up to which all `members` have executed. Returns `None` if their heights differ,
+    /// or if any of them still has requests in its pool.
     fn common_height(&self, members: &[usize]) -> Option<u64> {
         let status = self.status().ok()?;
         let mut heights = members.iter().map(|member| {
@@ -319,9 +324,9 @@ impl Net<'_> {
         heights.all(|height| height == Some(first)).then_some(first)
     }
 
-    /// Waits until `members` have executed the same blocks, and no new blocks follow. Equal heights
-    /// alone are not enough, because an attacker's transactions may still commit after the attack
-    /// has ended.
+    /// Waits until `members` have reached the same height and that height has stopped growing.
+    /// Equal heights alone are not enough: in a benchmark that simulates an attack, the attacker's
+    /// transactions may still commit after the attack has ended.
     pub(crate) fn settle(&self, members: &[usize]) -> Result<(), String> {
         let before = Cell::new(None);
         self.wait_until("all members stay at the same block", START_TIME_LIMIT, |net| {
@@ -330,9 +335,9 @@ impl Net<'_> {
         })
     }
 
-    /// Waits until `members` have executed the same blocks, stops the testnet, and verifies their
-    /// files with `quorate verify`. Checks each ledger from the genesis onwards. Also replays the
-    /// first member's ledger, and compares every other ledger with it.
+    /// Waits until `members` have executed the same blocks, and stops the testnet. Then checks each
+    /// member's ledger from the genesis onwards, with `quorate verify`. Also replays the first
+    /// member's ledger, and compares every other ledger with it.
     pub(crate) fn verify_ledgers(&self, members: &[usize]) -> Result<(), String> {
         self.settle(members)?;
         self.run(&["testnet", "down", "."])?;
@@ -387,7 +392,8 @@ impl Drop for Net<'_> {
     }
 }
 
-/// Measures a case once.
+/// Starts a fresh testnet, measures it once under the load that `case` describes, and verifies its
+/// ledgers.
 ///
 /// # Errors
 /// If a command fails, a receipt does not verify, or two ledgers differ.

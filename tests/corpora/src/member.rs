@@ -107,15 +107,15 @@ pub(crate) struct Member {
     /// The sent messages. The receiver is `None` for a broadcast.
     pub(crate) sent: VecDeque<(Option<ReplicaId>, Message)>,
     cache: Cache,
-    /// The latest [`Reservation`] on disk. For the reserved slots, the member may send a
-    /// PRE-PREPARE or PREPARE without waiting for the log to sync (D7).
+    /// The latest [`Reservation`] on disk. A reservation is a log record that lets the member send
+    /// PRE-PREPAREs and PREPAREs for certain slots without first syncing the log (D7).
     reserved: Option<Reservation>,
 }
 
 /// The initial values of the monotonic clock and the wall clock.
 pub(crate) const START: Now = Now { monotonic: Monotonic(1_000_000), wall: Wall(START_MS + 1_000) };
 
-/// The records of the log, if it opens.
+/// Reads the records of the log on `disks`. Fails if the log cannot be opened.
 pub(crate) fn records(disks: &SimulatedDisks) -> Result<Vec<Record>, String> {
     let opened = SegmentedLog::open_with(disks.log.clone(), *ledger().members.ledger(), SEGMENT_BYTES);
     opened.map(|(_, found)| found.records).map_err(|error| error.to_string())

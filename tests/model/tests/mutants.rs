@@ -1,5 +1,6 @@
-//! Checks that the model finds deliberately injected bugs (mutants). Each mutant must violate a
-//! specific property. Within the same bounds, the correct code satisfies every property.
+//! Tests that the model checker finds deliberately injected bugs (mutants). For each mutant, the
+//! checker must report that a specific property is violated. Without the mutant, a search with the
+//! same bounds finds no violation.
 
 use quorate_model::{check, row};
 use std::time::Duration;

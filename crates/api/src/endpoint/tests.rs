@@ -5,7 +5,7 @@ fn addresses_are_urls_or_host_and_port() {
     let url = |address: &str| endpoint(address, &Tls::default()).map(|(url, _)| url);
     assert_eq!(url("127.0.0.1:7238").as_deref(), Ok("http://127.0.0.1:7238"));
     assert_eq!(url("http://[::1]:7238").as_deref(), Ok("http://[::1]:7238"));
-    // If an address has no scheme, the port is optional.
+    // If an address has no URL scheme, it may also omit the port. The port then defaults to 7238.
     for (short, whole) in [
         ("127.0.0.1", "http://127.0.0.1:7238"),
         ("node.example", "http://node.example:7238"),

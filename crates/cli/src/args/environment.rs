@@ -81,8 +81,8 @@ fn name_variable(error: clap::Error) -> clap::Error {
     }
 }
 
-/// Collects the names of the environment variables that the options of `command` read, and appends
-/// them to `found`.
+/// Appends to `found` the name of each environment variable that can set an option of `command` or
+/// of its subcommands.
 fn of_options(command: &Command, found: &mut Vec<String>) {
     let names = command.get_arguments().filter_map(Arg::get_env);
     found.extend(names.filter_map(|name| name.to_str().map(str::to_owned)));

@@ -82,7 +82,7 @@ fn read(path: &Path) -> Result<Proof> {
                 path,
                 &format!("the file has the format {}, which contains no proof", word(other)),
             )
-            .fix("let the command write the proof to a file: --receipt FILE"));
+            .fix("to get a proof, run the original command with --receipt FILE"));
         }
         _ => Receipt::from_json(&text).map(Proof::Receipt),
     };
@@ -166,8 +166,8 @@ impl Signed {
     ) -> Self {
         let mut trust = trust.clone();
         for handover in handovers {
-            // Ignore the result of `follow`: the handovers were already checked when the proof was
-            // verified.
+            // Errors from `follow` can be ignored: verifying the proof has already checked these
+            // handovers.
             let _ = trust.follow(handover);
         }
         let members = trust.members_of(certificate.epoch).unwrap_or_else(|| trust.members());
@@ -243,9 +243,10 @@ fn verify_key(context: &Context, path: &Path, trust: &TrustRoot, proof: &KeyProo
     Ok(())
 }
 
-/// Prints the access rights in `proof`. The rights depend on the registry mode. The proof contains
-/// the mode only if the operators have changed it. If the proof has no mode, this function uses the
-/// mode in the genesis. Without a genesis, it assumes `Closed`.
+/// Prints the access rights that `proof` shows for a key. The rights depend on the ledger's
+/// registry mode, which sets who may read and who may send transactions. The proof contains the
+/// mode only if the operators have changed it since the genesis. Otherwise this function takes the
+/// mode from the genesis, or assumes `Closed` if no genesis is available.
 fn show_key(context: &Context, path: &Path, proof: &KeyProof) -> Result {
     let registry = context.trust().map_or(RegistryMode::Closed, |trust| trust.genesis().registry);
     let rights = KeyRights::read(proof.key, &proof.state, registry);
@@ -280,8 +281,8 @@ fn subject(proof: &StateProof) -> Subject {
     }
 }
 
-/// Describes `proof` in one line. Quotes names and values, so that the user cannot mistake a name
-/// such as `a = 1` for a key and its value.
+/// Describes `proof` in one line. Puts keys and values in quotes. Without quotes, a key whose name
+/// is `a = 1` would look like the key `a` with the value `1`.
 fn state_text(proof: &StateProof) -> String {
     let quoted = |bytes: &[u8]| format!("{:?}", shown(bytes));
     let held = match subject(proof) {

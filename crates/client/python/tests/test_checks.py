@@ -1,4 +1,4 @@
-"""Arguments that the ledger would refuse, or that have a wrong type. These tests need no ledger."""
+"""Tests how the client handles invalid arguments and wrong types. These tests need no ledger."""
 
 from __future__ import annotations
 

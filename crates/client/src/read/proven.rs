@@ -1,4 +1,5 @@
-//! Reads that one gateway answers: local reads, and reads that a certified block proves.
+//! The two kinds of read that need only one gateway. A local read has no proof. A proven read comes
+//! with a proof against a certified block.
 
 use crate::error::ClientError;
 use crate::gateways::{Api, Pool, wall_ms};
@@ -8,12 +9,14 @@ use quorate_types::Lease;
 use quorate_types::operation::StoredValue;
 use std::time::Duration;
 
-/// How long a gateway may wait for a block that is new enough, in milliseconds.
+/// If the gateway has no block as recent as a read demands, it may wait this many milliseconds for
+/// such a block.
 const BLOCK_WAIT_MS: u32 = 500;
-/// The error message for an answer that does not repeat the request's timestamp, `asked_ms` (X4).
+/// A gateway must echo the request's timestamp, `asked_ms`, in its answer (X4). This is the error
+/// message if the gateway does not.
 const OTHER_REQUEST: &str = "it answers another request";
 
-/// What an answer guarantees (X4).
+/// How up to date the answer to a read is guaranteed to be (X4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Guarantee {
     /// The values were correct as of the block that the answer names. Later blocks may have changed
@@ -43,7 +46,8 @@ pub struct Freshness {
     pub max_age: Option<Duration>,
 }
 
-/// Values from the state after one certified block. Their proof is already checked.
+/// The values that some keys had as of one certified block. The client has already verified the
+/// proof of these values.
 #[derive(Clone, Debug)]
 pub struct ProvenRead {
     /// The gateway that answered.
@@ -52,8 +56,8 @@ pub struct ProvenRead {
     pub state: ProvenState,
     /// What the answer guarantees.
     pub guarantee: Guarantee,
-    /// How long the gateway had been out of contact with a quorum when it answered. The gateway
-    /// reports this time without a proof (X4).
+    /// How long the gateway had been out of contact with a quorum when it answered. This is only
+    /// the gateway's own claim; no proof covers it (X4).
     pub silent: Duration,
 }
 

@@ -1,4 +1,5 @@
-//! How the host fetches a certified state and offers it to the core (T1 – T3).
+//! State transfer: the host fetches a certified copy of the ledger's state from peers, and offers
+//! that copy to the core (T1 – T3).
 
 use super::{Host, Output, send};
 use crate::action::{Action, Answer, Refusal};
@@ -10,20 +11,20 @@ use quorate_types::probes::hit;
 use quorate_types::{CertificateKind, ErrorCode, Now, ReplicaId, StateParts};
 
 impl<S: Signer> Host<S> {
-    /// Resumes a state transfer after a restart. `kept` describes the records that an earlier run
-    /// stored ([`Action::KeepTransfer`]).
+    /// Resumes a state transfer after a restart. `kept` describes the partly fetched state that the
+    /// replica saved before the restart (see [`Action::KeepTransfer`]).
     pub fn resume_transfer(&mut self, kept: Option<ResumedTransfer>) {
-        // Start the transfer over if the partly fetched state is above the stable checkpoint,
-        // because the core would refuse that state. This happens only if the log has lost the
-        // certificate that made the state's checkpoint stable.
+        // The core refuses a state that is newer than its stable checkpoint, so do not resume
+        // fetching such a state. The kept state can be newer only if the log lost the latest
+        // checkpoint certificate, which moves the stable checkpoint back.
         if let Some(kept) = kept.filter(|kept| kept.header.height <= self.status.stable_checkpoint) {
             self.transfer.resume(kept);
         }
     }
 
     /// Returns the `StateParts` in `message` if they describe a state above the stable checkpoint.
-    /// The core would refuse that state until `prove_checkpoint` or another message makes the
-    /// state's checkpoint stable.
+    /// The core refuses such a state until it has the certificate of that state's checkpoint. The
+    /// certificate can come from `prove_checkpoint` or from another message.
     pub(super) fn above_stable_checkpoint<'a>(&self, message: &'a CheckedMessage) -> Option<&'a StateParts> {
         match message {
             CheckedMessage::StateParts(parts) => {
@@ -33,11 +34,12 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// T1, T2: continues the transfer of a state, if one is needed.
+    /// Takes the next step of a state transfer, if this replica needs a state from its peers (T1,
+    /// T2).
     pub(super) fn fetch_state(&mut self, now: Now, output: &mut Output) {
         let status = self.status;
-        // While a state is being installed, the installer reads the stored transfer records, so the
-        // host must not change them.
+        // Do nothing while a fetched state is being installed. The installation reads the data that
+        // the transfer has stored, and the steps below could change that data.
         if status.installing {
             return;
         }
@@ -46,8 +48,8 @@ impl<S: Signer> Host<S> {
             self.transfer.over();
         }
         if let Some(seq) = self.fetched.as_ref().map(|fetched| fetched.header.height) {
-            // Offer the state only once the stable checkpoint has reached its height. Until then,
-            // the core would refuse the state.
+            // The core refuses a state that is newer than its stable checkpoint. So keep the
+            // fetched state until the stable checkpoint has caught up.
             if seq <= status.stable_checkpoint {
                 let _ = self.core(now, Input::StateFetched { seq }, output);
             }
@@ -78,17 +80,19 @@ impl<S: Signer> Host<S> {
         self.recent = RecentBlocks::default();
         self.transfer.over();
         self.input(now, Input::Installed(Box::new(installed)), output);
-        // This replica skipped blocks, so it does not know the outcomes of their transactions.
-        // Answer `Busy` so that the clients retry at another member.
+        // By installing the state, this replica skipped blocks. The transactions of waiting clients
+        // may have been in those blocks, and then this replica never learns their outcomes. Answer
+        // `Busy` so that the clients retry at another member.
         for token in self.waiting.take_all() {
             let answer = Answer::Refused(Refusal { code: ErrorCode::Busy, retry_after_ms: 100 });
             output.actions.push(Action::Answer { token, answer });
         }
     }
 
-    /// T1: passes the checkpoint certificate in `message` to the core, so that the checkpoint
-    /// becomes stable. Until then, the core would refuse the checkpoint's state. The host cannot
-    /// wait for another copy of the certificate, because `from` may be the only peer that has it.
+    /// If `message` offers a state together with its checkpoint certificate, passes that
+    /// certificate to the core (T1). This makes the checkpoint stable, which the core requires
+    /// before it accepts the state. The core might never receive the certificate in another way,
+    /// because the sender of `message` may be the only peer that has it.
     pub(super) fn prove_checkpoint(
         &mut self,
         now: Now,

@@ -57,8 +57,8 @@ pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
     headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }
 
-/// Refuses plain HTTP requests to the paths of gRPC methods. A gRPC server would answer them with
-/// status 200 and no content.
+/// Refuses plain HTTP requests to the paths of gRPC methods. Without this check, the gRPC server
+/// would send a misleading answer: status 200 and no content.
 async fn only_grpc(request: Request, next: Next) -> Response {
     if is_grpc(request.headers()) {
         return next.run(request).await;

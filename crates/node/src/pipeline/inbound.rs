@@ -84,10 +84,10 @@ pub(crate) async fn run(
                 tracing::warn!(event = "peer_refused", %address, reason, "refused {address}: {reason}");
             }
             NetworkEvent::Frame { peer, bytes, permit: _permit, .. } => match decode_message(&bytes, &caps) {
-                // This task answers a PING itself, since a trip through the core's queue would
-                // delay the PONG. The peer would then measure too long a round-trip time. From that
-                // time, the peer derives how long a replica may stay silent before it is suspected
-                // (V1).
+                // Answer a PING here, without passing it to the core. The peer uses PINGs to
+                // measure the round-trip time, and a wait in the core's queue would inflate the
+                // result. The result matters because it sets how long the peer waits before it
+                // suspects a silent replica (V1).
                 Ok(Message::Notice(Notice::Ping { number })) => {
                     links.send(peer, &Message::Notice(Notice::Pong { number }));
                 }

@@ -1,5 +1,5 @@
-//! Behaviour 33: the replica lies in its reply to a peer's HELLO. The reply either omits the peer's
-//! vote or contains a forged one.
+//! Behaviour 33: the replica lies in its reply to a peer's HELLO. An honest reply shows the peer a
+//! vote that the peer itself signed earlier. This replica either leaves that vote out or forges it.
 
 use super::{Behaviour, Held, Liar, at_once};
 use quorate_types::{Digest, HelloReply, Message, Notice, ReplicaId, Seq, Statement, View};

@@ -1,12 +1,13 @@
-//! Property S9: a committed slot survives view changes. Every later NEW-VIEW either re-proposes the
-//! slot's batch or starts at a higher slot. Property V3: accepted NEW-VIEWs contain only valid
-//! VIEW-CHANGEs.
+//! Checks two properties of NEW-VIEWs. First, a committed slot survives view changes (S9): every
+//! later NEW-VIEW either proposes the slot's batch again or starts at a higher slot. Second, a
+//! NEW-VIEW that a replica accepts contains only valid VIEW-CHANGEs (V3).
 
 use super::Violation;
 use quorate_types::{Digest, Message, NewView, Parameters, ReplicaId, Seq, Statement, View, ViewChange};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// COMMITs by slot, and the NEW-VIEWs that correct replicas accepted.
+/// The checker's record of a run: the COMMITs sent for each slot, and each NEW-VIEW that a correct
+/// replica has accepted.
 #[derive(Debug, Default)]
 pub(crate) struct NewViews {
     commits: BTreeMap<(Seq, View, Digest), BTreeSet<ReplicaId>>,

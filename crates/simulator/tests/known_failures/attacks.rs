@@ -10,8 +10,9 @@ use quorate_types::{
 };
 use std::sync::Arc;
 
-/// The number of answers in 10 seconds of load on a good network. Member 0, the first primary, has
-/// the behaviours in `ways`.
+/// Simulates 10 seconds of load on a network without faults, and returns how many client requests
+/// were answered. `ways` lists, by number, the Byzantine behaviours of member 0, which is the first
+/// primary.
 fn answered(ways: &[u16]) -> u64 {
     let drawn = Draw::of(1);
     let mut draw = Draw {
@@ -57,8 +58,8 @@ fn answered(ways: &[u16]) -> u64 {
     run_draw(1, &draw).unwrap_or_else(|failure| panic!("{ways:?}: {:?}", failure.violation)).answered
 }
 
-/// Pairs of a behaviour number and the minimum throughput under that behaviour, as a percentage of
-/// normal.
+/// Each pair holds the number of a Byzantine behaviour and the throughput that the cluster must
+/// keep despite it. The throughput is a percentage of that in a run without a Byzantine replica.
 const MIN_ANSWERED_PERCENT: [(u16, u64); 5] = [(1, 80), (10, 80), (11, 80), (16, 50), (17, 80)];
 
 #[test]
@@ -99,8 +100,8 @@ fn changed(random: &mut Random, mut bytes: Vec<u8>, other: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Signs `liar`'s statements in the mutated `message` again, so that the message passes
-/// verification.
+/// Mutating a message breaks its signatures. This function signs the statements of the Byzantine
+/// replica `liar` again, so that the message passes verification.
 fn signed_again(world: &World, liar: ReplicaId, message: Message) -> Message {
     let sign = |signed: SignedStatement| {
         if signed.signer == liar { world.cluster.signed_by(liar, signed.statement) } else { signed }
@@ -126,9 +127,10 @@ fn caps(members: &Members) -> Caps {
     Caps::new(members, &small())
 }
 
-/// Whenever a message is delivered, a Byzantine replica sends two mutated copies to the same
-/// receiver. No replica may panic or violate a property. Afterwards the cluster must make progress
-/// without the Byzantine replica.
+/// Runs a cluster in which a Byzantine replica sends two mutated copies of every message to that
+/// message's receiver. Checks that no replica panics or violates a protocol property. Then
+/// disconnects the Byzantine replica, and checks that the cluster still answers all clients.
+/// Returns how many copies could be decoded, and how many could not.
 fn changed_messages(n: u16, seed: u64, steps: u64) -> [usize; 2] {
     let mut world = World::new(n, small(), seed);
     let liar = id(u16::try_from(seed % u64::from(n)).unwrap());

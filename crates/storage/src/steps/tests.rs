@@ -22,7 +22,8 @@ fn checkpoint(header: &Header) -> BlockCertificate {
     }
 }
 
-/// A replica that has executed blocks.
+/// The disk, block store and ledger of a test replica, with the headers of the blocks that it has
+/// executed.
 struct Replica {
     disk: SimulatedDisk,
     blocks: BlockStore<SimulatedDisk>,
@@ -54,9 +55,10 @@ fn fetched(count: u64, store: &StateStore) -> Fetched {
 }
 
 /// Installing a fetched state updates the state store first and the block store second. The test
-/// kills the process between the two updates. The kill leaves a new state with old blocks, from
-/// which recovery can complete the installation. The opposite order would leave an old state and no
-/// blocks that follow it, which recovery cannot complete.
+/// kills the process between the two updates. The disk then holds the new state and the old blocks,
+/// and recovery must complete the installation. The order matters: if the blocks changed first, a
+/// kill would leave the old state without the blocks that follow it. Recovery could not repair
+/// that.
 #[test]
 fn t3_a_state_is_durable_before_its_blocks_change() {
     let Replica { disk, mut blocks, mut machine, headers } = replica(3);
@@ -74,7 +76,8 @@ fn t3_a_state_is_durable_before_its_blocks_change() {
     let (opened, how) =
         open_blocks(|| Ok(disk.clone()), (ledger, 1 << 20), &store, (&records, Seq::ZERO)).unwrap();
     assert_eq!((how, opened.tip()), (Opened::Installed, Seq::new(8)));
-    // If the process is not killed, the result is the same.
+    // For comparison, install the state without interruption. This must reach the same height as
+    // the recovery above.
     let begin = |begin: BlockStoreRestart| begin.apply(&mut blocks);
     let (installed, _) = install(fetched(8, &store), &mut machine, |_, _| Ok(()), begin).unwrap();
     assert_eq!((installed.seq, machine.height(), blocks.tip()), (Seq::new(8), Seq::new(8), Seq::new(8)));

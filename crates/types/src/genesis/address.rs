@@ -24,7 +24,7 @@ pub fn api_fault(url: &str) -> Option<String> {
 }
 
 fn host_and_port_fault(address: &str) -> Option<String> {
-    // The colons inside a bracketed IPv6 address do not introduce a port.
+    // The port follows the last colon, unless that colon is inside an IPv6 address such as `[::1]`.
     let (host, port) = match address.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => (host, port),
         _ => return Some("it has no port; write HOST:PORT".to_owned()),
@@ -38,7 +38,7 @@ fn host_and_port_fault(address: &str) -> Option<String> {
     }
     if ["0.0.0.0", "[::]", "::"].contains(&host) {
         return Some(format!(
-            "{host} only says where a node listens; write the address that others connect to"
+            "{host} is valid only for listening; write the address that others connect to"
         ));
     }
     None

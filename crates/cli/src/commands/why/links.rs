@@ -8,13 +8,15 @@ use quorate_types::Members;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// How long peers may need to connect to a replica that has just started. Peers do not connect at
-/// once, because they retry less and less often while a replica is down.
+/// How long peers may need to connect to a replica that has just started. While the replica was
+/// down, its peers increased the delay between connection attempts, so their next attempt may take
+/// a while.
 const CONNECT_LIMIT: Duration = Duration::from_secs(4);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Takes a snapshot. If a replica has just started, first gives its peers time to connect, so that
-/// the diagnosis does not blame a healthy network.
+/// Collects the status of every member. If a replica has just started, this function first waits
+/// for its peers to connect. Otherwise the diagnosis would mistake the missing connections for a
+/// network fault.
 pub(super) async fn snapshot_once_connected<'n>(members: &'n Members, client: &Client) -> Snapshot<'n> {
     let start = Instant::now();
     loop {
@@ -43,8 +45,9 @@ impl Snapshot<'_> {
     /// isolated member or a single broken link.
     pub(super) fn of_links(&self) -> Vec<Finding> {
         let running: Vec<usize> = self.answered().map(|(member, _)| member).collect();
-        // Skip members whose keys are in use on two nodes. The two nodes keep losing their
-        // connections even on a healthy network, so the links are not to blame.
+        // Skip members whose keys are in use on two nodes. Such nodes keep losing their connections
+        // even on a healthy network, so a report of a broken link would mislead. `of_rivals`
+        // reports them instead.
         let has_rivals = |a: usize| self.rivals().any(|(_, peer)| index(peer.member) == a);
         let contested: Vec<usize> = running.iter().copied().filter(|a| has_rivals(*a)).collect();
         let broken =
@@ -76,8 +79,8 @@ impl Snapshot<'_> {
         findings.into_values().collect()
     }
 
-    /// Finds reports that two nodes use the same member's keys. Yields the reporting replica's
-    /// status and its entry for the affected member.
+    /// Finds the replicas that have seen two nodes use one member's keys. For each case, yields the
+    /// status of the replica that saw it, and that replica's peer entry for the member.
     fn rivals(&self) -> impl Iterator<Item = (&v1::Status, &v1::PeerStatus)> {
         let peers = self.statuses().flat_map(|status| status.peers.iter().map(move |peer| (status, peer)));
         peers.filter(|(_, peer)| !peer.rivals.is_empty())
@@ -91,12 +94,12 @@ impl Snapshot<'_> {
             member,
             "isolated",
             cause,
-            format!("check the network of {name}: UDP to and from its peer port"),
+            format!("check that UDP traffic can reach and leave the peer port of {name}"),
         )
     }
 
-    /// Reports that members `a` and `b` are not connected. `a` has the lower index, so `a` opens
-    /// the connection.
+    /// Reports that members `a` and `b` are not connected. `a` must be the lower index: of any two
+    /// members, the one with the lower index opens the connection.
     fn disconnected(&self, a: usize, b: usize) -> Finding {
         let (name, other) = (self.names[a], self.names[b]);
         let why = self.why_unreachable(|from, to| (from, to) == (a, b));
@@ -108,9 +111,10 @@ impl Snapshot<'_> {
         finding(a, "link", cause, action)
     }
 
-    /// Explains why one member cannot connect to another. Picks the first failed connection for
-    /// which `concerns(from, to)` is true. Returns a clause to append to a message, or an empty
-    /// string if no connection matches.
+    /// Returns a clause that says why one member cannot connect to another, for the caller to
+    /// append to a message. The filter `concerns(from, to)` selects the connections of interest,
+    /// and the clause describes the first of these that has failed. Returns an empty string if none
+    /// has failed.
     pub(super) fn why_unreachable(&self, concerns: impl Fn(usize, usize) -> bool) -> String {
         for status in self.statuses() {
             let from = index(status.member);

@@ -1,7 +1,7 @@
 //! Checks that the reads and writes of each key are linearizable (Herlihy and Wing, 1990). The
 //! algorithm is from Lowe, "Testing for linearizability", 2017. The check uses only the times and
-//! values that the clients observed. So the check finds a wrong answer even if faulty receipts or
-//! blocks confirm that answer.
+//! values that the clients observed. It does not rely on receipts or blocks, so it finds a wrong
+//! answer even if a bug has made those wrong too.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
@@ -28,7 +28,8 @@ pub(super) struct Seen {
     pub(super) answered: Option<Duration>,
 }
 
-/// A possible state of a key during the search.
+/// One state that the key could be in, given the events so far. The check tracks all such states
+/// while it searches for a valid order of the operations.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
     /// The operations that have already taken effect in this state, but whose answers have not
@@ -65,8 +66,9 @@ fn key_is_linearizable<'h>(history: &[&'h Seen]) -> Result<(), &'h Seen> {
         Access::Write(value) => one.answered.is_some() || read.contains(value),
         Access::Read(_) => one.answered.is_some(),
     };
-    // Each operation has two events: its start (`false`) and its answer (`true`). At equal times,
-    // starts sort before answers, so the operations count as overlapping.
+    // Each operation has two events: its start (`false`) and its answer (`true`). If one operation
+    // starts at the same instant as another is answered, the start sorts first. The two operations
+    // then count as overlapping.
     let mut events: Vec<(Duration, bool, usize)> = Vec::new();
     for (index, one) in history.iter().enumerate().filter(|(_, one)| counts(one)) {
         events.push((one.asked, false, index));
