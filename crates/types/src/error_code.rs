@@ -58,19 +58,19 @@ error_codes! {
     BadKey = "Q0301", exit 8, "a key cannot be used", "it is missing, is not an Ed25519 key in the expected form, or is so weak that its signatures prove nothing", "name a key file that quorate key new created, or a public key that quorate key show FILE prints";
     NotAMember = "Q0302", exit 8, "this key belongs to no member of the ledger", "vote.pem or transport.pem is not the key of a member, neither in the genesis nor in the current epoch", "use the key files of a member, or the right genesis; to see the members: quorate member list";
     WrongLedger = "Q0303", exit 8, "this is another ledger", "the ledger id differs from that of the genesis in use", "use the genesis of the ledger that you want";
-    MayNotRead = "Q0304", exit 8, "only registered clients may read this ledger", "it is private, and the request named no registered key", "pass a registered key: --key FILE; for plain HTTP see quorate key token";
+    MayNotRead = "Q0304", exit 8, "only registered clients may read this ledger", "the ledger is private, and the request named no registered key", "pass a registered key: --key FILE; for plain HTTP see quorate key token";
     // Q04: transactions that the ledger refuses
     BadSignature = "Q0401", exit 5, "the signature is not valid", "the signature does not match the transaction and its sender's key", "sign the transaction's bytes with the sender's key";
     Unregistered = "Q0402", exit 8, "the sender is not registered", "this ledger accepts transactions only from registered clients and operators; this key may have been removed, frozen or replaced", "use the key of a registered client: --key FILE, or QUORATE_KEY; to see what a key may do: quorate client show KEY";
     ForAnotherLedger = "Q0403", exit 5, "the transaction is for another ledger", "its signed bytes contain another ledger id", "build the transaction with this ledger's genesis";
     TooLarge = "Q0404", exit 5, "the transaction is too large", "it exceeds the ledger's limit on one transaction", "split it, or keep the content elsewhere and its hash in the ledger";
-    Expired = "Q0405", exit 5, "the transaction has expired", "its valid_until is before the ledger's time", "make a new transaction with a later valid_until";
+    Expired = "Q0405", exit 5, "the transaction has expired", "the ledger's time has passed its valid_until", "make a new transaction with a later valid_until";
     ValidTooLong = "Q0406", exit 5, "the transaction is valid for too long", "valid_until is further ahead of the ledger's time than max-validity allows", "choose an earlier valid_until";
     MalformedTransaction = "Q0407", exit 5, "the transaction is malformed", "its bytes are not exactly one transaction", "see docs/formats.md";
     NumberUsed = "Q0408", exit 5, "the transaction's number is already used", "another transaction with this sender, session and number was executed", "use the next number; to see the other transaction: quorate tx status";
     NumberOutsideWindow = "Q0409", exit 5, "the transaction's number is too high for its session", "numbers must lie within `session-window` of the session's lowest unused number", "use the next unused number, or a new session";
-    TooManySessions = "Q0410", exit 5, "the sender has too many sessions", "the ledger limits how many sessions each sender has at a time", "let programs keep their sessions from one run to the next (docs/configuration.md, Limits), or switch to newer rules, which allow more sessions: quorate rules raise; the ledger removes a session after a day without use";
-    NotApplied = "Q0411", exit 5, "the transaction was not applied", "a block includes it, but it had no effect", "see the reason; you can send the same transaction again until its valid_until";
+    TooManySessions = "Q0410", exit 5, "the sender has too many sessions", "the ledger limits how many sessions each sender has at a time", "reuse sessions across runs of a program (docs/configuration.md, Limits); wait a day for unused sessions to expire; or upgrade to rules that allow more sessions: quorate rules raise";
+    NotApplied = "Q0411", exit 5, "the transaction was not applied", "a block includes the transaction, but did not execute it", "see the reason; you can send the same transaction again until its valid_until";
     CasMismatch = "Q0412", exit 4, "compare-and-set did not match", "the ledger holds another value", "read the new value and decide again";
     KeyExists = "Q0413", exit 4, "the key already exists", "put-if-absent needs a key that has no value", "read the value, or use put";
     MalformedOperations = "Q0414", exit 5, "the operations are malformed", "the payload is not a list of at most 1,024 operations that the ledger's rules know", "see docs/formats.md; an operation may need newer rules: quorate rules show";
@@ -88,16 +88,16 @@ error_codes! {
     NotFound = "Q0506", exit 3, "not found", "the ledger has nothing with this name or id", "check the name or id";
     NotRunning = "Q0507", exit 9, "the testnet is not running", "no supervisor answers in this directory", "start it: quorate testnet up";
     Indexing = "Q0508", exit 75, "the index is incomplete", "the replica has just started and is still indexing its blocks", "try again in a moment";
-    Pruned = "Q0509", exit 3, "the block was removed", "each replica that was asked has removed the block (retain-blocks) or joined later; the state keeps its effect", "ask a replica that keeps all blocks; to prove a transaction later, store its receipt";
+    Pruned = "Q0509", exit 3, "the block was removed", "the replicas that answered have pruned the block (retain-blocks) or joined after it; its writes remain in the state", "ask a replica that keeps all blocks; to prove a transaction later, store its receipt";
     TooOld = "Q0510", exit 75, "no replica can prove a recent enough state", "the last block is too old, or the client does not know or reach enough gateways to find the current state", "name the gateways of a quorum with --endpoint, or read with --consistency ordered, which makes a block";
     // Q06: verification
-    ReceiptInvalid = "Q0601", exit 6, "the receipt is invalid", "a signature, hash or path in it does not fit the genesis", "do not trust it; get the receipt from another replica";
-    AnswerInvalid = "Q0602", exit 6, "a replica's answer is invalid", "its certificate or proof does not fit the genesis", "use another replica, and tell this one's operator";
-    LedgerInvalid = "Q0603", exit 6, "the stored ledger is not what the members signed", "a stored block or certificate does not fit the genesis", "restore the data from another replica";
-    ReplayDiffers = "Q0604", exit 6, "the replay differs from the recording", "the same inputs had another result: the program is another version, the file was changed, or there is a bug", "replay with the version that made the recording; if this is that version, send the recording to the developers";
-    ProofUnreadable = "Q0605", exit 6, "the file does not have the form of a proof", "it is another file, or a part of it was changed or lost on the way", "get the file again from its sender, or write it again: quorate tx status TXID --receipt FILE";
+    ReceiptInvalid = "Q0601", exit 6, "the receipt is invalid", "a signature, hash or path fails verification against the genesis", "do not trust it; get the receipt from another replica";
+    AnswerInvalid = "Q0602", exit 6, "a replica's answer is invalid", "its certificate or proof fails verification against the genesis", "use another replica, and tell this one's operator";
+    LedgerInvalid = "Q0603", exit 6, "the stored ledger is not what the members signed", "a stored block or certificate fails verification against the genesis", "restore the data from another replica";
+    ReplayDiffers = "Q0604", exit 6, "the replay differs from the recording", "the same inputs gave a different result, because of another program version, a changed file or a bug", "replay with the version that made the recording; if this is that version, send the recording to the developers";
+    ProofUnreadable = "Q0605", exit 6, "the file does not have the form of a proof", "the file is not a proof, or it was damaged in transit", "get the file again from its sender, or write it again: quorate tx status TXID --receipt FILE";
     // Q07: members
-    ChangeRefused = "Q0701", exit 4, "the ledger refuses the change", "it does not fit the present members, clients or operators; the message has the reason", "to see who is there: quorate member list, quorate client list, quorate operator list";
+    ChangeRefused = "Q0701", exit 4, "the ledger refuses the change", "the change conflicts with the current members, clients or operators; the message says how", "to list them: quorate member list, quorate client list, quorate operator list";
     RulesNotRaised = "Q0702", exit 4, "the rules were not raised", "every member must run a program that knows the new version, and enough operators must approve", "nothing has changed, so try again; to see what is missing: quorate rules show";
     // Q08: data directories
     NotInitialised = "Q0801", exit 9, "the data directory is not initialised", "quorate node run never creates a data directory: the old one may be lost, and without its log the member could contradict its earlier votes", "for a new member: quorate node init; after a disk loss: quorate node recover";
@@ -105,8 +105,8 @@ error_codes! {
     StoreOfAnother = "Q0803", exit 9, "the data directory belongs to another node", "its ledger id or member keys differ from this node's", "use the directory of this node";
     StoreLocked = "Q0804", exit 9, "the data directory is in use", "another process holds its lock", "stop that process first";
     StoreTooNew = "Q0805", exit 9, "the data directory has a newer format", "it was written by a newer version", "use that version";
-    StoreCorrupt = "Q0806", exit 74, "the store is damaged", "data that was safely on disk cannot be read any more, so votes of this member may be lost", "treat the disk as lost: move the data directory away, run quorate backup restore if there is a backup, then: quorate node recover";
-    Amnesia = "Q0807", exit 9, "this node has lost votes", "other members have votes of this node that its log lacks: its data directory is older than these votes", "it continues as a learner, without voting; restore the right disk, or move the data directory away, then: quorate node recover";
+    StoreCorrupt = "Q0806", exit 74, "the store is damaged", "durable data has become unreadable, so this member may have lost votes", "treat the disk as lost: move the data directory away, run quorate backup restore if there is a backup, then: quorate node recover";
+    Amnesia = "Q0807", exit 9, "this node has lost votes", "peers hold votes of this node that are missing from its log, so its data directory is outdated", "it continues as a learner, without voting; restore the right disk, or move the data directory away, then: quorate node recover";
     ProgramTooOld = "Q0808", exit 9, "this program is too old for the ledger", "the ledger follows rules that only a newer version of the program knows", "start the node with the version that the other members run; its data directory is sound";
 }
 
