@@ -47,10 +47,11 @@ pub(crate) enum Rest {
     Stays,
 }
 
-/// Prepares a guard that will run `command`. The guard exits with the command's exit code, as
-/// [`code`] computes it. The exit code is 126 if the program cannot be run, and 127 if the program
-/// does not exist. Start the guard from a thread that lives as long as this process. Linux sends
-/// the parent-death signal as soon as the starting thread exits, even if the process lives on.
+/// Prepares a wrapper process, the *guard*, that will run `command`. The guard exits with the
+/// command's exit code, as [`code`] computes it. The exit code is 126 if the program cannot be run,
+/// and 127 if the program does not exist. Start the guard from a thread that lives as long as this
+/// process. Linux sends the parent-death signal as soon as the starting thread exits, even if the
+/// process lives on.
 pub(crate) fn guarded(command: &[String], rest: Rest) -> tokio::process::Command {
     let mut guard = tokio::process::Command::new(SELF);
     guard.arg("guard").arg(std::process::id().to_string());

@@ -1,6 +1,6 @@
-//! Tests reads through a lying gateway, called the liar. The liar forwards requests to an honest
-//! replica and tampers with the answers. No client may accept a changed answer. If a client also
-//! knows honest gateways, its reads must succeed.
+//! In these tests, clients read through a lying gateway, called the liar. The liar forwards
+//! requests to an honest replica and tampers with the answers. No client may accept a changed
+//! answer. If a client also knows honest gateways, its reads must succeed.
 
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};

@@ -73,8 +73,8 @@ fn verify_batch(claims: &[&Claim]) -> bool {
     verifier.verify(coefficients()).is_ok()
 }
 
-/// Returns the random number generator for batch verification, which multiplies each signature's
-/// equation by a coefficient and checks the sum. The coefficients must be unpredictable. Otherwise
+/// Returns a generator of random coefficients. Batch verification multiplies each signature's
+/// equation by a coefficient, and checks the sum. The coefficients must be unpredictable. Otherwise
 /// a signer could craft invalid signatures whose errors cancel out in the sum.
 fn coefficients() -> ChaCha12Rng {
     let mut seed = [0; 32];

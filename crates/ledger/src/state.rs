@@ -186,8 +186,8 @@ impl State {
         registry::person(self.get(&StateKey::OperatorRecord(operator)), operator)
     }
 
-    /// An access proposal asks to change clients, operators or settings (A). Lists the access
-    /// proposals that still need approvals, including those that have expired.
+    /// An access proposal asks to change clients, operators or settings (protocol section A). Lists
+    /// the access proposals that still need approvals, including those that have expired.
     pub fn access_proposals(&self) -> impl Iterator<Item = (TransactionId, PendingAccess)> {
         prefixed(self.leaves(), &StateKey::ACCESS_PROPOSALS, &[]).filter_map(|(key, leaf)| {
             let id = key.strip_prefix(&StateKey::ACCESS_PROPOSALS)?.try_into().ok()?;

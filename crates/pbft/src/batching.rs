@@ -55,8 +55,8 @@ impl BatchTimer {
     }
 
     /// How many requests the primary expects for its next batch. Most clients send their next
-    /// request when they get an answer, so the pool usually fills up to its recent size again.
-    /// After a full batch, the primary expects no more requests than that batch had room for.
+    /// request when they get an answer, so the pool usually fills up to its recent size again. If
+    /// the last batch was full, the estimate is capped at the size of that batch.
     fn expected(&self) -> usize {
         let recent = self.pool_sizes.into_iter().fold(0, usize::max);
         if self.was_full { recent.min(self.last) } else { recent }
@@ -119,9 +119,9 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Whether the primary may propose some of the waiting requests now. Each sender is entitled to
-    /// a fair share of a batch. If all waiting requests exceed their senders' shares, the primary
-    /// first waits until its earlier proposals have committed. This rule keeps one busy sender from
-    /// delaying other senders (C5).
+    /// a fair share of a batch. If only senders that have used up their share have requests
+    /// waiting, the primary first lets its earlier proposals commit. This rule keeps one busy
+    /// sender from delaying other senders (C5).
     fn has_more_to_propose(&self) -> bool {
         self.pool.count_within_share() > 0 || (self.pool.has_ready() && self.uncommitted_proposals() == 0)
     }

@@ -25,9 +25,9 @@ pub enum Input {
     PeerConnected { peer: ReplicaId },
     /// The result of [`crate::Effect::Execute`].
     Executed(ExecutedSlot),
-    /// The last executed block revoked the listed senders' right to send transactions (A). Their
-    /// pending requests would not be executed even if a block included them, so the replica drops
-    /// these requests.
+    /// The last executed block revoked the listed senders' right to send transactions (protocol
+    /// section A). Their pending requests would not be executed even if a block included them, so
+    /// the replica drops these requests.
     SendersRemoved(Vec<PublicKey>),
     /// Operators have changed the view timeouts of the ledger (A9). Until it receives this input, a
     /// replica uses the timeouts in the genesis.

@@ -1,4 +1,5 @@
-//! Invariants that a replica checks after every input (S). No message from a peer can violate them.
+//! Invariants that a replica checks after every input (protocol section S). No message from a peer
+//! can violate them.
 
 use crate::replica::Replica;
 use quorate_crypto::Signer;
@@ -33,8 +34,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Lists the collections that grow when peers send messages (S). Each item is a collection's
-    /// name, its current size and its upper bound.
+    /// Lists the collections that grow when peers send messages (protocol section S). Each item is
+    /// a collection's name, its current size and its upper bound.
     pub fn sizes(&self) -> impl Iterator<Item = (&'static str, usize, usize)> + use<S> {
         let window = usize::try_from(self.config.parameters.window).unwrap_or(usize::MAX);
         let every = usize::try_from(self.config.parameters.checkpoint_every).unwrap_or(usize::MAX);

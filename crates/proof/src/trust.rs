@@ -81,7 +81,7 @@ pub enum HandoverError {
     #[error("its certificate does not verify: {0}")]
     Certificate(#[from] CertificateError),
     /// The listed members do not match the header.
-    #[error("its header and its member list name different members")]
+    #[error("its list of members does not match its header")]
     OtherMembers,
 }
 

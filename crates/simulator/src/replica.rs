@@ -43,7 +43,8 @@ impl Clock {
         Now { monotonic: Monotonic(now * self.rate / 1_000), wall: Wall(wall) }
     }
 
-    /// The first virtual time, in microseconds, at which the monotonic clock shows `at`.
+    /// Converts a reading of the replica's monotonic clock to the simulator's time, in
+    /// microseconds. Rounds up.
     pub(crate) fn moment(self, at: Monotonic) -> u64 {
         (u128::from(at.0) * 1_000).div_ceil(u128::from(self.rate)).try_into().unwrap_or(u64::MAX)
     }

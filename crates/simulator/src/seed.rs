@@ -358,8 +358,8 @@ impl<'d> Run<'d> {
     }
 
     /// Injects the hardware faults that were drawn for this run. Crashes a member before damaging
-    /// its disks. [`DiskFault::Old`] rolls the disks back to an old copy: its first occurrence only
-    /// makes the copy, and each later occurrence restores it.
+    /// its disks. The first [`DiskFault::Old`] only copies the member's disks. Each later one rolls
+    /// the disks back to that copy.
     fn damage_hardware(&mut self) {
         for (member, fault) in &self.draw.faulty_hardware {
             let due = self.cluster.random.permille(10);

@@ -58,12 +58,12 @@ error_codes! {
     BadKey = "Q0301", exit 8, "a key cannot be used", "it is missing, is not an Ed25519 key in the expected form, or is so weak that its signatures prove nothing", "name a key file that quorate key new created, or a public key that quorate key show FILE prints";
     NotAMember = "Q0302", exit 8, "this key belongs to no member of the ledger", "vote.pem or transport.pem is not the key of a member, neither in the genesis nor in the current epoch", "use the key files of a member, or the right genesis; to see the members: quorate member list";
     WrongLedger = "Q0303", exit 8, "this is another ledger", "the ledger id differs from that of the genesis in use", "use the genesis of the ledger that you want";
-    MayNotRead = "Q0304", exit 8, "only registered clients may read this ledger", "the ledger is private, and the request named no registered key", "pass a registered key: --key FILE; for plain HTTP see quorate key token";
+    MayNotRead = "Q0304", exit 8, "only registered clients may read this ledger", "the ledger is private, and the request named no registered key", "pass a registered key: --key FILE; for plain HTTP, create a token: quorate key token";
     // Q04: transactions that the ledger refuses
     BadSignature = "Q0401", exit 5, "the signature is not valid", "the signature does not match the transaction and its sender's key", "sign the transaction's bytes with the sender's key";
     Unregistered = "Q0402", exit 8, "the sender is not registered", "this ledger accepts transactions only from registered clients and operators; this key may have been removed, frozen or replaced", "use the key of a registered client: --key FILE, or QUORATE_KEY; to see what a key may do: quorate client show KEY";
     ForAnotherLedger = "Q0403", exit 5, "the transaction is for another ledger", "its signed bytes contain another ledger id", "build the transaction with this ledger's genesis";
-    TooLarge = "Q0404", exit 5, "the transaction is too large", "it exceeds the ledger's limit on one transaction", "split it, or keep the content elsewhere and its hash in the ledger";
+    TooLarge = "Q0404", exit 5, "the transaction is too large", "it exceeds the ledger's maximum transaction size", "split it, or keep the content elsewhere and its hash in the ledger";
     Expired = "Q0405", exit 5, "the transaction has expired", "the ledger's time has passed its valid_until", "make a new transaction with a later valid_until";
     ValidTooLong = "Q0406", exit 5, "the transaction is valid for too long", "valid_until is further ahead of the ledger's time than max-validity allows", "choose an earlier valid_until";
     MalformedTransaction = "Q0407", exit 5, "the transaction is malformed", "its bytes are not exactly one transaction", "see docs/formats.md";

@@ -1,6 +1,6 @@
-//! The data types of membership changes (G). Transaction payloads request the changes. The built-in
-//! application `members` executes the payloads, and records the changes in *leaves*, the key-value
-//! entries of the ledger's state.
+//! The data types of membership changes (protocol section G). Transaction payloads request the
+//! changes. The built-in application `members` executes the payloads, and records the changes in
+//! *leaves*, the key-value entries of the ledger's state.
 
 use crate::bytes::{LedgerId, PublicKey, Signature, StoreId, TransactionId};
 use crate::genesis::{Genesis, GenesisMember};

@@ -64,9 +64,9 @@ pub enum CheckpointProof {
     Genesis,
     /// A quorum has signed a CHECKPOINT for the block (K2).
     Checkpoint(BlockCertificate),
-    /// The checkpoint is the last block of the previous epoch. The value is that block's height.
-    /// The proof omits the block's certificate, because every member of the current epoch already
-    /// received it in the handover (G2).
+    /// The current epoch has no stable checkpoint yet, so the last block of the previous epoch
+    /// serves as one. The value is that block's height. The proof omits the block's certificate,
+    /// because every member of the current epoch already received it in the handover (G2).
     Opening(Seq),
 }
 

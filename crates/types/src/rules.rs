@@ -87,7 +87,7 @@ pub struct RuleSet {
     pub access: Option<AccessRules>,
 }
 
-/// The rules for changing clients, operators and settings on a running ledger (A).
+/// The rules for changing clients, operators and settings on a running ledger (protocol section A).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AccessRules {
     /// The maximum number of changes that an operator may put into one proposal.

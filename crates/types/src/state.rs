@@ -55,15 +55,17 @@ pub enum StateKey<'a> {
     /// `sessions-per-client` allows. The leaf is a `u64`: the ledger time at which the sender
     /// regains its full allowance of [`crate::rules::ExtraSessions::burst`] extra sessions.
     ExtraSessions(PublicKey),
-    /// The history and status of a client key (A). The leaf is a [`crate::KeyRecord`].
+    /// The history and status of a client key (protocol section A). The leaf is a
+    /// [`crate::KeyRecord`].
     KeyRecord(PublicKey),
-    /// A proposal to change which clients and operators are registered (A). The leaf is a
-    /// [`crate::PendingAccess`].
+    /// A proposal to change which clients and operators are registered (protocol section A). The
+    /// leaf is a [`crate::PendingAccess`].
     AccessProposal(TransactionId),
     /// Records that a client's old key, which a new key has replaced, expires at the given ledger
     /// time. The leaf is empty.
     KeyEnd(LedgerTime, PublicKey),
-    /// The owner and status of an operator key (A). The leaf is a [`crate::OperatorRecord`].
+    /// The owner and status of an operator key (protocol section A). The leaf is a
+    /// [`crate::OperatorRecord`].
     OperatorRecord(PublicKey),
     /// How many operators must approve a change. The leaf is a `u16`. If the leaf is absent, the
     /// value in the genesis applies.

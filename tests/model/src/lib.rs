@@ -11,8 +11,9 @@
 //! handling of one event. Every search also makes these simplifications:
 //! - The model skips the first exchange of HELLOs, in which a starting replica asks the others what
 //!   it has signed. When a replica restarts after a crash, two HELLO-REPLYs arrive before any other
-//!   message. The replies hold the highest statements that the replica ever sent. If the crash came
-//!   between two turns, the model also tries replies that hold no statements.
+//!   message. The replies report the restarted replica's own statements with the highest view and
+//!   slot. If the crash came between two turns, the model also tries replies that hold no
+//!   statements.
 //! - The network drops all STATUS, FETCH, FORWARD, EVIDENCE and ATTEST messages. It also drops the
 //!   certificates that are meant for clients. Replicas never suspect their view on their own
 //!   initiative (V1). Instead, the model may at any time tell a replica that two others suspect the

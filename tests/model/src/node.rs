@@ -121,8 +121,8 @@ pub(crate) enum Stimulus {
     CrashIn(Turn, u8, Crash),
 }
 
-/// The event that starts a *turn*: one step in which a replica handles the event, writes log
-/// records and sends messages.
+/// One step of a replica, named after the event that triggers it. In each turn, the replica handles
+/// the event, writes log records and sends messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Turn {
     Deliver(EnvelopeId),

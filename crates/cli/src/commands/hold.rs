@@ -170,8 +170,8 @@ fn grace(hold: &Hold, candidate: &Candidate) -> Result<Duration> {
         return Ok(grace);
     }
     let why = format!(
-        "with --ttl {:?}, the command may run for {:?} after each renewal; subtracting --grace ({grace:?}) \
-         leaves too little time for two renewals",
+        "with --ttl {:?}, a renewal lets the command run for {:?}; that time must cover two attempts to \
+         renew again, followed by --grace ({grace:?})",
         hold.ttl,
         candidate.holds_for()
     );

@@ -9,7 +9,7 @@ from .layout import tag, u64
 
 # How long a token is valid. The client signs a new token halfway through this lifetime. The
 # lifetime is short because any gateway that receives the token can reuse it to read from other
-# gateways until the token expires. Removing that gateway from the membership does not stop it.
+# gateways until the token expires. Even a gateway that is no longer a member can do so.
 _TOKEN_LIFETIME_S = 180.0
 # The API methods that need no access token, even on a private ledger.
 PUBLIC_METHODS = ("GetStatus", "GetHandovers", "GetMark", "SubmitAndWait")

@@ -438,9 +438,10 @@ class Reading:
                         break
                     marks.update(mark for task in done if (mark := task.result()) is not None)
                 if self._trust.epoch == epoch and len(marks) >= quorum:
-                    # Each mark is the executed height that one member reports. The highest mark of
-                    # any quorum is a safe read index. Choose the quorum with the lowest marks: then
-                    # a liar cannot inflate the index once a quorum of honest members has answered.
+                    # Each mark is the executed height that one member reports. Within a quorum, the
+                    # highest mark is at least the height of every completed write. Choose the
+                    # quorum with the lowest marks: then a liar cannot inflate the index once a
+                    # quorum of honest members has answered.
                     return sorted(marks.values())[quorum - 1]
             finally:
                 for task in asked:

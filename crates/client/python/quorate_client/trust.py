@@ -238,5 +238,5 @@ class Trust:
         if not following.members or following.faults > most:
             raise ProofError("a handover's members are too few for their number of faults")
         if following.after != header.height or following.hash(self.ledger, self.epoch + 1) != header.members_hash:
-            raise ProofError("a handover's header and its member list name different members")
+            raise ProofError("a handover's list of members does not match its header")
         return replace(self, sets=(*self.sets, following), handovers=(*self.handovers, handover))

@@ -67,7 +67,7 @@ def test_a_suspended_machine_loses_the_lease_at_once(net: Net, monkeypatch: pyte
 def test_a_wrong_clock_does_not_block_forever(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
     """Acquiring a lease must succeed or time out, even if this machine's clock is wrong.
 
-    If the error exceeds a minute, the client uses the gateways' clocks instead, and succeeds. The
+    If it is over a minute off, the client uses the gateways' clocks instead, and succeeds. The
     client does not correct a smaller error. A fast local clock can then make a short lease look
     expired as soon as it is granted, so the client must give up instead of trying forever.
     """

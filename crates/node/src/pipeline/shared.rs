@@ -291,7 +291,8 @@ impl Shared {
 /// to it. [`Closable::close`] drops the store, which releases its file locks.
 pub(crate) struct Closable<T>(Mutex<Option<T>>);
 
-/// The error for a call to a store that the stopping node has already closed.
+/// The error that [`Closable::with`] returns after the value has been closed. A node closes its
+/// stores when it stops.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Closed;
 

@@ -54,8 +54,8 @@ impl SentStatements {
         self.statements.retain(|(kind, _, seq), _| *kind != StatementKind::Attest || *seq <= Some(tip));
     }
 
-    /// Records the statement in a message that the member has sent, and checks that the member was
-    /// allowed to sign it.
+    /// `message` is a message that the member has sent. Records its statement, and checks that the
+    /// member was allowed to sign that statement.
     pub(super) fn check(&mut self, message: &Message) {
         match message {
             Message::Vote(signed) => self.vote(signed),
