@@ -318,7 +318,9 @@ impl Net<'_> {
         let status = self.status().ok()?;
         let mut heights = members.iter().map(|member| {
             let node = &status["nodes"][*member];
-            node["executed"].as_u64().filter(|_| node["pool_requests"].as_u64().is_none_or(|held| held == 0))
+            // Older programs report the size of the pool only as `custody`.
+            let held = node["pool_requests"].as_u64().or(node["custody"].as_u64());
+            node["executed"].as_u64().filter(|_| held.is_none_or(|held| held == 0))
         });
         let first = heights.next()??;
         heights.all(|height| height == Some(first)).then_some(first)
