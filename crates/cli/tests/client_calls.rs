@@ -44,11 +44,13 @@ async fn lists_and_topics_are_whole() {
 
     assert_eq!(client.kv().value("k/0007").await.unwrap(), Some(key(7)));
     assert_eq!(client.kv().value("none").await.unwrap(), None);
-    let late = client.with_timeout(Duration::ZERO).kv().value("other").await.unwrap_err();
-    assert!(matches!(late, ClientError::NotCurrent(3)), "{late}");
     // Even `Duration::MAX` is a valid timeout.
     let patient = client.with_timeout(Duration::MAX);
     assert!(patient.kv().delete("other").await.unwrap().committed().is_ok());
+    // Stop the replicas first. Running replicas sometimes answer before even a zero timeout fires.
+    drop(ledger);
+    let late = client.with_timeout(Duration::ZERO).kv().value("other").await.unwrap_err();
+    assert!(matches!(late, ClientError::NotCurrent(3)), "{late}");
 }
 
 /// Waits for the next change. Returns the changed key and whether that key expired.

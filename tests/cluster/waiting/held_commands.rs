@@ -82,9 +82,11 @@ fn a_lost_lease_ends_a_command_that_ignores_signals() {
     net.succeed(&["testnet", "kill", "0"]);
     net.succeed(&["testnet", "kill", "1"]);
     let start = Instant::now();
-    assert_eq!(holder.wait().unwrap().code(), Some(124));
-    assert!(start.elapsed() < Duration::from_secs(4), "the command ended after {:?}", start.elapsed());
+    // Time the command, not `quorate lock`. After the command has ended, `quorate lock` spends
+    // another second trying to release the lease.
     until("all processes of the command end", || !pids.iter().any(|pid| is_alive(*pid)));
+    assert!(start.elapsed() < Duration::from_secs(4), "the command ended after {:?}", start.elapsed());
+    assert_eq!(holder.wait().unwrap().code(), Some(124));
 }
 
 /// The client that holds the lock is connected to only one replica. The test then cuts that replica
