@@ -2,6 +2,7 @@
 //! loopback address, directory and home directory.
 
 mod alone;
+mod at_rest;
 mod audit;
 mod backup;
 mod by_hand;

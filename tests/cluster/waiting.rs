@@ -2,7 +2,6 @@
 //! shortens the test run. The test runner starts several tests at once, in alphabetical order, so
 //! this module groups the tests by giving their names a common prefix.
 
-mod at_rest;
 mod causes;
 mod faults;
 mod health;

@@ -98,7 +98,19 @@ struct Operator<'m> {
     wrong: Vec<String>,
 }
 
-impl Operator<'_> {
+impl<'m> Operator<'m> {
+    /// Creates an operator who expects to see each fault for which `is_caused` returns true.
+    fn new(machine: &'m Machine, is_caused: impl Fn(&str) -> bool) -> Self {
+        let table = table().into_iter().filter(|(fault, _)| is_caused(fault)).collect();
+        Self { machine, table, wrong: Vec::new() }
+    }
+
+    /// Fails if a tool contradicted the page, or if the test did not cause an expected fault.
+    fn finish(self) {
+        assert!(self.wrong.is_empty(), "{}", self.wrong.join("\n"));
+        assert!(self.table.is_empty(), "no test causes {:?}", self.table.keys());
+    }
+
     fn ask(&self, scrapes: &mut Vec<Scrape>) -> Said {
         let (asked, output) = self.machine.tries(ASK);
         assert!(asked, "{output}");
@@ -218,13 +230,27 @@ fn configure(original: &Path, file: &Path, lines: &str) {
 
 const CORRUPT: &str = "[testnet]\nfault-injection = true\ncorrupt-key = \"flag\"";
 
+/// The faults that the second test causes. The first test must cause all others in the table. The
+/// faults are divided between two tests so that both halves can run at the same time.
+const IDENTITY_AND_QUORUM_FAULTS: [&str; 6] = [
+    "a certificate has expired",
+    "a certificate expires soon",
+    "two nodes have the same keys",
+    "no result has a quorum",
+    "more nodes are down than may fail",
+    "all nodes are down",
+];
+
+/// The shell command that puts the clock of later commands `seconds` ahead.
+fn clock_ahead(shim: &Path, seconds: i64) -> String {
+    format!("export LD_PRELOAD={} CLOCK_AHEAD={seconds}", shim.display())
+}
+
 #[test]
-fn all_tools_say_the_same_about_each_fault() {
+fn all_tools_say_the_same_about_faults_of_machines_and_links() {
     let place = Place::waiting(133);
     let network = Network::new(&place);
-    let clock = compile_shim(&place);
-    let clock = |ahead: i64| format!("export LD_PRELOAD={} CLOCK_AHEAD={ahead}", clock.display());
-
+    let shim = compile_shim(&place);
     let prepare = |machine: &Machine, name: &str| match name {
         "bob" => {
             let lines =
@@ -233,11 +259,11 @@ fn all_tools_say_the_same_about_each_fault() {
             std::fs::copy(&file, machine.home.join("original.toml")).unwrap();
             configure(&file, &file, lines);
         }
-        "carol" => drop(machine.run(&clock(60))),
+        "carol" => drop(machine.run(&clock_ahead(&shim, 60))),
         _ => {}
     };
     let [alice, bob, carol, dave] = set_up(&network, &Blocks::all(), prepare);
-    let mut operator = Operator { machine: &alice, table: table(), wrong: Vec::new() };
+    let mut operator = Operator::new(&alice, |fault| !IDENTITY_AND_QUORUM_FAULTS.contains(&fault));
     alice.run("quorate kv put flag up; for value in 1 2 3 4 5 6 7 8; do quorate kv put a $value; done");
     // Keep writing, so that the alert for a slow disk can fire. The alert looks only at the syncs
     // between two scrapes, and an idle replica does not sync.
@@ -291,10 +317,22 @@ fn all_tools_say_the_same_about_each_fault() {
     std::fs::copy(alice.home.join("client.pem"), dave.home.join("client.pem")).unwrap();
     dave.run("quorate node recover --dir dave --key client.pem");
     alice.until(ALL_VOTE);
+    operator.finish();
+}
+
+#[test]
+fn all_tools_say_the_same_about_faults_of_identity_and_quorum() {
+    let place = Place::waiting(135);
+    let network = Network::new(&place);
+    let shim = compile_shim(&place);
+    let [alice, bob, carol, dave] = set_up(&network, &Blocks::all(), |_, _| {});
+    let mut operator = Operator::new(&alice, |fault| IDENTITY_AND_QUORUM_FAULTS.contains(&fault));
+    alice.run("quorate kv put flag up");
 
     // To get an expired certificate, issue it with the clock set back by 100 days.
     for (fault, ahead) in [("a certificate has expired", -100 * 86_400), ("a certificate expires soon", 0)] {
-        alice.run(&format!("({}; quorate tls add --host 10.0.0.4 --days 20 --out renewed)", clock(ahead)));
+        let clock = clock_ahead(&shim, ahead);
+        alice.run(&format!("({clock}; quorate tls add --host 10.0.0.4 --days 20 --out renewed)"));
         for file in ["tls.pem", "tls-key.pem"] {
             std::fs::copy(alice.home.join("renewed").join(file), dave.home.join("dave").join(file)).unwrap();
         }
@@ -330,6 +368,5 @@ fn all_tools_say_the_same_about_each_fault() {
     bob.stop_node();
     alice.stop_node();
     operator.expect(&[("all nodes are down", "")]);
-    assert!(operator.wrong.is_empty(), "{}", operator.wrong.join("\n"));
-    assert!(operator.table.is_empty(), "no test causes {:?}", operator.table.keys());
+    operator.finish();
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 #[test]
 fn sixty_idle_seconds_make_no_block() {
-    let place = Place::waiting(21);
+    // This test checks block counts and CPU time, not delays, so it can wait while busy tests run.
+    let place = Place::beside_others(21);
     let net = place.testnet(&[]);
     net.json(&["kv", "put", "a", "b"]);
     until("all replicas have the same blocks", || all_equal(&net));
