@@ -37,9 +37,7 @@ fn host_and_port_fault(address: &str) -> Option<String> {
         return Some(format!("{host:?} is not the name or IP address of a machine"));
     }
     if ["0.0.0.0", "[::]", "::"].contains(&host) {
-        return Some(format!(
-            "{host} is valid only for listening; write the address that others connect to"
-        ));
+        return Some(format!("{host} is valid only for listening; write the address that others connect to"));
     }
     None
 }
