@@ -35,7 +35,7 @@ pub(crate) struct BatchTimer {
     /// sender's fair share (C5) do not count.
     was_full: bool,
     /// The size of the request pool at the execution of each of the last four blocks, oldest first.
-    /// Requests that exceed their sender's fair share (C5) do not count.
+    /// Requests of senders that have used up their fair share (C5) do not count.
     pool_sizes: [usize; 4],
     /// Whether a block was executed since the last check of the pool.
     executed: bool,

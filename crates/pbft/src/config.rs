@@ -43,7 +43,8 @@ pub struct Tuning {
     /// on. If the value is zero, the primary never waits for more requests.
     pub gather_requests: usize,
     /// The primary stops collecting requests and proposes a batch once no new request has arrived
-    /// for this long (N1).
+    /// for a while (N1). That wait is a quarter of the time that a proposal takes to commit, but at
+    /// least `gather_quiet` and at most `gather_most`.
     pub gather_quiet: Duration,
     /// While requests keep arriving, the primary collects them for twice the time that a proposal
     /// takes to commit. However, this collection period is at least `gather_least` and at most

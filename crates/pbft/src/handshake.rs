@@ -23,7 +23,8 @@ pub(crate) struct StartupHandshake {
     pub(crate) complete: bool,
     replies: BTreeSet<ReplicaId>,
     /// True if this replica had not yet voted in this epoch when it started. A primary may then
-    /// stay in its view. Otherwise a restarted primary must start a view change (V11).
+    /// stay in its view. Otherwise a restarted primary must start a view change, unless it is the
+    /// only member (V11).
     pub(crate) first_start: bool,
 }
 

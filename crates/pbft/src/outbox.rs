@@ -165,8 +165,8 @@ pub enum Report {
 /// Why a view change began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ViewChangeReason {
-    /// V1: at least `n − q + 1` members suspect the primary of this view, or have already moved to
-    /// a higher view. This replica may be one of them.
+    /// V1: at least `n − q + 1` members suspect this view, or have already moved to a higher view.
+    /// This replica may be one of them.
     Suspicion,
     /// V5: at least `n − q + 1` other members have moved on to higher views.
     Joined,

@@ -77,13 +77,13 @@ impl Peers {
         self.pruned.len()
     }
 
-    /// The peers that suspect the primary of `view` to be faulty, each with its reason.
+    /// The peers that suspect `view`, that is, want to leave it, each with its reason.
     pub(crate) fn suspicions(&self, view: View) -> impl Iterator<Item = (ReplicaId, Suspicion)> + '_ {
         let of_view = self.status.iter().filter(move |(_, status)| status.view == view);
         of_view.filter_map(|(peer, status)| Some((*peer, status.suspicion?)))
     }
 
-    /// Whether `peer` suspects the primary of `view`, according to its latest STATUS (V1).
+    /// Whether `peer` suspects `view`, according to its latest STATUS (V1).
     pub(crate) fn suspects(&self, peer: ReplicaId, view: View) -> bool {
         self.status.get(&peer).is_some_and(|status| status.view == view && status.suspicion.is_some())
     }

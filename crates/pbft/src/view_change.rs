@@ -47,7 +47,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V5: the view in which this replica should join the others. This is the highest view v for
-    /// which at least `blocking` (f + 1) other members have sent a VIEW-CHANGE to v or above.
+    /// which at least `blocking` (n − q + 1) other members have sent a VIEW-CHANGE to v or above.
     /// Returns `None` if this replica has already reached v.
     fn joined_view(&self, blocking: usize) -> Option<View> {
         let mut views: Vec<View> = self
@@ -63,7 +63,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V1: how many members, including this replica, want to leave the current view. A member wants
-    /// to leave if it suspects the view's primary or has sent a VIEW-CHANGE for a higher view.
+    /// to leave if it suspects the view or has sent a VIEW-CHANGE for a higher view.
     fn suspecting(&self) -> usize {
         ReplicaId::all(self.n())
             .filter(|member| {

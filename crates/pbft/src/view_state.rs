@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A replica's current view, its timeout, and whether it suspects the primary. The fields change
-/// only through the methods of this type.
+/// A replica's current view, its timeout, and whether it suspects the view. The fields change only
+/// through the methods of this type.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ViewState {
     number: View,
@@ -170,14 +170,14 @@ impl ViewState {
         self.missing_batches.retain(|seq, _| *seq > checkpoint);
     }
 
-    /// V1: records that this replica suspects the view's primary. Also resets `progress_streak`, so
-    /// the replica needs a new run of progress before it halves its timeout (V6).
+    /// V1: records that this replica suspects the view. Also resets `progress_streak`, so the
+    /// replica needs a new run of progress before it halves its timeout (V6).
     pub(crate) fn suspect(&mut self, suspicion: Suspicion) {
         self.suspicion = Some(suspicion);
         self.progress_streak = 0;
     }
 
-    /// V1: stops suspecting the primary, because the view has made progress.
+    /// V1: stops suspecting the view, because the cause of the suspicion is gone.
     pub(crate) fn withdraw_suspicion(&mut self) {
         self.suspicion = None;
     }

@@ -37,8 +37,8 @@ pub struct Waits {
     pub two_results: Option<TwoResults>,
     /// The first block that this replica has not executed. `None` unless it is catching up (T1).
     pub fetching: Option<Seq>,
-    /// The members that suspect the current primary, each with its reason. The list may include
-    /// this replica itself.
+    /// The members that suspect the current view, each with its reason. The list may include this
+    /// replica itself.
     pub suspicions: Vec<(ReplicaId, Suspicion)>,
     /// The running timers, each with its remaining time. When one expires, the replica stops
     /// waiting and takes the action that [`WaitTimer`] describes.

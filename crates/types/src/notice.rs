@@ -6,9 +6,9 @@ use crate::ids::{Epoch, ReplicaId, Seq, View};
 use crate::statement::SignedStatement;
 use bincode::{Decode, Encode};
 
-/// A notice from one replica to another. A notice needs no signature check. FORWARD, which passes
-/// on clients' signed transactions, does need one, so it is a separate kind of
-/// [`Message`](crate::Message).
+/// A notice from one replica to another. FORWARD is not a notice but a separate kind of
+/// [`Message`](crate::Message), because the receiver must verify the signatures of the forwarded
+/// transactions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Notice {
     /// Reports the sender's progress and the messages that it has received.
@@ -77,7 +77,8 @@ pub struct Status {
 /// Why a replica suspects that its current view has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum Suspicion {
-    /// A request has waited too long to be executed, so the request timer expired (V10).
+    /// The request timer expired (V10). The replica has waited too long for a request to be
+    /// executed, for a block that is due (K6), or for a checkpoint that would move a full window.
     RequestTimeout,
     /// The primary is silent although requests are waiting (V1).
     Silence,
