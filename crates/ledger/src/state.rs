@@ -241,7 +241,8 @@ impl State {
     }
 
     /// Lists the leaves under the key prefix `begin`, and strips that prefix from the returned
-    /// keys. If `after` is set, lists only the keys that are greater than it.
+    /// keys. If `after` is set, lists only the keys that are greater than it. Pass `after` with the
+    /// prefix.
     fn list<'a>(
         &'a self,
         begin: &'a [u8],

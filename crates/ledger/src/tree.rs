@@ -219,8 +219,9 @@ impl Tree {
     /// them durable. Fails in the same way as [`Tree::apply`].
     pub fn save(&mut self) -> io::Result<()> {
         let TreeSizes { min_garbage_bytes, row_bytes, .. } = self.pages.sizes;
-        // Compact a fixed amount of the log at every save, however few keys have changed.
-        // Otherwise, a ledger with few writes would reclaim disk space very slowly.
+        // If a compaction is under way, advance it by a fixed amount at every save, however few
+        // keys have changed. Otherwise, a ledger with few writes would reclaim disk space very
+        // slowly.
         let rows = (min_garbage_bytes / 64).div_ceil(row_bytes);
         self.compact(rows).and_then(|()| self.write()).inspect_err(|_| self.spoil())?;
         let Range { start, end } = self.addresses();

@@ -24,7 +24,8 @@ pub(crate) const SUFFIX: &str = ".index";
 /// The maximum number of records in a run (a sorted index file) that results from a merge. The
 /// limit keeps each merge short.
 const MAX_MERGED: usize = 4 << 20;
-/// The index merges its sorted files (runs) once it has this many of similar size.
+/// A merge of sorted files (runs) must yield a run at least this many times as large as the oldest
+/// run that goes into it. So this many runs of equal size merge into one.
 const FAN_IN: usize = 4;
 
 /// A lookup key of the index: a truncated SHA-256 hash. It is long enough that a malicious client

@@ -66,8 +66,8 @@ pub fn state_to_store(
 ///
 /// Some blocks are neither removed nor sealed, because a restart needs them: the blocks above the
 /// height `durable_state`, and the blocks that the replica must still certify or vote on. Of the
-/// older blocks, the store keeps the newest `retain`, or all of them if `retain` is `None`. Blocks
-/// above the height `held` are never removed.
+/// older blocks, the store keeps at least the newest `retain`, or all of them if `retain` is
+/// `None`. Blocks above the height `held` are never removed.
 ///
 /// # Errors
 /// If the disk fails; the process must then stop (D3).

@@ -332,8 +332,8 @@ fn a_name_without_a_layout_is_refused_before_it_is_hashed() {
 }
 
 /// A lying peer can send an epoch's initial state together with a false certificate. That state was
-/// certified by the previous epoch's members, whose keys the receiving replica does not know. So
-/// the replica must ignore the peer's certificate and use the one from the handover.
+/// certified in the previous epoch, and a replica verifies messages only against the current
+/// epoch's members. So it must ignore the peer's certificate and use the one from the handover.
 #[test]
 fn t2_the_certificate_of_the_state_with_which_an_epoch_begins_is_the_known_one() {
     let parts = vec![Part::Empty];

@@ -89,8 +89,9 @@ impl DataDirectory {
 
     /// Durably updates the directory's marks to match the ledger after a given block. `time` is
     /// that block's ledger time, and `followed` lists the rules versions in force after it. Marks
-    /// each of those versions, except an initial version, which every program supports. Removes the
-    /// marks for proposed upgrades that can no longer take effect.
+    /// each of those versions, except an initial version, which every program supports. The mark
+    /// for a proposed upgrade stays in place of that mark until the upgrade can no longer take
+    /// effect, and is then removed.
     ///
     /// # Errors
     /// If the disk fails.
