@@ -289,7 +289,7 @@ class KeyRights:
     """What a key may do, according to the certified state after the block at `height`.
 
     `client` and `operator` are the names under which the key is registered. If the client was
-    removed or frozen, or has replaced this key, `record` says so and gives the time.
+    removed or frozen, or has replaced this key, `record` says so and gives the block's height.
     """
 
     key: bytes

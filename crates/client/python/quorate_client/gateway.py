@@ -15,9 +15,9 @@ from .wire import SERVICE, message
 
 # How long a gateway is avoided after a failure. The time doubles with each failure.
 MIN_AVOIDANCE_S, MAX_AVOIDANCE_S = 0.05, 8.0
-# How many long-polling calls may share a connection. A node serves at most 200 calls on a
-# connection at a time. Without this limit, long-polling calls could take all 200 places and block
-# every other call.
+# How many long-polling calls may share a connection. Nodes of earlier versions serve at most 200
+# calls on a connection at a time. Without this limit, long-polling calls could take all 200 places
+# and block every other call.
 _WAITS_PER_CONNECTION = 100
 
 

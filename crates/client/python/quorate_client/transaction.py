@@ -249,7 +249,10 @@ class Lease:
 
 @dataclass(frozen=True)
 class Free:
-    """The output of `Holds` if nobody holds the lease. It counts as false in a condition."""
+    """The output of `Holds`, or of a failed `Guard`, if nobody holds the lease.
+
+    It counts as false in a condition.
+    """
 
     def __bool__(self) -> Literal[False]:
         return False
@@ -259,7 +262,10 @@ Output = Union[Done, Value, Absent, Appended, Lease, Free]
 
 
 def outputs(data: bytes) -> list[Output]:
-    """Decodes the output bytes of a `kv` transaction into one `Output` for each operation."""
+    """Decodes the output bytes of a `kv` transaction into `Output`s.
+
+    A committed transaction has one for each operation. A failed transaction has at most one.
+    """
     reader = Reader(data)
     found: list[Output] = []
     for _ in range(reader.count(_MAX_OPERATIONS)):

@@ -18,9 +18,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// unanswered for this long.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// How many calls may wait for the outcomes of transactions at one gateway at the same time. Each
-/// waiting call holds one permit of a semaphore. The limit must stay below 200: a node serves at
-/// most 200 concurrent calls on one connection, and the 201st would stall until another call
-/// finishes.
+/// waiting call holds one permit of a semaphore. The limit must stay below 200: nodes of earlier
+/// versions serve at most 200 concurrent calls on one connection, and the 201st would stall until
+/// another call finishes.
 const WAITING_PLACES: usize = 150;
 /// How long a call may hold its permit while it waits for a transaction's outcome. The call that
 /// takes the last free permit may hold it for only `SHORT_TURN`, because other calls may now be

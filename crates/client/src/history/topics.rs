@@ -86,7 +86,8 @@ impl TopicHistory {
     }
 
     /// The index of the last entry that [`TopicHistory::next`] returned. If this index is above 0
-    /// when the history ends, all reachable gateways have pruned the older entries.
+    /// when the history ends, no reachable gateway has the older entries. A gateway lacks them if
+    /// it has pruned their blocks or joined the ledger later.
     pub fn complete_from(&self) -> u64 {
         let unread = self.found.front().and_then(|next| next.entry).map(|next| next + 1);
         unread.or(self.end).unwrap_or(u64::MAX)

@@ -70,7 +70,7 @@ pub(crate) enum ExecutionInput {
     },
     /// Replace the executed state with a fetched one (T3).
     Install(Box<StateProof>),
-    /// Make all written blocks durable, close the stores, and end the thread.
+    /// Make all written blocks durable, and end the thread, which returns the open stores.
     Stop,
 }
 

@@ -104,7 +104,7 @@ pub(crate) struct Shared {
     read_index: AtomicU64,
     /// The height of the highest block whose certificate is stored.
     proven: watch::Sender<Seq>,
-    /// The latest [`Reservation`] that has been synced to the log since the node started (D7).
+    /// The latest [`Reservation`] that has been synced to the log in this run (D7).
     reserved: Mutex<Option<Reservation>>,
     /// How many turns the log thread has finished. A turn is the protocol's output for one input:
     /// log records, and effects such as messages to send. It is finished once the log thread has

@@ -194,8 +194,8 @@ pub(crate) struct CoreVerification {
     worker: Worker,
     waker: Arc<CoreWaker>,
     /// When the core thread may resume verification. Set only while all queued items come from
-    /// sources on probation. These sources recently sent an invalid signature, so their items have
-    /// to wait.
+    /// sources on probation. These sources have to wait after an invalid signature. They include
+    /// its sender, and client streams that were opened soon afterwards.
     rests_until: Option<Instant>,
 }
 
@@ -221,7 +221,7 @@ impl CoreVerification {
     }
 
     /// How long the core thread may sleep before the next item may be verified. Returns `Some` only
-    /// if all queued items come from sources on probation, which recently sent an invalid
+    /// if all queued items come from sources on probation, which have to wait after an invalid
     /// signature.
     pub(crate) fn rest(&self) -> Option<Duration> {
         self.rests_until.map(|until| until.saturating_duration_since(Instant::now()))

@@ -6,8 +6,8 @@ use quorate_types::Epoch;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks that each name in `addresses` belongs to a current or former member. An entry with any
-/// other name would have no effect. Former members are accepted so that an existing configuration
-/// stays valid after a member is removed.
+/// other name would have no effect. Former members are accepted so that removing a member causes no
+/// warning.
 pub(crate) fn check(addresses: &BTreeMap<String, String>, trust: &TrustRoot) -> Result<(), ConfigError> {
     let epochs = std::iter::successors(Some(Epoch::ZERO), |epoch| Some(epoch.next()));
     let sets = epochs.map_while(|epoch| trust.members_of(epoch));
