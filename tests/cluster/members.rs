@@ -30,10 +30,9 @@ fn change_at(net: &crate::harness::Net<'_>, gateways: &[&str], arguments: &[&str
             *done.borrow_mut() = serde_json::from_slice(&output.stdout).unwrap();
             return true;
         }
-        assert!(
-            last.contains("another change takes effect") || last.contains("too old"),
-            "{arguments:?}: {last}"
-        );
+        // `member approve` only passes on a READY, so it cannot replace one that is too old.
+        let needs_new_ready = arguments.contains(&"approve") && last.contains("too old");
+        assert!(last.contains("another change takes effect") || needs_new_ready, "{arguments:?}: {last}");
         false
     });
     done.into_inner()

@@ -151,9 +151,12 @@ async fn rotate(context: &Context, config: &FileConfig) -> Result {
     let (vote, transport) = quorate_node::make_next_keys(config)?;
     let (peer, api) = addresses(&client, &own);
     let joiner = joiner(&client, (own.member.name.clone(), store), (&vote, &transport), (peer, api));
-    let ready = ready::at_height_of_node(&client, &vote, store, context.global.timeout).await?;
     let change = Change { remove: Some(own.member.name), add: Some(joiner), faults: known.set.faults };
-    propose(context, &client, &known, change, Some(ready)).await?;
+    let attempt = async || {
+        let ready = ready::at_height_of_node(&client, &vote, store, context.global.timeout).await?;
+        propose(context, &client, &known, change.clone(), Some(ready)).await
+    };
+    ready::retry_if_too_old(context.global.timeout, attempt).await?;
     context.output.note(format!(
         "back up the new keys in {} now: once the node uses them, all copies of the old keys are useless",
         config.node.keys.display()
@@ -268,10 +271,13 @@ async fn add(context: &Context, config: &FileConfig, joining: Joining) -> Result
     let keys = quorate_node::Keys::load(config)?;
     let (vote, transport) = keys.in_use();
     let joiner = joiner(&client, (store.node, store.id), (vote, transport), (joining.peer, joining.api));
-    let ready = ready::at_newest_block(&client, vote, store.id).await?;
     let faults = joining.faults.unwrap_or(known.set.faults);
     let change = Change { remove: joining.replace, add: Some(joiner), faults };
-    propose(context, &client, &known, change, Some(ready)).await
+    let attempt = async || {
+        let ready = ready::at_newest_block(&client, vote, store.id).await?;
+        propose(context, &client, &known, change.clone(), Some(ready)).await
+    };
+    ready::retry_if_too_old(context.global.timeout, attempt).await
 }
 
 /// Finds the member whose vote key is in the node's directory.
@@ -354,8 +360,11 @@ pub(crate) async fn recover(context: &Context, config: &FileConfig) -> Result {
         .into_iter()
         .find(|key| key.public_key() == vote)
         .expect("one of these keys belongs to the member");
-    let ready = ready::at_height_of_node(&client, &key, store, context.global.timeout).await?;
-    let submitted = submit(context, &client, &Governance::Recover { ready }).await;
+    let attempt = async || {
+        let ready = ready::at_height_of_node(&client, &key, store, context.global.timeout).await?;
+        submit(context, &client, &Governance::Recover { ready }).await
+    };
+    let submitted = ready::retry_if_too_old(context.global.timeout, attempt).await;
     let done = submitted.map_err(|failure| match failure.code {
         ErrorCode::Unknown => failure.fix(
             "run this command again. Do not put the former data directory back: the members may still \

@@ -5,11 +5,26 @@ use super::list::KnownMembers;
 use crate::failure::{Failure, Result};
 use quorate_client::{Client, ErrorCode};
 use quorate_crypto::{Ed25519Signer, Signer};
-use quorate_types::{Governance, Joiner, Ready, Seq, Signature, StoreId};
+use quorate_types::{Governance, Joiner, Ready, Refusal, Seq, Signature, StoreId};
 use std::time::{Duration, Instant};
 
 /// The pause before a node is asked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
+
+/// Runs `attempt`, which must sign a new READY and submit it. If the ledger refuses the READY as
+/// too old, tries again for up to `wait`. On a busy ledger, a READY can become too old between
+/// signing and execution. A refused transaction changes nothing, so another attempt is safe.
+pub(super) async fn retry_if_too_old<T>(wait: Duration, attempt: impl AsyncFn() -> Result<T>) -> Result<T> {
+    let start = Instant::now();
+    loop {
+        match attempt().await {
+            Err(failure) if failure.is_why(Refusal::NotReady) && start.elapsed() < wait => {
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            done => return done,
+        }
+    }
+}
 
 /// Signs a READY for a node that is not a member yet. A READY normally states the height that the
 /// node has reached. But a new node has no height, because it fetches the ledger's state only after
@@ -123,6 +138,26 @@ pub(super) fn from_text(text: &str) -> Result<Ready> {
 mod tests {
     use super::*;
     use quorate_types::PublicKey;
+    use std::cell::Cell;
+
+    /// Lets the ledger refuse the first attempt with `refusal`, and accept the second. Returns
+    /// whether the command succeeded, and how many attempts it made.
+    async fn after_refusal(refusal: Refusal, wait: Duration) -> (bool, u32) {
+        let attempts = Cell::new(0);
+        let attempt = async || match attempts.replace(attempts.get() + 1) {
+            0 => Err(Failure::new(ErrorCode::ChangeRefused).why(refusal.to_string())),
+            _ => Ok(()),
+        };
+        (retry_if_too_old(wait, attempt).await.is_ok(), attempts.get())
+    }
+
+    #[tokio::test]
+    async fn only_a_ready_that_became_too_old_is_signed_again() {
+        let long = Duration::from_secs(60);
+        assert_eq!(after_refusal(Refusal::NotReady, long).await, (true, 2));
+        assert_eq!(after_refusal(Refusal::NotReady, Duration::ZERO).await, (false, 1));
+        assert_eq!(after_refusal(Refusal::ChangePending, long).await, (false, 1));
+    }
 
     #[test]
     fn a_ready_reads_as_people_paste_it() {
