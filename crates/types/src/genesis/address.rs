@@ -66,7 +66,7 @@ mod tests {
             (":7238", "not the name"),
             ("10.0.0.1 :7238", "not the name"),
             ("alice@10.0.0.1:7238", "not the name"),
-            ("0.0.0.0:7238", "where a node listens"),
+            ("0.0.0.0:7238", "only for listening"),
         ] {
             let fault = peer_fault(address).unwrap_or_default();
             assert!(fault.contains(cause), "{address}: {fault}");
