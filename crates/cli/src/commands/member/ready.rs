@@ -15,10 +15,19 @@ const RETRY_PAUSE: Duration = Duration::from_millis(300);
 /// too old, tries again for up to `wait`. On a busy ledger, a READY can become too old between
 /// signing and execution. A refused transaction changes nothing, so another attempt is safe.
 pub(super) async fn retry_if_too_old<T>(wait: Duration, attempt: impl AsyncFn() -> Result<T>) -> Result<T> {
+    retry(wait, |failure| failure.is_why(Refusal::NotReady), attempt).await
+}
+
+/// Repeats `attempt` for up to `wait`, as long as it fails with a temporary failure.
+async fn retry<T>(
+    wait: Duration,
+    is_temporary: impl Fn(&Failure) -> bool,
+    attempt: impl AsyncFn() -> Result<T>,
+) -> Result<T> {
     let start = Instant::now();
     loop {
         match attempt().await {
-            Err(failure) if failure.is_why(Refusal::NotReady) && start.elapsed() < wait => {
+            Err(failure) if is_temporary(&failure) && start.elapsed() < wait => {
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
             done => return done,
@@ -50,15 +59,9 @@ pub(super) async fn at_height_of_node(
     store: StoreId,
     wait: Duration,
 ) -> Result<Ready> {
-    let start = Instant::now();
-    loop {
-        match height_of_node(client, store).await {
-            Err(failure) if failure.code == ErrorCode::NotReady && start.elapsed() < wait => {
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-            height => return Ok(sign(client, vote, store, height?)),
-        }
-    }
+    let ask = async || height_of_node(client, store).await;
+    let height = retry(wait, |failure| failure.code == ErrorCode::NotReady, ask).await?;
+    Ok(sign(client, vote, store, height))
 }
 
 async fn height_of_node(client: &Client, store: StoreId) -> Result<Seq> {
