@@ -1,11 +1,11 @@
 //! Finds out whether another node uses this node's keys.
 //!
 //! Normally this node waits for each member with a lower index to dial it. If a duplicate node has
-//! the same keys, the member may dial the duplicate instead, and nobody notices the conflict. So
-//! when such a member stays disconnected, this node *knocks*: it opens a probe connection, which
-//! the member closes at once. If the member is already connected to a duplicate, it now sees the
-//! same keys at two addresses. It then closes the probe connection with an error code that reports
-//! the conflict.
+//! the same keys, the member may dial the duplicate instead. Neither node would then notice the
+//! conflict. So when such a member stays disconnected, this node *knocks*: it opens a probe
+//! connection, which the member closes at once. If the member is already connected to a duplicate,
+//! it now sees the same keys at two addresses. It then closes the probe connection with an error
+//! code that reports the conflict.
 
 use crate::dial::connect;
 use crate::link::HANDSHAKE_TIMEOUT;

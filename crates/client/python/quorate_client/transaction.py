@@ -139,7 +139,7 @@ class Guard:
 
 @dataclass(frozen=True)
 class Holds:
-    """Asks who holds the lease `name`. The output is a `Lease`, or `Free` if nobody holds it."""
+    """Reads the lease `name`. The output is a `Lease` if a client holds it, and `Free` otherwise."""
 
     name: bytes
 
@@ -249,9 +249,9 @@ class Lease:
 
 @dataclass(frozen=True)
 class Free:
-    """The output of `Holds`, or of a failed `Guard`, if nobody holds the lease.
+    """No client holds the lease. `Holds` and a failed `Guard` can return this output.
 
-    It counts as false in a condition.
+    `Free` counts as false in a condition.
     """
 
     def __bool__(self) -> Literal[False]:

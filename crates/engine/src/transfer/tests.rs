@@ -270,7 +270,7 @@ fn t2_a_transfer_continues_after_a_restart() {
     let before: usize = transfer.records.iter().map(leaves_in).sum();
     assert_eq!((given, before + fetched.leaves), (all - all / 2, 2_000));
 
-    // Resume the same interrupted transfer once more, but this time the peers have only a later
+    // The replica resumes the interrupted transfer again. This time its peers have only a later
     // state.
     let later = Source::of(12, 1);
     let mut again = Transfer::default();

@@ -458,8 +458,8 @@ fn a_replaced_key_of_a_client_without_name_never_returns() {
     assert!(!council.writes(1) && council.writes(21));
 }
 
-/// The ledger must refuse a malformed operator key. Nobody can sign with such a key, so if it
-/// became the only operator key, nobody could approve changes.
+/// The ledger must refuse a malformed operator key. An operator cannot sign with a malformed key. A
+/// ledger with only that operator key could never approve a change.
 #[test]
 fn the_ledger_refuses_keys_whose_signatures_prove_nothing() {
     let mut council = Council::new(1);

@@ -322,8 +322,8 @@ fn a_failed_checkpoint_leaves_the_old_state_and_fails_later_reads() {
     assert!(ledger.machine.take_checkpoint(Seq::new(2)).is_err());
     assert_eq!(all_leaves(&old.tree), old_leaves);
     log.disk().full = false;
-    // A real node exits after a failed write. Until it has exited, reads must fail, so that nobody
-    // sees the partly written tree.
+    // A real node exits after a failed write. Until then, reads must fail. Otherwise a client could
+    // see the partly written tree.
     assert!(ledger.snapshot().kv_get(b"k").is_err());
 }
 

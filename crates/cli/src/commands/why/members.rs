@@ -50,9 +50,9 @@ impl Snapshot<'_> {
         }
     }
 
-    /// Returns a finding if so many members have lost their stored votes that the other members
-    /// cannot form a quorum. The ledger is then stuck: a member that lost its votes can vote again
-    /// only after a quorum admits its new data directory (L2).
+    /// Returns a finding if the members that still have their stored votes are too few for a
+    /// quorum. The ledger is then stuck: a member that lost its votes can vote again only after a
+    /// quorum admits its new data directory (L2).
     pub(super) fn of_lost_votes(&self) -> Option<Finding> {
         let has_lost = |status: &&v1::Status| {
             status.state == "learner" && !status.why.starts_with(quorate_node::VOTES_FROM)
