@@ -31,9 +31,9 @@ type Damage = fn(&Path, usize);
 /// How many leading bytes of `bytes` form complete frames. `file` is the number in the file's name
 /// (docs/formats.md). Log files are preallocated and reused, so a file may end with stale frames
 /// from its earlier use. A frame's checksum includes the file number, so stale frames fail the
-/// check and are not counted.
-fn framed(bytes: &[u8], ledger: LedgerId, file: u64) -> usize {
-    let mut end = 0;
+/// check and are not counted. `salt_bytes` stand before each frame but the first.
+fn framed(bytes: &[u8], ledger: LedgerId, file: u64, salt_bytes: usize) -> usize {
+    let (mut whole, mut end) = (0, 0);
     while let Some(head) = bytes.get(end..end + 12) {
         let length = u32::from_be_bytes(head[..4].try_into().unwrap()) as usize;
         let Some(frame) = bytes.get(end..end + 12 + length + 16).filter(|_| length > 0) else { break };
@@ -43,9 +43,10 @@ fn framed(bytes: &[u8], ledger: LedgerId, file: u64) -> usize {
         if sha256(&bound).0[..16] != *checksum {
             break;
         }
-        end += frame.len();
+        whole = end + frame.len();
+        end = whole + salt_bytes;
     }
-    end
+    whole
 }
 
 /// How many bytes of `file` are in use.
@@ -54,7 +55,10 @@ fn counted(file: &Path, ledger: LedgerId) -> usize {
     let name = file.file_stem().unwrap().to_string_lossy().into_owned();
     match name.parse() {
         Ok(_) if file.extension().is_some_and(|kind| kind == "handover") => bytes.len(),
-        Ok(number) => framed(&bytes, ledger, number),
+        Ok(number) if file.extension().is_some_and(|kind| kind == "log") => {
+            framed(&bytes, ledger, number, 16)
+        }
+        Ok(number) => framed(&bytes, ledger, number, 0),
         Err(_) => bytes.len(),
     }
 }

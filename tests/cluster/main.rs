@@ -17,6 +17,7 @@ mod failures;
 mod grpc;
 mod harness;
 mod http;
+mod imitations;
 mod install;
 mod ledgers;
 mod lifecycle;

@@ -91,12 +91,20 @@ fn a_ledger_of_format_1_without_its_first_blocks_opens_and_goes_on() {
     commits_new_transactions(&net);
 }
 
-/// The stored ledger for this test contains a topic and several index files. It also has sealed
-/// block files, to which the replica no longer appends.
 #[test]
 fn a_ledger_of_format_3_opens_whole_and_goes_on() {
-    let place = Place::beside_others(108);
-    let net = unpacked(&place, "format-3", "paged");
+    opens_whole_and_goes_on(&Place::beside_others(108), "format-3");
+}
+
+#[test]
+fn a_ledger_of_format_4_opens_whole_and_goes_on() {
+    opens_whole_and_goes_on(&Place::beside_others(241), "format-4");
+}
+
+/// The stored ledger for this test contains a topic and several index files. It also has sealed
+/// block files, to which the replica no longer appends.
+fn opens_whole_and_goes_on(place: &Place, format: &str) {
+    let net = unpacked(place, format, "paged");
     assert!(
         net.json(&["verify", "node0", "--replay"])["state"].as_str().unwrap().starts_with("after block ")
     );

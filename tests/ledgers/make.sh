@@ -16,6 +16,8 @@
 #
 #   QUORATE=target/release/quorate tests/ledgers/make.sh format-3
 #
+# The archive in format-4 is from the commit "Salt the frames of the log", and is made in the same way.
+#
 # The script needs bash, python3, openssl and tar.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -43,10 +45,13 @@ pack() {
   tar --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 -c "$1" | gzip -9n > "$into/$1.tar.gz"
 }
 
-# A ledger with the files that format 3 adds: pages, index files and places of blocks.
-if [ "$1" = format-3 ]; then
+# A ledger with the files that format 3 adds: pages, index files and places of blocks. Format 4
+# adds the salt of the log.
+if [ "$1" = format-3 ] || [ "$1" = format-4 ]; then
+  address=127.77.108.1
+  [ "$1" = format-3 ] || address=127.77.241.1
   cd "$work"
-  q testnet new paged --address 127.77.108.1 --base-port 18080 --checkpoint-every 8
+  q testnet new paged --address "$address" --base-port 18080 --checkpoint-every 8
   for node in 0 1 2 3; do printf '\n[storage]\nblock-file-mib = 1\n' >> "paged/node$node/quorate.toml"; done
   q testnet up paged --detach
   cd paged

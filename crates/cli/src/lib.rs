@@ -158,7 +158,9 @@ async fn run_online(context: &Context, command: Command) -> Result<u8> {
         Command::Client(command) => commands::access::run(context, command).await.map(|()| 0),
         Command::Operator(command) => commands::access::run_operators(context, command).await.map(|()| 0),
         Command::Rules(command) => commands::rules::run(context, command).await.map(|()| 0),
-        Command::Node(Node::Downgrade { file }) => commands::node::downgrade(context, &file).map(|()| 0),
+        Command::Node(Node::Downgrade { store_format, file }) => {
+            commands::node::downgrade(context, &file, &store_format).map(|()| 0)
+        }
         Command::Node(Node::Recover { file }) => commands::node::recover(context, &file).await.map(|()| 0),
         Command::Node(Node::Status { file }) => commands::node::status(context, &file).await.map(|()| 0),
         Command::Backup(Backup::Create { out, file }) => {

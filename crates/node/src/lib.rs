@@ -40,4 +40,4 @@ pub use signals::stop_signal;
 pub use startup::epochs::gateways;
 pub use startup::identity::{Keys, LocalMember, load_member, make_next_keys};
 pub use startup::init::{init, init_from_backup, init_recovered, is_initialised};
-pub use startup::migration::{Downgrade, downgrade};
+pub use startup::migration::{Downgrade, downgrade, downgrade_log};

@@ -54,8 +54,7 @@ impl ExpectedLog {
     /// # Errors
     /// If the log has lost records that it had to keep (D1, D4).
     pub(crate) fn found(&mut self, records: &[Record]) -> Result<(), LostRecords> {
-        let claimed = records.len();
-        let next = std::mem::replace(self, Self { durable: records.to_vec(), claimed, ..Self::default() });
+        let next = std::mem::replace(self, Self { durable: records.to_vec(), ..Self::default() });
         if next.spoilt > 0 {
             return next.not_cut_short(records);
         }
@@ -107,6 +106,15 @@ impl ExpectedLog {
 pub(crate) struct WatchedLog<'l> {
     pub(crate) log: &'l mut SegmentedLog<SimulatedDisk>,
     pub(crate) expected_log: &'l mut ExpectedLog,
+}
+
+impl WatchedLog<'_> {
+    /// Confirms all durable records, as a node does at the end of its start.
+    pub(crate) fn mark_synced(&mut self) -> Result<(), LogError> {
+        self.log.mark_synced()?;
+        self.expected_log.claimed = self.expected_log.durable.len();
+        Ok(())
+    }
 }
 
 impl Log for WatchedLog<'_> {

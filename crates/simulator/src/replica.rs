@@ -228,6 +228,7 @@ impl Node {
         let recovered =
             recover(&members, genesis.parameters.window, &TestVerifier, records, &blocks, &machine)
                 .map_err(refused("recover"))?;
+        watched.mark_synced().map_err(refused("log"))?;
         let member = members.get(me).expect("the number of members never changes");
         let key = self.keys.iter().find(|key| key.public_key() == member.vote);
         let signer = key.ok_or("the replica is no longer a member")?.clone();

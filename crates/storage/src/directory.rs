@@ -54,7 +54,7 @@ impl Meta {
     /// in the directory.
     fn set_format(&mut self, has_state_store: bool) {
         self.format = match (has_state_store, self.rules.is_empty()) {
-            (true, _) => limits::PAGED_STORE_FORMAT,
+            (true, _) => self.format.max(limits::PAGED_STORE_FORMAT),
             (false, false) => limits::MARKED_STORE_FORMAT,
             (false, true) => limits::STORE_FORMAT,
         };
@@ -137,7 +137,7 @@ pub enum DirectoryError {
         expected: String,
     },
     /// A newer version of Quorate wrote the directory.
-    #[error("{path} has format {found}; this program reads formats up to {}", limits::PAGED_STORE_FORMAT)]
+    #[error("{path} has format {found}; this program reads formats up to {}", limits::SALTED_STORE_FORMAT)]
     TooNew {
         /// The directory.
         path: PathBuf,
@@ -203,7 +203,7 @@ pub fn store_at(path: &Path) -> Result<StoreAt, DirectoryError> {
 /// Whether `path` is a data directory that has completed its migration to the state store.
 pub(crate) fn has_state_store(path: &Path) -> bool {
     let meta = std::fs::read_to_string(path.join(META)).ok().and_then(|text| toml::from_str(&text).ok());
-    meta.is_some_and(|meta: Meta| meta.format == limits::PAGED_STORE_FORMAT)
+    meta.is_some_and(|meta: Meta| meta.format >= limits::PAGED_STORE_FORMAT)
 }
 
 /// Whether a node runs in the data directory at `path`: see [`DataDirectory::show_running`].
@@ -361,7 +361,7 @@ impl DataDirectory {
         let table: toml::Table = text.parse().map_err(|error: toml::de::Error| damaged(error.to_string()))?;
         let format = table.get("format").and_then(toml::Value::as_integer).unwrap_or(0);
         let format = u32::try_from(format).unwrap_or(0);
-        if format > limits::PAGED_STORE_FORMAT {
+        if format > limits::SALTED_STORE_FORMAT {
             return Err(DirectoryError::TooNew { path: path.to_owned(), found: format });
         }
         let meta: Meta = toml::from_str(text).map_err(|error| damaged(error.to_string()))?;
@@ -450,10 +450,15 @@ impl DataDirectory {
         Ok(path)
     }
 
+    /// The directory's store format.
+    pub fn format(&self) -> u32 {
+        self.meta.format
+    }
+
     /// Whether the directory keeps its state in the state store rather than in `state.redb`, the
     /// file that older versions used.
     pub fn has_state_store(&self) -> bool {
-        self.meta.format == limits::PAGED_STORE_FORMAT
+        self.meta.format >= limits::PAGED_STORE_FORMAT
     }
 
     /// Durably records whether the directory uses the state store.
@@ -462,6 +467,16 @@ impl DataDirectory {
             return Ok(());
         }
         self.meta.set_format(has);
+        self.meta.write(&self.path)
+    }
+
+    /// Durably records whether the log may have a salt. The directory must use the state store.
+    pub(crate) fn set_has_salted_log(&mut self, has: bool) -> Result<(), DirectoryError> {
+        assert!(self.has_state_store(), "only a directory with a state store has a salted log");
+        let format = if has { limits::SALTED_STORE_FORMAT } else { limits::PAGED_STORE_FORMAT };
+        if std::mem::replace(&mut self.meta.format, format) == format {
+            return Ok(());
+        }
         self.meta.write(&self.path)
     }
 

@@ -7,6 +7,9 @@
 //! interrupted write. If a later frame's mark points past a damaged frame, the damaged frame had
 //! been synced, so the file is corrupt. If no mark points past the damaged frame, the damage counts
 //! as a *torn tail*: the remains of an interrupted write.
+//!
+//! Anyone can compute a checksum, and payloads hold bytes that clients chose. So never trust a
+//! frame that a search has found, unless a secret vouches for it, as in the log.
 
 use quorate_crypto::sha256_of;
 use quorate_types::LedgerId;
@@ -18,6 +21,12 @@ pub(crate) const OVERHEAD: usize = 28;
 /// not verified, so the size may be wrong.
 pub(crate) fn claimed_size(bytes: &[u8]) -> Option<usize> {
     OVERHEAD.checked_add(u32::from_be_bytes(*bytes.first_chunk()?) as usize)
+}
+
+/// The length of the payload and the mark of the frame at the start of `bytes`, both unverified.
+pub(crate) fn claimed_head(bytes: &[u8]) -> Option<(usize, Position)> {
+    let (length, rest) = bytes.split_first_chunk()?;
+    Some((u32::from_be_bytes(*length) as usize, Position::unpack(u64::from_be_bytes(*rest.first_chunk()?))))
 }
 
 /// Binds frames to one ledger and one file: each frame's checksum covers the ledger id and the file
@@ -93,30 +102,14 @@ impl FrameBinding {
 
     /// Reads the frame at `offset`; `None` if there is no intact one.
     pub(crate) fn read<'a>(&self, bytes: &'a [u8], offset: usize) -> Option<Frame<'a>> {
-        self.read_marked(bytes, offset, Position::default())
+        self.read_first(bytes.get(offset..)?, offset)
     }
 
-    /// Reads the frame at `offset`, unless its mark is below `least`.
-    fn read_marked<'a>(&self, bytes: &'a [u8], offset: usize, least: Position) -> Option<Frame<'a>> {
-        self.read_first(bytes.get(offset..)?, offset, least)
-    }
-
-    /// Reads the frame at the start of `bytes`, unless its mark is below `least`. `offset` is where
-    /// `bytes` begin in the file.
-    pub(crate) fn read_first<'a>(
-        &self,
-        bytes: &'a [u8],
-        offset: usize,
-        least: Position,
-    ) -> Option<Frame<'a>> {
-        let head = bytes.get(..12)?;
-        let length = u32::from_be_bytes(head[..4].try_into().ok()?) as usize;
-        let mark = Position::unpack(u64::from_be_bytes(head[4..].try_into().ok()?));
-        // Recovery calls this function for every offset after the last intact frame. Much of that
-        // space was never written and holds only zeros. Reject an all-zero header here, to avoid
-        // computing a checksum at each offset.
+    /// Reads the frame at the start of `bytes`. `offset` is where `bytes` begin in the file.
+    pub(crate) fn read_first<'a>(&self, bytes: &'a [u8], offset: usize) -> Option<Frame<'a>> {
+        let (head, (length, mark)) = (bytes.get(..12)?, claimed_head(bytes)?);
         let unwritten = length == 0 && mark == Position::default();
-        if unwritten || mark < least || mark > (Position { file: self.file, offset }) {
+        if unwritten || mark > (Position { file: self.file, offset }) {
             return None;
         }
         let end = offset.checked_add(OVERHEAD)?.checked_add(length)?;
@@ -135,29 +128,40 @@ impl FrameBinding {
         (length == payload.len() && self.checksum(offset, head, payload) == checksum).then_some(payload)
     }
 
-    /// Returns the highest mark of any intact frame that begins after `offset`. Skips frames whose
-    /// mark is below `least`, because they can only be left over from an earlier use of the file.
-    /// Their checksums are not even computed, to guard against an attack: the leftover bytes may
-    /// come from a client, who could craft them so that a large frame seems to begin at every
-    /// offset. Hashing all those apparent frames would take a very long time.
-    pub(crate) fn highest_mark_after(
-        &self,
-        bytes: &[u8],
-        offset: usize,
-        least: Position,
-    ) -> Option<Position> {
-        let mut highest = None;
-        let mut at = offset + 1;
-        while at + OVERHEAD <= bytes.len() {
-            match self.read_marked(bytes, at, least) {
-                Some(frame) => {
-                    highest = highest.max(Some(frame.mark));
-                    at = frame.end;
-                }
-                None => at += 1,
-            }
-        }
-        highest
+    /// Whether more than a torn tail follows `offset`, where a file has a damaged frame. All frames
+    /// of that file must have the lowest mark. The work is linear in the size of `bytes`.
+    pub(crate) fn frames_follow(&self, bytes: &[u8], offset: usize) -> bool {
+        /// The search may hash the rest of the file this many times.
+        const PASSES: usize = 8;
+        let size_at = |at: usize| match claimed_head(bytes.get(at..)?)? {
+            (length, mark) if length > 0 && mark == Position::default() => Some(OVERHEAD + length),
+            _ => None,
+        };
+        // The frame's own payload may imitate frames, so the search begins behind it. If the length
+        // itself is damaged, the checksum confirms the right one.
+        let from = match size_at(offset) {
+            Some(size) => offset + self.mended_size(&bytes[offset..], offset).unwrap_or(size),
+            None => offset + 1,
+        };
+        let mut budget = PASSES * bytes.len().saturating_sub(from);
+        (from..bytes.len()).any(|at| {
+            let Some(size) = size_at(at).filter(|size| at + size <= bytes.len()) else { return false };
+            budget = budget.saturating_sub(size);
+            budget == 0 || self.read(bytes, at).is_some()
+        })
+    }
+
+    /// The size of the frame at the start of `bytes`, if one flipped bit of its length is all that
+    /// is wrong with it. `offset` is where `bytes` begin in the file.
+    fn mended_size(&self, bytes: &[u8], offset: usize) -> Option<usize> {
+        let head: [u8; 12] = *bytes.first_chunk()?;
+        let claimed = u32::from_be_bytes(*bytes.first_chunk()?);
+        (0..u32::BITS).find_map(|bit| {
+            let (length, mut head) = (claimed ^ 1 << bit, head);
+            head[..4].copy_from_slice(&length.to_be_bytes());
+            let (payload, rest) = bytes[12..].split_at_checked(length as usize)?;
+            rest.starts_with(&self.checksum(offset, &head, payload)).then_some(OVERHEAD + payload.len())
+        })
     }
 }
 

@@ -7,17 +7,20 @@
 //! segment that starts a compacted log has a *Begin* header, which gives the number of records in
 //! that log. If a restarted replica finds fewer records, the compaction was interrupted, and the
 //! replica uses the old log instead. Each frame also carries a *mark*: the position up to which the
-//! log was synced when the frame was written (D4).
+//! log was synced when the frame was written (D4), and a secret that keeps a client's bytes from
+//! passing for a frame (see `framing`).
 
+mod framing;
+mod opening;
 mod segment;
 
 use crate::disk::Disk;
-use crate::frame::{FrameBinding, OVERHEAD, Position};
-use quorate_codec::{decode_record, encode_record};
+use crate::frame::{FrameBinding, Position};
+use framing::{Framing, Salt};
+use quorate_codec::encode_record;
 use quorate_pbft::Log;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{LedgerId, Record};
-use segment::{Header, Segment, lowest_mark, name_of, number_of, torn_bytes};
+use segment::{HEADER_BYTES, Header, name_of, number_of};
 use std::io;
 
 /// The size of a segment. If the records of one write need more space, they get a larger segment.
@@ -80,12 +83,30 @@ pub struct RecoveredLog {
     pub cut_bytes: usize,
 }
 
+/// The state of the log's last segment. A log creates a segment only when it first writes, so a
+/// start that records nothing leaves nothing behind.
+#[derive(Clone, Copy, Debug)]
+enum Tail {
+    /// The log has no segment.
+    Absent,
+    /// An earlier process wrote the segment up to this position. A half-written frame may follow,
+    /// and new frames must not be mixed with its remains.
+    Closed(Position),
+    /// The segment takes further frames.
+    Open,
+}
+
 /// A write-ahead log that is stored as a sequence of segment files.
 #[derive(Debug)]
 pub struct SegmentedLog<D> {
     disk: D,
     ledger: LedgerId,
-    /// The current segment's file number.
+    /// The framing of the last segment and of new ones.
+    framing: Framing,
+    /// The framing with a new salt, for a log that has none.
+    fresh: Framing,
+    tail: Tail,
+    /// The highest file number so far. It is the current segment's, if `tail` is open.
     segment: u64,
     segment_bytes: usize,
     /// The offset of the next frame.
@@ -115,11 +136,13 @@ impl<D: Disk> SegmentedLog<D> {
     /// # Errors
     /// If the log is damaged or the disk fails.
     pub fn open(disk: D, ledger: LedgerId) -> Result<(Self, RecoveredLog), LogError> {
-        Self::open_with(disk, ledger, SEGMENT_BYTES)
+        let mut salt = Salt::default();
+        getrandom::fill(&mut salt).map_err(io::Error::other)?;
+        Self::open_salted(disk, ledger, SEGMENT_BYTES, salt)
     }
 
-    /// Like [`SegmentedLog::open`], but with segments of `segment_size` bytes, for tests and
-    /// simulation.
+    /// Like [`SegmentedLog::open`], but with segments of `segment_size` bytes and a fixed
+    /// salt, for tests and simulation.
     ///
     /// # Errors
     /// As [`SegmentedLog::open`].
@@ -128,9 +151,21 @@ impl<D: Disk> SegmentedLog<D> {
         ledger: LedgerId,
         segment_size: usize,
     ) -> Result<(Self, RecoveredLog), LogError> {
+        Self::open_salted(disk, ledger, segment_size, *b"a salt for tests")
+    }
+
+    fn open_salted(
+        disk: D,
+        ledger: LedgerId,
+        segment_size: usize,
+        salt: Salt,
+    ) -> Result<(Self, RecoveredLog), LogError> {
         let mut log = Self {
             disk,
             ledger,
+            framing: Framing::Salted(salt),
+            fresh: Framing::Salted(salt),
+            tail: Tail::Absent,
             segment: 0,
             segment_bytes: 0,
             offset: 0,
@@ -149,202 +184,55 @@ impl<D: Disk> SegmentedLog<D> {
         Ok((log, recovered?))
     }
 
-    fn recover(&mut self) -> Result<RecoveredLog, LogError> {
-        let (segments, mut obsolete, highest) = self.read_segments()?;
-        // Remove the spare files, which may hold stale frames. The log reuses a spare by renaming
-        // it to segment N and writing frames into it. A crash can undo the rename but keep the
-        // frames. If the log later reused the file as segment N again, the stale frames would look
-        // valid.
-        obsolete.extend(self.spares_on_disk()?);
-        let mut recovered = RecoveredLog::default();
-        for (at, segment) in segments.iter().enumerate() {
-            let written = match segments.get(at + 1).map(|next| &next.header) {
-                None => None,
-                Some(Header::Continue { end }) if end.file == segment.number => Some(end.offset),
-                // The next segment on disk does not continue `segment`, so a segment between them
-                // is missing.
-                Some(_) => return Err(LogError::Corrupt { segment: segment.number + 1, offset: 0 }),
-            };
-            self.check_end(segment, written, &mut recovered)?;
-            for (offset, payload) in &segment.payloads {
-                if written.is_some_and(|end| *offset >= end) || payload.is_empty() {
-                    continue;
-                }
-                let unreadable = |error: quorate_codec::DecodeError| LogError::Unreadable {
-                    segment: segment.number,
-                    offset: *offset,
-                    why: error.to_string(),
-                };
-                recovered.records.push(decode_record(payload).map_err(unreadable)?);
-            }
-        }
-        self.make_durable(&segments)?;
-        if !obsolete.is_empty() {
-            for name in obsolete {
-                self.disk.remove(&name)?;
-            }
-            // The removals must be durable before this function creates the next segment. Otherwise
-            // a crash could bring back a removed, unfinished segment in front of the new one.
-            // Recovery would then report damage, because it allows only the last segment to be
-            // unfinished.
-            self.disk.sync_directory()?;
-        }
-        self.segment = highest;
-        let header = match segments.last() {
-            None => Header::Begin { records: 0 },
-            Some(last) => Header::Continue { end: Position { file: last.number, offset: last.end } },
-        };
-        // Begin a new segment whenever the log is opened. The previous segment may end in a
-        // half-written frame, and new frames must not be mixed with its remains.
-        self.start_segment(&header, 0)?;
-        self.flush()?;
-        self.disk.sync_directory()?;
-        Ok(recovered)
+    /// Whether the log's frames have a salt. A new log has one; a log of store formats 1 to 3 has
+    /// none until [`SegmentedLog::add_salt`].
+    pub fn is_salted(&self) -> bool {
+        self.framing != Framing::Plain
     }
 
-    /// Makes the frames in `segments` durable, after [`SegmentedLog::open`] has read them. The log
-    /// must call this function before it marks the frames as synced or removes obsolete files. The
-    /// previous process may have been killed before it synced the frames, or its sync may have
-    /// failed. After a failed sync, the operating system treats the unwritten pages as clean, so
-    /// simply syncing again would write nothing. This function therefore repeats the last write to
-    /// each segment. Earlier writes need no repeating: the mark in a frame records how far the log
-    /// had been synced, and the marks cover those writes.
-    fn make_durable(&mut self, segments: &[Segment]) -> Result<(), LogError> {
-        for segment in segments.iter().filter(|_| !mutant(Mutant::TrustUnsyncedLog)) {
-            let name = name_of(segment.number);
-            let unproven = &segment.bytes[segment.proven..segment.end];
-            self.disk.write_at(&name, segment.proven as u64, unproven)?;
-            self.disk.sync(&name)?;
-        }
-        self.disk.sync_directory()?;
-        Ok(())
-    }
-
-    /// Reads the segment files. Returns the current log's segments in order, the names of the
-    /// obsolete files, and the highest segment number.
-    fn read_segments(&mut self) -> Result<(Vec<Segment>, Vec<String>, u64), LogError> {
-        let mut numbers = self.segments_on_disk()?;
-        numbers.sort_unstable();
-        let highest = numbers.last().copied().unwrap_or(0);
-        if highest >= Position::MAX_FILES {
-            return Err(LogError::Corrupt { segment: highest, offset: 0 });
-        }
-        let mut segments: Vec<Segment> = Vec::new();
-        let mut obsolete = Vec::new();
-        // Segments of an older log, left behind because a crash interrupted their removal. Recovery
-        // ignores these segments if a complete log follows them.
-        let mut remains = Vec::new();
-        for number in numbers {
-            let last = number == highest;
-            let alone = segments.is_empty() && remains.is_empty();
-            match self.read_segment(number, alone)? {
-                None if last => obsolete.push(name_of(number)),
-                None => return Err(LogError::Corrupt { segment: number, offset: 0 }),
-                Some(segment) => match segment.header {
-                    Header::Begin { records } if (segment.payloads.len() as u64) < records => {
-                        // This segment begins a compacted log, but holds fewer records than its
-                        // header announces. If it is the last segment and the older log still
-                        // exists, a crash interrupted the compaction: discard the segment.
-                        // Otherwise the segment is damaged.
-                        if segments.is_empty() || !last {
-                            return Err(LogError::Corrupt { segment: number, offset: segment.end });
-                        }
-                        obsolete.push(name_of(number));
-                    }
-                    Header::Begin { .. } => {
-                        let old = segments.drain(..).map(|old| old.number);
-                        obsolete.extend(remains.drain(..).chain(old).map(name_of));
-                        segments.push(segment);
-                    }
-                    Header::Continue { .. } if segments.is_empty() => remains.push(number),
-                    Header::Continue { .. } => segments.push(segment),
-                },
-            }
-        }
-        match remains.first() {
-            Some(number) => Err(LogError::Corrupt { segment: *number, offset: 0 }),
-            None => Ok((segments, obsolete, highest)),
-        }
-    }
-
-    /// Reads a segment; `None` if its header was never completely written.
+    /// Replaces the log atomically with a salted one that holds `records`.
     ///
-    /// The caller sets `alone` if no earlier segment exists. In that case, a damaged header that is
-    /// followed by an intact frame counts as corruption, not as an interrupted write. The reason is
-    /// that the header must have been synced: the segment begins either a new log or a compacted
-    /// one. A new log syncs the header before it writes any other frame, and a compaction syncs the
-    /// header before it removes the earlier segments.
-    fn read_segment(&self, number: u64, alone: bool) -> Result<Option<Segment>, LogError> {
-        let bytes = self.disk.read(&name_of(number))?;
-        let binding = FrameBinding::new(self.ledger, number);
-        let Some(first) = binding.read(&bytes, 0) else {
-            let marked = binding.highest_mark_after(&bytes, 0, lowest_mark(number));
-            return match marked {
-                Some(mark) if alone || mark > (Position { file: number, offset: 0 }) => {
-                    Err(LogError::Corrupt { segment: number, offset: 0 })
-                }
-                _ => Ok(None),
-            };
-        };
-        let corrupt = LogError::Corrupt { segment: number, offset: 0 };
-        let header = Header::from_bytes(first.payload).ok_or(corrupt)?;
-        let (mut end, mut proven) = (first.end, 0);
-        let mut payloads = Vec::new();
-        while let Some(frame) = binding.read(&bytes, end) {
-            if frame.mark.file == number {
-                proven = frame.mark.offset;
-            }
-            payloads.push((end, frame.payload.to_vec()));
-            end = frame.end;
-        }
-        Ok(Some(Segment { number, header, payloads, proven, end, bytes }))
+    /// # Errors
+    /// If the disk fails.
+    pub fn add_salt(&mut self, records: &[Record]) -> Result<(), LogError> {
+        self.framing = self.fresh;
+        self.compact(records)
     }
 
-    /// Checks that `segment` has lost no synced frame (D4). `written` is the offset at which the
-    /// segment should end, according to the next segment's header. For the last segment, `written`
-    /// is `None`, and the marks in the segment's own frames show how much was synced.
-    fn check_end(
-        &self,
-        segment: &Segment,
-        written: Option<usize>,
-        recovered: &mut RecoveredLog,
-    ) -> Result<(), LogError> {
-        let corrupt = Err(LogError::Corrupt { segment: segment.number, offset: segment.end });
-        match written {
-            Some(written) if segment.end < written => corrupt,
-            Some(_) => Ok(()),
-            None => {
-                let binding = FrameBinding::new(self.ledger, segment.number);
-                let here = Position { file: segment.number, offset: segment.end };
-                let marked =
-                    binding.highest_mark_after(&segment.bytes, segment.end, lowest_mark(segment.number));
-                if marked.is_some_and(|mark| mark > here) && !mutant(Mutant::AcceptDamagedLog) {
-                    return corrupt;
-                }
-                let torn = torn_bytes(segment);
-                if torn > 0 {
-                    quorate_types::probes::hit("a torn tail is cut");
-                }
-                recovered.cut_bytes += torn;
-                Ok(())
-            }
-        }
+    /// Replaces the log atomically with one that holds `records`, and that programs of store formats
+    /// 1 to 3 can read. Call this function on a log that has written nothing since it was opened.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn remove_salt(mut self, records: &[Record]) -> Result<(), LogError> {
+        self.framing = Framing::Plain;
+        self.compact(records)?;
+        self.spares_on_disk()?.iter().try_for_each(|spare| self.disk.remove(spare))?;
+        Ok(self.disk.sync_directory()?)
+    }
+
+    /// Creates the next segment with a durable header, and with room for `need` bytes of frames.
+    fn open_segment(&mut self, header: Header, need: usize) -> Result<(), LogError> {
+        self.start_segment(header, need)?;
+        self.flush()?;
+        Ok(self.disk.sync_directory()?)
     }
 
     /// Creates the next segment and prepares its header. `need` is the size of the frames that the
     /// caller writes right after the header.
-    fn start_segment(&mut self, header: &Header, need: usize) -> Result<(), LogError> {
+    fn start_segment(&mut self, header: Header, need: usize) -> Result<(), LogError> {
         self.segment += 1;
         let name = name_of(self.segment);
-        let size = self.segment_size.max(need + OVERHEAD + 16);
+        let size = self.segment_size.max(need + HEADER_BYTES);
         match self.spares_on_disk()?.pop().filter(|_| size == self.segment_size) {
             Some(spare) => self.disk.rename(&spare, &name)?,
             None => self.disk.create(&name, size as u64)?,
         }
         self.segment_bytes = size;
         self.offset = 0;
+        self.tail = Tail::Open;
         let binding = FrameBinding::new(self.ledger, self.segment);
-        binding.write(0, self.synced, &header.to_bytes(), &mut self.buffer);
+        binding.write(0, self.synced, &header.to_bytes(&self.framing), &mut self.buffer);
         Ok(())
     }
 
@@ -361,12 +249,19 @@ impl<D: Disk> SegmentedLog<D> {
     }
 
     fn write_records(&mut self, payloads: Vec<Vec<u8>>) -> Result<(), LogError> {
-        let need: usize = payloads.iter().map(|payload| payload.len() + OVERHEAD).sum();
-        if self.offset + need > self.segment_bytes {
-            let end = Position { file: self.segment, offset: self.offset };
-            self.start_segment(&Header::Continue { end }, need)?;
-            self.flush()?;
-            self.disk.sync_directory()?;
+        let need = self.framing.size_of(&payloads);
+        match self.tail {
+            Tail::Absent => self.open_segment(Header::Begin { records: 0 }, need)?,
+            Tail::Closed(end) => {
+                // Give back the unused space, so that repeated starts do not fill the disk.
+                self.disk.truncate(&name_of(end.file), end.offset as u64)?;
+                self.open_segment(Header::Continue { end }, need)?;
+            }
+            Tail::Open if self.offset + need > self.segment_bytes => {
+                let end = Position { file: self.segment, offset: self.offset };
+                self.open_segment(Header::Continue { end }, need)?;
+            }
+            Tail::Open => {}
         }
         self.push_frames(&payloads);
         self.flush()
@@ -380,8 +275,9 @@ impl<D: Disk> SegmentedLog<D> {
 
     fn push_frames(&mut self, payloads: &[Vec<u8>]) {
         let binding = FrameBinding::new(self.ledger, self.segment);
-        self.buffer.reserve(payloads.iter().map(|payload| payload.len() + OVERHEAD).sum());
+        self.buffer.reserve(self.framing.size_of(payloads));
         for payload in payloads {
+            self.buffer.extend_from_slice(self.framing.prefix());
             binding.write(self.offset + self.buffer.len(), self.synced, payload, &mut self.buffer);
         }
     }
@@ -401,8 +297,8 @@ impl<D: Disk> SegmentedLog<D> {
 
     /// Writes a mark: a note on disk of the position up to which the log has been synced. If a
     /// synced frame is damaged later, the mark lets recovery report the damage instead of mistaking
-    /// it for a torn tail. The node calls this function when the log is idle, and during a graceful
-    /// shutdown.
+    /// it for a torn tail. The node calls this function at the end of its start, when the log is
+    /// idle, and during a graceful shutdown.
     ///
     /// # Errors
     /// When the disk fails.
@@ -417,11 +313,15 @@ impl<D: Disk> SegmentedLog<D> {
 
     fn compact_to(&mut self, records: &[Record]) -> Result<(), LogError> {
         let payloads: Vec<Vec<u8>> = records.iter().map(encode_record).collect();
-        let need = payloads.iter().map(|payload| payload.len() + OVERHEAD).sum();
+        let need = self.framing.size_of(&payloads);
+        if matches!(self.tail, Tail::Absent) {
+            // Recovery accepts an interrupted compaction only behind an older log.
+            self.open_segment(Header::Begin { records: 0 }, 0)?;
+        }
         let old: Vec<u64> = self.segments_on_disk()?;
         self.pending.clear();
         self.pending_bytes = 0;
-        self.start_segment(&Header::Begin { records: payloads.len() as u64 }, need)?;
+        self.start_segment(Header::Begin { records: payloads.len() as u64 }, need)?;
         self.push_frames(&payloads);
         self.flush()?;
         self.disk.sync_directory()?;

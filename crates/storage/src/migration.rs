@@ -1,21 +1,24 @@
 //! Converts the ledger's state between its two layouts on disk. A data directory of format 1 or 2
-//! keeps the state in a single *state file*. A directory of format 3 keeps it in the state store.
+//! keeps the state in a single *state file*. Later formats keep it in the state store.
 //!
 //! In both directions, a migration writes a new copy and leaves the source unchanged. The format
 //! number in `META.toml` determines which copy is in use, so the migration takes effect at the
 //! moment when it writes `META.toml`.
+//!
+//! Format 4 adds the salt of the log. `META.toml` names that format whenever the log has a salt.
 
 use crate::blocks::audit::{newest_height, read_entries};
 use crate::blocks::{Entry, read_disputed, remove_places};
 use crate::directory::{DataDirectory, DirectoryError, STATE_FOLDER};
-use crate::disk::{RealDisk, SharedDisk};
+use crate::disk::{Disk, RealDisk, SharedDisk};
 use crate::index::stored_entries;
+use crate::log::{LogError, SegmentedLog};
 use crate::state::folder::damaged;
 use crate::state::{OpenedState, StateStore, is_damage, open_state};
 use crate::state_file::{self, FileReader, StateFile};
 use quorate_ledger::tree::TreeSizes;
 use quorate_ledger::{Changes, StateProof, StoredState};
-use quorate_types::{Digest, LedgerId, Seq};
+use quorate_types::{Digest, LedgerId, Record, Seq};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -172,8 +175,45 @@ pub fn finish(directory: &mut DataDirectory, was_damaged: bool) -> Result<(), Di
     unless_missing(gone).map_err(|error| DirectoryError::Io(file, error))
 }
 
-/// Converts the state store in `directory` back to a state file, so that older programs can open
-/// the directory.
+/// Takes `directory` from format 3 to format 4, and gives its `log` a salt. `records` are the
+/// records of the log. Does nothing if both are done.
+///
+/// # Errors
+/// If the disk fails.
+pub fn salt_log<D: Disk>(
+    directory: &mut DataDirectory,
+    log: &mut SegmentedLog<D>,
+    records: &[Record],
+) -> Result<(), DirectoryError> {
+    directory.set_has_salted_log(true)?;
+    if log.is_salted() { Ok(()) } else { log.add_salt(records).map_err(|error| log_failed(directory, error)) }
+}
+
+/// Takes `directory` from format 4 back to format 3. Leaves an older format as it is.
+///
+/// # Errors
+/// If the disk fails, or the log is damaged.
+pub fn unsalt_log(directory: &mut DataDirectory, ledger: LedgerId) -> Result<(), DirectoryError> {
+    if !directory.has_state_store() {
+        return Ok(());
+    }
+    let rewrite = || {
+        let (log, found) = SegmentedLog::open(RealDisk::open(&directory.log())?, ledger)?;
+        if log.is_salted() { log.remove_salt(&found.records) } else { Ok(()) }
+    };
+    rewrite().map_err(|error| log_failed(directory, error))?;
+    directory.set_has_salted_log(false)
+}
+
+fn log_failed(directory: &DataDirectory, error: LogError) -> DirectoryError {
+    match error {
+        LogError::Disk(error) => DirectoryError::Io(directory.log(), error),
+        other => DirectoryError::Damaged(directory.log(), other.to_string()),
+    }
+}
+
+/// Converts the state store in `directory` back to a state file, and removes the salt of the log,
+/// so that older programs can open the directory.
 ///
 /// # Errors
 /// If the disk fails, or the state or the blocks are damaged.
@@ -185,6 +225,7 @@ pub fn downgrade(directory: &mut DataDirectory, ledger: LedgerId) -> Result<(), 
     };
     if directory.has_state_store() {
         export(directory, ledger).map_err(failed)?;
+        unsalt_log(directory, ledger)?;
         directory.set_has_state_store(false)?;
     }
     unless_missing(std::fs::remove_dir_all(path.join(STATE_FOLDER))).map_err(failed)

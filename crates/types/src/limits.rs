@@ -122,9 +122,11 @@ pub const STORE_FORMAT: u32 = 1;
 /// must not open the directory.
 pub const MARKED_STORE_FORMAT: u32 = 2;
 /// The format version of a data directory that stores the state in page files. This format also
-/// allows marks (see `MARKED_STORE_FORMAT`). A node migrates its directory to this format at
-/// startup.
+/// allows marks (see `MARKED_STORE_FORMAT`).
 pub const PAGED_STORE_FORMAT: u32 = 3;
+/// The format version of a data directory whose log has a salt. In all else it equals
+/// [`PAGED_STORE_FORMAT`]. A node migrates its directory to this format at startup.
+pub const SALTED_STORE_FORMAT: u32 = 4;
 
 /// The maximum length of a key, in bytes.
 #[deprecated(note = "use `rules::newest().max_key_bytes`")]

@@ -116,9 +116,11 @@ fn unpack(packed: u64) -> Position {
     (packed >> 36, usize::try_from(packed & ((1 << 36) - 1)).expect("36 bits must fit into usize"))
 }
 
-/// Parses the frame at `offset`, or returns `None` if the frame is incomplete. The layout is length
-/// ‖ mark ‖ payload ‖ checksum.
-fn frame_at(bytes: &[u8], segment: u64, offset: usize) -> Option<Frame> {
+/// Parses the frame at `offset`, or returns `None` if the frame is incomplete. The layout is salt ‖
+/// length ‖ mark ‖ payload ‖ checksum. The header has no salt in front, and its payload ends with it.
+fn frame_at(bytes: &[u8], segment: u64, start: usize) -> Option<Frame> {
+    let salt = if start == 0 { &[] } else { &bytes[21..37] };
+    let offset = bytes.get(start..)?.starts_with(salt).then_some(start + salt.len())?;
     let head = bytes.get(offset..offset + 12)?;
     let length = u32::from_be_bytes(head[..4].try_into().ok()?) as usize;
     let claim = u64::from_be_bytes(head[4..].try_into().ok()?);
@@ -129,7 +131,7 @@ fn frame_at(bytes: &[u8], segment: u64, offset: usize) -> Option<Frame> {
     let whole = bytes.get(end - 16..end)? == &sha256(&bound).0[..16];
     let written = length > 0 || claim > 0;
     (whole && written).then(|| Frame {
-        at: (segment, offset),
+        at: (segment, start),
         end,
         claim: unpack(claim),
         payload: payload.to_vec(),

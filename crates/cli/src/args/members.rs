@@ -114,8 +114,11 @@ pub(crate) enum Node {
         #[arg(long, hide = true)]
         with_parent: Option<u32>,
     },
-    /// Convert a stopped node's data directory to store format 1, which older releases can read
+    /// Convert a stopped node's data directory to an older store format, which older releases can read
     Downgrade {
+        /// The store format. Format 3 is also possible after a raise of the rules
+        #[arg(long, value_name = "N", default_value = "1", value_parser = ["1", "3"])]
+        store_format: String,
         #[command(flatten)]
         file: NodeFile,
     },

@@ -31,20 +31,24 @@ pub(crate) fn init(context: &Context, file: &NodeFile, join: bool) -> Result {
     Ok(())
 }
 
-pub(crate) fn downgrade(context: &Context, file: &NodeFile) -> Result {
+pub(crate) fn downgrade(context: &Context, file: &NodeFile, store_format: &str) -> Result {
     let config = config_of(context, file)?;
     let dir = config.node.dir.display().to_string();
-    if let Downgrade::NewerRules(mark) = quorate_node::downgrade(&config)? {
+    let format = if store_format == "3" {
+        quorate_node::downgrade_log(&config)?
+    } else if let Downgrade::NewerRules(mark) = quorate_node::downgrade(&config)? {
         let why = format!(
             "this member has declared itself ready for version {} of the rules, but no release that uses \
              store format 1 supports that version",
             mark.version
         );
         return Err(Failure::input(format!("{dir} cannot go back to store format 1"), why)
-            .fix("keep this program, or a later one"));
-    }
-    let document = json!({ "schema": "quorate.node.downgrade.v1", "dir": dir, "format": 1 });
-    context.output.data(&document, || format!("{dir} has store format 1"));
+            .fix("keep this program, or go back only to store format 3 with --store-format 3"));
+    } else {
+        1
+    };
+    let document = json!({ "schema": "quorate.node.downgrade.v1", "dir": dir, "format": format });
+    context.output.data(&document, || format!("{dir} has store format {format}"));
     context
         .output
         .note("next: start the older program; running this release would migrate the directory again");

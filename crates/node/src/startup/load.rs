@@ -11,6 +11,7 @@ use quorate_codec::Caps;
 use quorate_crypto::Ed25519Verifier;
 use quorate_ledger::ResumedTransfer;
 use quorate_pbft::Recovered;
+use quorate_storage::migration::salt_log;
 use quorate_storage::recovery::{OpenedEpoch, RecoveryError, open_epoch, recover};
 use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog, TransferFile};
 use quorate_types::{Members, Record};
@@ -98,6 +99,7 @@ pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) ->
             (&mut log, &mut found.records),
         )?,
     };
+    salt_log(&mut directory, &mut log, &found.records)?;
     let ledger_stores = (&mut stores.blocks, &stores.machine);
     let OpenedEpoch { members, records } =
         open_epoch(&mut log, &mut handovers, &Ed25519Verifier, ledger_stores, found.records)?;
@@ -112,6 +114,8 @@ pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) ->
     let caps = Caps::new(&members, &genesis.parameters);
     let (transfer, fetched_parts) =
         TransferFile::open(transfer_disk, &caps, &members, &Ed25519Verifier).map_err(NodeError::Disk)?;
+    // The replica is about to act on the records, so later damage to them is no torn tail (D4).
+    log.mark_synced()?;
     let resume = Resume { recovered, records: recorded, fetched_parts };
     Ok(Loaded { member, metrics, directory, log, stores, handovers, transfer, resume })
 }

@@ -9,7 +9,6 @@ use crate::handovers::Handovers;
 use crate::log::SegmentedLog;
 use crate::state::{OpenedState, open_state};
 use quorate_ledger::StateProof;
-use quorate_pbft::Log;
 use quorate_types::{BlockCertificate, CertificateKind, CheckpointProof, Epoch, LedgerId, Record, Seq, View};
 use std::fs::File;
 use std::path::Path;
@@ -56,8 +55,9 @@ pub fn restore(backup: &Path, data: &Path, (ledger, window): (LedgerId, u64)) ->
         let anchor =
             Record::Anchor { epoch, view, active, stable_checkpoint: proof.clone(), local_checkpoint: proof };
         let directory = data.join("wal");
-        let (mut log, _) = SegmentedLog::open(at(&directory, RealDisk::open(&directory))?, ledger)?;
-        log.compact(&[anchor])?;
+        let (log, _) = SegmentedLog::open(at(&directory, RealDisk::open(&directory))?, ledger)?;
+        // The restored directory has store format 1 or 2 until a node migrates it.
+        log.remove_salt(&[anchor])?;
     }
     Ok(upto)
 }

@@ -2,7 +2,7 @@
 
 use super::name_of;
 use crate::disk::Disk;
-use crate::frame::{self, FrameBinding, Position};
+use crate::frame::{self, FrameBinding};
 use quorate_types::LedgerId;
 use std::io;
 
@@ -78,7 +78,7 @@ impl FrameReader {
         self.fill(disk, frame::OVERHEAD)?;
         self.fill(disk, frame::claimed_size(self.unread()).unwrap_or(0))?;
         let unread = self.window.get(offset - self.start..).unwrap_or_default();
-        let Some(frame) = self.binding.read_first(unread, offset, Position::default()) else {
+        let Some(frame) = self.binding.read_first(unread, offset) else {
             return Ok(None);
         };
         self.offset = frame.end;
@@ -88,7 +88,7 @@ impl FrameReader {
     /// Whether an intact frame follows the damaged frame at which the reader has stopped.
     pub(super) fn intact_frame_follows<D: Disk>(&mut self, disk: &D) -> io::Result<bool> {
         self.read_whole(disk)?;
-        Ok(self.binding.highest_mark_after(&self.window, self.offset, Position::default()).is_some())
+        Ok(self.binding.frames_follow(&self.window, self.offset))
     }
 
     fn unread(&self) -> &[u8] {

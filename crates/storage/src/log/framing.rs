@@ -1,0 +1,100 @@
+//! How the frames of a segment are laid out, and how recovery finds frames behind a damaged one.
+//!
+//! Records hold bytes that clients chose. Such bytes can lie behind the end of the log, in a reused
+//! file or after a torn write, and a client can compute a frame's checksum. So each frame begins
+//! with the log's *salt*: random bytes that never leave the log's files.
+
+use crate::frame::{self, Frame, FrameBinding, Position};
+
+/// The size of the salt.
+const SALT_BYTES: usize = 16;
+
+/// The secret that tells a log's own frames from a client's imitations.
+pub(super) type Salt = [u8; SALT_BYTES];
+
+/// The layout of the frames that follow a segment's header.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Framing {
+    /// Each frame begins with the salt.
+    Salted(Salt),
+    /// The layout of store formats 1 to 3, which has no salt.
+    Plain,
+}
+
+impl std::fmt::Debug for Framing {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(if *self == Self::Plain { "Plain" } else { "Salted" })
+    }
+}
+
+impl Framing {
+    /// The bytes with which each frame begins.
+    pub(super) fn prefix(&self) -> &[u8] {
+        match self {
+            Self::Salted(salt) => salt,
+            Self::Plain => &[],
+        }
+    }
+
+    /// The size of the frames for `payloads`.
+    pub(super) fn size_of(&self, payloads: &[Vec<u8>]) -> usize {
+        payloads.iter().map(|payload| self.prefix().len() + frame::OVERHEAD + payload.len()).sum()
+    }
+}
+
+/// The bytes of one segment, read as frames.
+pub(super) struct Frames<'a> {
+    pub(super) bytes: &'a [u8],
+    pub(super) binding: FrameBinding,
+    pub(super) framing: Framing,
+}
+
+impl<'a> Frames<'a> {
+    /// The intact frame at `offset`.
+    pub(super) fn at(&self, offset: usize) -> Option<Frame<'a>> {
+        let prefix = self.framing.prefix();
+        let is_ours = self.bytes.get(offset..)?.starts_with(prefix);
+        is_ours.then(|| self.binding.read(self.bytes, offset + prefix.len()))?
+    }
+
+    /// The length and the mark that the frame at `offset` claims to have.
+    pub(super) fn head_at(&self, offset: usize) -> Option<(usize, Position)> {
+        frame::claimed_head(self.bytes.get(offset..)?.strip_prefix(self.framing.prefix())?)
+    }
+
+    /// Whether a later frame proves that the damaged frame at `damaged` was synced. `mark` is the
+    /// mark of the frame before the damaged one; `None` if the damaged frame is the header.
+    pub(super) fn prove_synced(&self, damaged: Position, mark: Option<Position>) -> bool {
+        let proves = |frame: Frame<'_>| frame.mark > damaged;
+        match self.framing {
+            // Only frames that the log wrote begin with the salt, and those do not overlap. So the
+            // search hashes each byte at most once.
+            Framing::Salted(salt) => (damaged.offset + 1..self.bytes.len())
+                .filter(|at| self.bytes[*at] == salt[0])
+                .filter_map(|at| self.at(at))
+                .any(proves),
+            Framing::Plain => self
+                .plain_successors(damaged, mark)
+                .into_iter()
+                .any(|next| std::iter::successors(self.at(next), |frame| self.at(frame.end)).any(proves)),
+        }
+    }
+
+    /// The offsets at which the frame after a damaged plain frame may begin.
+    ///
+    /// A search at every offset would find a client's imitations. So this function follows only the
+    /// damaged frame's own length, and only if at most one bit of its head has changed. Recovery
+    /// takes worse damage for a torn tail, and the peers then report any lost votes (D6).
+    fn plain_successors(&self, damaged: Position, before: Option<Position>) -> Vec<usize> {
+        let Some(before) = before else { return vec![super::segment::PLAIN_HEADER_BYTES] };
+        let Some((length, mark)) = self.head_at(damaged.offset) else { return Vec::new() };
+        // A frame either begins a write, or has the mark of the frame before it.
+        let distance = |expected: Position| (expected.pack() ^ mark.pack()).count_ones();
+        let lengths = match distance(damaged).min(distance(before)) {
+            0 => (0..u32::BITS).map(|bit| length ^ 1 << bit).chain([length]).collect(),
+            1 => vec![length],
+            _ => Vec::new(),
+        };
+        lengths.into_iter().map(|length| damaged.offset + frame::OVERHEAD + length).collect()
+    }
+}
