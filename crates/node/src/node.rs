@@ -33,9 +33,9 @@ use tokio::task::JoinHandle;
 /// How long the threads may take to finish when the node stops. After that, the process ends
 /// anyway.
 const EXIT_LIMIT: Duration = Duration::from_secs(3);
-/// How long the node waits for its threads to finish when an epoch ends. Unfinished threads keep
-/// the data directory locked, so if this limit is exceeded, the next epoch fails to start.
-const EPOCH_END_LIMIT: Duration = Duration::from_secs(60);
+/// How often the node warns while it waits for its threads at the end of an epoch or before a
+/// repair.
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 /// The minimum time between two repairs of damaged blocks on disk. A replica does not vote during a
 /// repair. Without this interval, a failing disk could cause one repair after another and keep the
 /// replica from voting.
@@ -147,29 +147,73 @@ pub async fn run_with(
         // during the restart therefore waits and is not refused.
         shared.end_run();
         server.abort();
-        match end {
+        let network = node.network.clone();
+        let keep: fn(Stores) -> Option<Stores> = match end {
             End::Stop => {
                 tracing::info!(event = "stopping", "stopping");
-                let network = node.network.clone();
-                drop(node.stop(EXIT_LIMIT, |_| None).await);
+                drop(node.stop(|_| None, std::future::ready(())).await);
                 network.close().await;
                 return Ok(());
             }
             End::Epoch => {
                 tracing::info!(event = "epoch_over", "the epoch is over; the next one begins");
-                previous.stores = node.make_way(Some).await;
-                is_repair_left = shared.needs_repair();
+                Some
             }
             End::DamagedBlock => {
                 tracing::warn!(
                     event = "repairing",
-                    "the node checks all its block files, and does not vote meanwhile"
+                    "the node repairs its damaged files, and does not vote meanwhile"
                 );
                 next_repair = Instant::now() + REPAIR_INTERVAL;
-                previous.stores = node.make_way(|_| None).await;
+                |_| None
+            }
+        };
+        // The peer socket stays open for the next run. Some peers may already have started the next
+        // epoch and be trying to connect. Stop reading the socket, so that their packets wait in
+        // its buffer until this node has restarted its threads.
+        network.stop_receiving();
+        let Ok(kept) = node.stop(keep, &mut stop).await else {
+            tracing::info!(event = "stopping", "stopping");
+            network.close().await;
+            return Ok(());
+        };
+        network.close_in_background();
+        previous.stores = kept;
+        is_repair_left = matches!(end, End::Epoch) && shared.needs_repair();
+    }
+}
+
+/// The operator has stopped the node.
+#[derive(Debug, PartialEq, Eq)]
+struct Stopped;
+
+/// Waits for the threads' work to be `finished`, however long the disk takes. The threads keep the
+/// data directory locked, so the next run cannot begin without them. Once `stop` has resolved, they
+/// get only [`EXIT_LIMIT`] more.
+async fn wait_for_threads<T>(
+    finished: impl Future<Output = T>,
+    stop: impl Future<Output = ()>,
+    warning_interval: Duration,
+) -> Result<T, Stopped> {
+    let (mut finished, mut stop) = (std::pin::pin!(finished), std::pin::pin!(stop));
+    let start = Instant::now();
+    loop {
+        tokio::select! {
+            biased;
+            () = &mut stop => break,
+            result = &mut finished => return Ok(result),
+            () = tokio::time::sleep(warning_interval) => {
+                let seconds = start.elapsed().as_secs();
+                tracing::warn!(
+                    event = "waiting_for_disk",
+                    seconds,
+                    "the node has waited {seconds} s for its last writes, and does not vote meanwhile: check the disk"
+                );
             }
         }
     }
+    let _ = tokio::time::timeout(EXIT_LIMIT, finished).await;
+    Err(Stopped)
 }
 
 impl RunningNode {
@@ -178,24 +222,15 @@ impl RunningNode {
         &self.network
     }
 
-    /// Like [`RunningNode::stop`], but keeps the peer socket open for the next *run*. The node
-    /// restarts its threads for each new epoch and for each repair of its blocks; a run is the time
-    /// between two such restarts.
-    async fn make_way(self, keep: fn(Stores) -> Option<Stores>) -> Option<Stores> {
-        let network = self.network.clone();
-        // Some peers may already have started the next epoch and be trying to connect. Stop reading
-        // the socket, so that their packets wait in its buffer until this node has restarted its
-        // threads.
-        network.stop_receiving();
-        let kept = self.stop(EPOCH_END_LIMIT, keep).await;
-        network.close_in_background();
-        kept
-    }
-
-    /// Waits at most `limit` for the threads to finish their work, then closes the files. The
-    /// callback `keep` decides whether the stores stay open for reuse: it returns them to keep them
-    /// open, or `None` to close them. This function returns the stores that were kept.
-    async fn stop(self, limit: Duration, keep: fn(Stores) -> Option<Stores>) -> Option<Stores> {
+    /// Ends a *run*: the time between two restarts of the threads, for a new epoch or a repair.
+    /// Waits for the threads as [`wait_for_threads`] does, then closes the files. The callback
+    /// `keep` decides whether the stores stay open for reuse: it returns them to keep them open, or
+    /// `None` to close them. This function returns the stores that were kept.
+    async fn stop(
+        self,
+        keep: fn(Stores) -> Option<Stores>,
+        stop: impl Future<Output = ()>,
+    ) -> Result<Option<Stores>, Stopped> {
         let Handles { shared, verify, core, state_server } = self.handles;
         post(&core, CoreInput::Stop);
         drop((core, verify));
@@ -214,7 +249,8 @@ impl RunningNode {
             shared.directory.close();
             kept
         });
-        let kept = tokio::time::timeout(limit, finished).await.ok().and_then(Result::ok).flatten();
+        let kept =
+            wait_for_threads(finished, stop, WARNING_INTERVAL).await.map(|joined| joined.ok().flatten());
         inbound.abort();
         let _ = inbound.await;
         tracing::debug!(event = "threads_stopped", "the threads have stopped");
@@ -344,3 +380,6 @@ fn addresses(config: &FileConfig, member: &LocalMember, state: SharedState) -> A
         found
     })
 }
+
+#[cfg(test)]
+mod tests;
