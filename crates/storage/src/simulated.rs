@@ -14,12 +14,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+const EIO: i32 = 5;
+
 #[derive(Clone, Debug, Default)]
 struct Content {
     durable: Vec<u8>,
     current: Vec<u8>,
     /// The changes that a power cut can undo, in order.
     pending: Vec<Change>,
+    /// The offset of a byte that cannot be read.
+    unreadable: Option<usize>,
 }
 
 /// An unsynced write or truncation, which a power cut can undo.
@@ -244,6 +248,14 @@ impl SimulatedDisk {
         }
     }
 
+    /// Simulates a bad sector: every read of the byte at `offset` fails with EIO.
+    ///
+    /// # Panics
+    /// If the file is missing.
+    pub fn make_unreadable(&self, name: &str, offset: usize) {
+        self.files().content(name).expect("the file must exist").unreadable = Some(offset);
+    }
+
     /// Simulates a misdirected write: copies `len` bytes from offset `from` to offset `to`.
     pub fn misdirect(&self, name: &str, from: usize, to: usize, len: usize) {
         let mut files = self.files();
@@ -316,7 +328,11 @@ impl Files {
 
     fn read(&mut self, id: u64, offset: u64, len: usize) -> io::Result<Vec<u8>> {
         let start = position(offset);
-        let bytes = self.content_of(id).current.get(start..start + len).map(<[u8]>::to_vec);
+        let content = self.content_of(id);
+        if content.unreadable.is_some_and(|at| (start..start + len).contains(&at)) {
+            return Err(io::Error::from_raw_os_error(EIO));
+        }
+        let bytes = content.current.get(start..start + len).map(<[u8]>::to_vec);
         bytes.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
     }
 
@@ -368,7 +384,9 @@ impl Disk for SimulatedDisk {
     }
 
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {
-        Ok(self.files().content(name)?.current.clone())
+        let mut files = self.files();
+        let (id, len) = (files.id_of(name)?, files.content(name)?.current.len());
+        files.read(id, 0, len)
     }
 
     fn read_at(&self, name: &str, offset: u64, len: usize) -> io::Result<Vec<u8>> {
@@ -392,7 +410,12 @@ impl Disk for SimulatedDisk {
         let zeros = vec![0; len];
         files.contents.insert(
             id,
-            Content { durable: Vec::new(), pending: vec![Change::write(0, &zeros)], current: zeros },
+            Content {
+                durable: Vec::new(),
+                pending: vec![Change::write(0, &zeros)],
+                current: zeros,
+                unreadable: None,
+            },
         );
         files.names.insert(name.to_owned(), id);
         files.renamed();

@@ -16,6 +16,7 @@
 //! restart, the replica verifies all entries and fetches the missing parts again.
 
 use crate::disk::Disk;
+use crate::state::folder::unreadable;
 use quorate_codec::{Caps, decode_message, encode_message};
 use quorate_crypto::{Cache, CheckedMessage, Verifier, sha256, verify_all};
 use quorate_ledger::{Assembly, PartLeaves, ResumedTransfer};
@@ -109,7 +110,7 @@ impl<D: Disk> TransferFile<D> {
         let mut resumed = None;
         let mut offset = 0;
         while offset == 0 || resumed.is_some() {
-            let entry = match self.entry_at(offset) {
+            let entry = match self.entry_at(offset).map_err(|error| unreadable(FILE, error)) {
                 Err(error) if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::InvalidData) => {
                     break;
                 }

@@ -1,7 +1,7 @@
 //! The manifest: a file named `checkpoint` that identifies the stored state and lists its files. A
 //! commit of the state store takes effect at the moment when this file is replaced.
 
-use super::folder::Folder;
+use super::folder::{Folder, unreadable};
 use super::page_files;
 use crate::blocks::small_file;
 use crate::index::RunInfo;
@@ -31,6 +31,7 @@ pub(super) struct Manifest {
 impl Manifest {
     pub(super) fn read(folder: &Folder) -> io::Result<Option<Self>> {
         small_file::read(&*folder.disk.by_name(), folder.ledger, NAME)
+            .map_err(|error| unreadable("the manifest", error))
     }
 
     pub(super) fn write(&self, folder: &Folder) -> io::Result<()> {

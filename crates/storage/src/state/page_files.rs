@@ -1,7 +1,7 @@
 //! The append-only log that holds the pages of the state tree, as a sequence of files. Each file is
 //! named after the address of its first page.
 
-use super::folder::{Folder, damaged};
+use super::folder::{Folder, damaged, unreadable};
 use crate::disk::{Access, OpenFile};
 use quorate_ledger::tree::{PageLog, PageReader};
 use std::io;
@@ -43,7 +43,7 @@ impl PageReader for Files {
         let (start, file) = self.0.get(self.index_of(address)).ok_or_else(missing)?;
         match file.read_into(address.checked_sub(*start).ok_or_else(missing)?, page) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(missing()),
-            read => read,
+            read => read.map_err(|error| unreadable(name_of(*start), error)),
         }
     }
 }

@@ -196,3 +196,11 @@ fn a_file_without_a_valid_certificate_or_without_checksums_is_removed() {
     disk.write_at(FILE, 0, &plain.concat()).unwrap();
     assert!(open(&disk).unwrap().1.is_none() && disk.list().unwrap().is_empty());
 }
+
+#[test]
+fn d4_a_transfer_resumes_before_a_bad_sector() {
+    let (disk, source) = (SimulatedDisk::new(), Source::at(1));
+    let all = source.complete(&disk);
+    disk.make_unreadable(FILE, disk.read(FILE).unwrap().len() - 1);
+    assert_eq!(source.fetch(&disk, all).unwrap().1, 1);
+}
