@@ -291,7 +291,7 @@ impl<D: Disk> BlockStore<D> {
     }
 
     fn begin_at(&mut self, base: Base) -> io::Result<()> {
-        base::write_base(&mut self.disk, self.ledger, &base)?;
+        base::write_base_making_room(&mut self.disk, self.ledger, &base)?;
         self.blocks.drain(..self.unsealed_up_to(base.first_file - 1));
         self.sealed.retain(|head| head.end.file >= base.first_file);
         self.closed.retain(|end| end.file >= base.first_file);

@@ -83,6 +83,24 @@ pub fn retire_blocks<D: Disk>(
     Ok(removed)
 }
 
+/// Removes the old block files that [`retire_blocks`] would remove, but at startup, before the
+/// replica writes to its stores. A replica on a full disk never reaches another checkpoint. `local`
+/// is the local checkpoint in the log. Returns whether any file was removed.
+///
+/// # Errors
+/// If the disk fails; the process must then stop (D3).
+pub fn prune_at_start<D: Disk>(
+    blocks: &mut BlockStore<D>,
+    store: &StateStore,
+    local: Seq,
+    retain: u64,
+) -> io::Result<bool> {
+    // The replica asks for no certificates of blocks far below its local checkpoint (M8).
+    let certified = blocks.certified().max(local.minus(limits::RECENT_BLOCKS as u64));
+    let needed = store.position().unwrap_or(Seq::ZERO).min(local).min(certified);
+    blocks.prune(needed.minus(retain))
+}
+
 /// The answer to a peer that asks for blocks.
 #[derive(Debug)]
 pub enum PeerBlocks {

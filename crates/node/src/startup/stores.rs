@@ -52,6 +52,7 @@ pub(crate) fn open(
         ledger,
         blocks: &|| RealDisk::open(&blocks),
         block_file_bytes: section.block_file_bytes(),
+        retain_blocks: section.retain_blocks,
         state: Arc::new(directory.state().and_then(|path| RealDisk::open(&path)).map_err(NodeError::Disk)?),
         sizes: section.tree_sizes(),
         handovers,

@@ -2,7 +2,7 @@
 //! just before the first stored block. The store writes its base into a small file before it
 //! removes any block file.
 
-use super::small_file;
+use super::{places, small_file};
 use crate::disk::Disk;
 use bincode::{Decode, Encode};
 use quorate_types::{BlockCertificate, Header, LedgerId, Seq};
@@ -43,4 +43,17 @@ pub fn read_base<D: Disk>(disk: &D, ledger: LedgerId) -> io::Result<Option<Base>
 /// Replaces the base durably.
 pub(super) fn write_base<D: Disk>(disk: &mut D, ledger: LedgerId, base: &Base) -> io::Result<()> {
     small_file::write(disk, ledger, NAME, base)
+}
+
+/// Like [`write_base`], but also works on a full disk. It makes room by removing the `*.places`
+/// files of the blocks that `base` prunes. If a crash follows, the next start rebuilds them.
+pub(super) fn write_base_making_room<D: Disk>(disk: &mut D, ledger: LedgerId, base: &Base) -> io::Result<()> {
+    match write_base(disk, ledger, base) {
+        Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {
+            places::remove(disk, |file| file < base.first_file)?;
+            disk.sync_directory()?;
+            write_base(disk, ledger, base)
+        }
+        written => written,
+    }
 }

@@ -12,6 +12,7 @@ use crate::handovers::Handovers;
 use crate::index::stored_entries;
 use crate::log::LogError;
 use crate::state::{self, StateStore, is_damage};
+use crate::steps::prune_at_start;
 use quorate_ledger::tree::TreeSizes;
 use quorate_ledger::{Machine, Program};
 use quorate_pbft::Log;
@@ -31,6 +32,8 @@ pub struct LedgerSource<'a, D> {
     /// Opens the folder of the blocks.
     pub blocks: &'a dyn Fn() -> io::Result<D>,
     pub block_file_bytes: usize,
+    /// How many blocks to keep below the stored state. `None` removes no block.
+    pub retain_blocks: Option<u64>,
     pub state: Arc<dyn SharedDisk>,
     pub sizes: TreeSizes,
     pub handovers: &'a Handovers<D>,
@@ -192,6 +195,9 @@ impl<D: Disk> LedgerSource<'_, D> {
         // `BlockStore::seal`). The only block that recovery may still need from a sealed file is
         // the one at height `blocks.certified()`. Read it now, so that any damage shows up early.
         blocks.header(blocks.certified())?;
+        if let Some(retain) = self.retain_blocks {
+            prune_at_start(&mut blocks, &state, local_checkpoint_in(records), retain)?;
+        }
         let certificate = self.local_certificate(records)?;
         let Replayed { machine, disputed } = replay(
             (self.program, self.genesis),

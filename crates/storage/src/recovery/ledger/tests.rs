@@ -77,6 +77,13 @@ impl Replica {
     }
 
     fn start(&self) -> Result<(OpenedLedger<SimulatedDisk>, Option<Repair>), RecoveryError> {
+        self.start_retaining(None)
+    }
+
+    fn start_retaining(
+        &self,
+        retain_blocks: Option<u64>,
+    ) -> Result<(OpenedLedger<SimulatedDisk>, Option<Repair>), RecoveryError> {
         let ledger = genesis_ledger_id(&self.genesis);
         let source = LedgerSource {
             program: &applications().into(),
@@ -84,6 +91,7 @@ impl Replica {
             ledger,
             blocks: &|| Ok(self.disks.blocks.clone()),
             block_file_bytes: 2_000,
+            retain_blocks,
             state: Arc::new(self.disks.state.clone()),
             sizes: TreeSizes::TINY,
             handovers: &Handovers::new(self.disks.handovers.clone(), ledger),
@@ -241,4 +249,18 @@ fn d4_a_repair_does_not_hide_a_lost_log() {
     let before = files_on(&replica.disks.blocks);
     assert!(replica.start().unwrap_err().to_string().contains("the log was lost"));
     assert!(files_on(&replica.disks.blocks) == before);
+}
+
+#[test]
+fn d3_a_start_prunes_even_if_no_byte_is_free() {
+    let replica = Replica::new(1, false);
+    let used = replica.disks.blocks.used();
+    replica.disks.blocks.limit(used);
+    assert_eq!(replica.start_retaining(Some(16)).unwrap().0.blocks.first(), Seq::new(1));
+    let first = replica.start_retaining(Some(1)).unwrap().0.blocks.first();
+    assert!(first > Seq::new(1) && first < CHECKPOINT && replica.disks.blocks.used() < used, "{first}");
+    replica.after_any_cut(|replica| {
+        let (opened, repair) = replica.start().unwrap();
+        assert_eq!((opened.blocks.first(), opened.machine.height(), repair), (first, TIP, None));
+    });
 }
