@@ -16,6 +16,7 @@
 
 mod builder;
 mod cache;
+mod check;
 mod keys;
 mod merkle;
 mod node;
@@ -37,6 +38,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 pub use builder::TreeBuilder;
+pub use check::PageCheck;
 pub use pages::{PageLog, PageReader, TreeSizes};
 
 /// A key with its value.

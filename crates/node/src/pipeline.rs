@@ -32,4 +32,5 @@ pub(crate) mod reports;
 pub(crate) mod rules;
 pub(crate) mod shared;
 pub(crate) mod state_server;
+mod upkeep;
 pub(crate) mod verify;

@@ -1,32 +1,43 @@
 //! The transaction index. It finds a transaction by its id, or by its session and number. It also
 //! finds the transaction that appended a given topic entry.
 //!
-//! New records stay in memory until the next checkpoint. The index then writes them to a sorted
-//! file, called a run. Runs of similar size are merged, up to a size limit. A run is deleted once
-//! all the blocks that it covers are pruned.
+//! New records wait in a buffer in memory. A full buffer moves to a *draft*, a sorted file that a
+//! restart discards. At a checkpoint, the index writes the waiting records to a durable sorted
+//! file, called a run. Runs of similar size are merged. A run is deleted once all the blocks that
+//! it covers are pruned.
+//!
+//! Blocks may be added in any order, and more than once. If a key has several records, the record
+//! of the highest block counts.
 
 mod entries;
+mod merging;
 mod run;
 
 use crate::state::folder::Folder;
+use merging::{Records, merged, runs_to_merge};
 use quorate_crypto::sha256_of;
 use quorate_ledger::ExecutedBlock;
 use quorate_types::{Seq, TransactionId};
-use run::Run;
+use run::{Run, RunWriter};
 use std::collections::HashMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use entries::{IndexEntry, index_entries, number_key, stored_entries};
+pub use merging::Merger;
 pub(crate) use run::RunInfo;
 
 pub(crate) const SUFFIX: &str = ".index";
-/// The maximum number of records in a run (a sorted index file) that results from a merge. The
-/// limit keeps each merge short.
-const MAX_MERGED: usize = 4 << 20;
-/// A merge of sorted files (runs) must yield a run at least this many times as large as the oldest
-/// run that goes into it. So this many runs of equal size merge into one.
-const FAN_IN: usize = 4;
+
+struct Limits {
+    /// The size of the buffer.
+    buffered_records: usize,
+    /// A commit merges no more records than this, so that it stays short.
+    merged_records: usize,
+}
+
+/// The buffer fills a hash table of 2¹⁸ places, which takes about 10 MiB.
+const LIMITS: Limits = Limits { buffered_records: 7 << 15, merged_records: 4 << 20 };
 
 /// A lookup key of the index: a truncated SHA-256 hash. It is long enough that a malicious client
 /// cannot find collisions by brute force.
@@ -51,21 +62,92 @@ pub(crate) fn key_of_entry(topic: &[u8], entry: u64) -> Key {
     key_of(&[&[3], &entry.to_be_bytes(), topic])
 }
 
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A sorted file of records that wait for a checkpoint. It is never synced, and no manifest lists
+/// it, because it may hold blocks above the next checkpoint.
+#[derive(Clone)]
+struct Draft {
+    run: Arc<Run>,
+    /// The records of lower blocks, if there are any, have been written to a run already.
+    lowest: Seq,
+}
+
+impl Draft {
+    /// The waiting records of the blocks up to `height`, in order.
+    fn records_up_to(&self, height: Seq) -> Records {
+        let heights = self.lowest..=height;
+        let is_wanted = move |record: &Record| heights.contains(&record.1.0);
+        Box::new(self.run.records().filter(move |record| record.as_ref().map_or(true, &is_wanted)))
+    }
+}
+
 #[derive(Default)]
 struct Contents {
-    /// The records that have not been written to a run yet.
+    /// The buffer: the records that are in no file yet.
     recent: HashMap<Key, Place>,
-    /// The runs, oldest first.
+    /// The lowest block that was added since the latest commit began.
+    lowest_added: Option<Seq>,
+    drafts: Arc<Vec<Draft>>,
+    /// The runs, in the order of their file numbers.
     runs: Arc<Vec<Arc<Run>>>,
-    /// The runs (sorted index files) that are no longer in use, because they were merged or
-    /// dropped. The state store's manifest on disk may still refer to these files, so they must not
-    /// be deleted until a new manifest is durable.
+    /// The runs up to this file number are left to the [`Merger`].
+    merging_up_to: u64,
+    /// The runs that the [`Merger`] has replaced since the latest commit listed the runs.
+    merged: Vec<RunInfo>,
+    /// The files that are no longer in use, because they were merged or dropped. The state store's
+    /// manifest on disk may still refer to these files, so they must not be deleted until a new
+    /// manifest is durable.
     replaced: Vec<RunInfo>,
-    /// The file number of the newest run.
+    /// The highest file number so far.
     last_number: u64,
-    /// The position in `runs` where the last topic lookup succeeded. The next lookup tries that run
-    /// first, because clients usually read a topic's entries in order.
-    topic_run: usize,
+    /// The blocks below this height were pruned at the latest commit.
+    first_block: Seq,
+    /// The number of the file in which the last topic lookup succeeded. The next lookup tries that
+    /// file first, because clients usually read a topic's entries in order.
+    topic_file: u64,
+}
+
+impl Contents {
+    fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
+    }
+
+    /// Those of `runs` that no unfinished merge needs.
+    fn free_runs<'a>(&self, runs: &'a [Arc<Run>]) -> &'a [Arc<Run>] {
+        &runs[runs.partition_point(|run| run.info.number <= self.merging_up_to)..]
+    }
+
+    /// Forgets the waiting records up to `height`, after a commit has copied them from the buffer
+    /// and from the drafts `copied`. Keeps those that were added during the commit.
+    fn forget_up_to(&mut self, height: Seq, copied: &[Draft]) {
+        let kept_from = self.lowest_added.map_or(height.next(), |lowest| lowest.min(height.next()));
+        let used = self.recent.len();
+        self.recent.retain(|_, place| place.0 >= kept_from);
+        // Under a steady load, the next checkpoint needs as much room again.
+        self.recent.shrink_to(2 * used);
+        Arc::make_mut(&mut self.drafts).retain_mut(|draft| {
+            if copied.iter().any(|other| other.run.info == draft.run.info) {
+                draft.lowest = height.next();
+            }
+            let is_spent = draft.lowest > draft.run.info.last;
+            self.replaced.extend(is_spent.then_some(draft.run.info));
+            !is_spent
+        });
+    }
+}
+
+/// How far [`Index::check_step`] has come.
+#[derive(Debug, Default)]
+pub(crate) struct RunCheck {
+    /// The file number and the frame to read next.
+    next: (u64, usize),
+    /// The highest file number when the check began. The check leaves out later runs, so that it
+    /// ends however fast the index grows.
+    last_number: Option<u64>,
 }
 
 /// The index. No lookup holds a lock while it reads from disk.
@@ -74,6 +156,11 @@ struct Contents {
 /// A method that returns a `Result` fails if the disk fails or a run is damaged.
 pub struct Index {
     folder: Arc<Folder>,
+    limits: Limits,
+    /// Held while records are added, so that the buffer gains none while it moves to a draft.
+    adding: Mutex<()>,
+    /// Held by whoever replaces runs or drafts.
+    writing: Mutex<()>,
     contents: Mutex<Contents>,
 }
 
@@ -82,21 +169,23 @@ impl Index {
         let last_number = runs.last().map_or(0, |run| run.number);
         let runs =
             runs.iter().map(|info| Run::open(folder, *info).map(Arc::new)).collect::<Result<_, _>>()?;
-        let contents = Contents { runs: Arc::new(runs), last_number, ..Contents::default() };
-        Ok(Self { folder: folder.clone(), contents: Mutex::new(contents) })
+        let contents = Mutex::new(Contents { runs: Arc::new(runs), last_number, ..Contents::default() });
+        let (adding, writing) = Default::default();
+        Ok(Self { folder: folder.clone(), limits: LIMITS, adding, writing, contents })
     }
 
     fn lock(&self) -> MutexGuard<'_, Contents> {
-        self.contents.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.contents)
     }
 
-    /// Indexes the transactions of `block`, at first only in memory. The records become durable
-    /// when the state store saves the state after `block`, or a later state.
-    pub fn add_block(&self, block: &ExecutedBlock) {
-        self.add_entries(&index_entries(block.header.height, block.transactions()));
+    /// Indexes the transactions of `block`. The records become durable when the state store next
+    /// saves the state after `block`, or a later state.
+    pub fn add_block(&self, block: &ExecutedBlock) -> io::Result<()> {
+        self.add_entries(&index_entries(block.header.height, block.transactions()))
     }
 
-    pub(crate) fn add_entries(&self, entries: &[IndexEntry]) {
+    /// Like [`Index::add_block`], but takes the entries of a block.
+    pub fn add_entries(&self, entries: &[IndexEntry]) -> io::Result<()> {
         let mut records = Vec::with_capacity(2 * entries.len());
         for entry in entries {
             let place = |operation| (entry.height, entry.index, operation);
@@ -105,11 +194,44 @@ impl Index {
                 records.push((key_of_entry(topic, *number), place(*operation)));
             }
         }
-        self.add(records);
+        self.add(records)
     }
 
-    pub(crate) fn add(&self, records: Vec<Record>) {
-        self.lock().recent.extend(records);
+    pub(crate) fn add(&self, records: Vec<Record>) -> io::Result<()> {
+        let _adding = lock(&self.adding);
+        let mut records = records.into_iter();
+        while records.len() > 0 {
+            let mut contents = self.lock();
+            let room = self.limits.buffered_records - contents.recent.len();
+            for (key, place) in records.by_ref().take(room) {
+                contents.recent.entry(key).and_modify(|old| *old = place.max(*old)).or_insert(place);
+                contents.lowest_added = Some(contents.lowest_added.map_or(place.0, |low| low.min(place.0)));
+            }
+            if contents.recent.len() == self.limits.buffered_records {
+                let all = contents.recent.iter().map(|(key, place)| (*key, *place)).collect();
+                drop(contents);
+                self.write_draft(all)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves the buffer, whose content is `records`, to a new draft.
+    fn write_draft(&self, mut records: Vec<Record>) -> io::Result<()> {
+        records.sort_unstable();
+        let lowest = records.iter().map(|(_, place)| place.0).min().unwrap_or_default();
+        let run = self.write_run(lowest, Box::new(records.into_iter().map(Ok)))?.finish();
+        let contents = &mut *self.lock();
+        Arc::make_mut(&mut contents.drafts).push(Draft { run, lowest });
+        contents.recent.clear();
+        Ok(())
+    }
+
+    /// Writes sorted `records` to a new file, without syncing it.
+    fn write_run(&self, height: Seq, mut records: Records) -> io::Result<RunWriter> {
+        let number = self.lock().next_number();
+        let mut writer = RunWriter::create(&self.folder, (number, height))?;
+        writer.write(&self.folder, &mut records, usize::MAX).map(|_| writer)
     }
 
     /// Finds transaction `id`, if it has committed or failed. Returns the height of its block and
@@ -131,57 +253,61 @@ impl Index {
     }
 
     fn find(&self, key: &Key, is_topic: bool) -> io::Result<Option<Place>> {
-        let (runs, likely) = {
+        let (mut found, drafts, runs, topic_file) = {
             let contents = self.lock();
-            if let Some(place) = contents.recent.get(key) {
-                return Ok(Some(*place));
-            }
-            (
-                contents.runs.clone(),
-                Some(contents.topic_run).filter(|at| is_topic && *at < contents.runs.len()),
-            )
+            let found = contents.recent.get(key).copied();
+            (found, contents.drafts.clone(), contents.runs.clone(), contents.topic_file)
         };
-        for at in likely.into_iter().chain((0..runs.len()).rev()) {
-            if let Some(place) = runs[at].find(key)? {
-                if is_topic {
-                    self.lock().topic_run = at;
-                }
-                return Ok(Some(place));
+        let files = || runs.iter().chain(drafts.iter().map(|draft| &draft.run)).rev();
+        let is_likely = |run: &&Arc<Run>| is_topic && run.info.number == topic_file;
+        for run in files().filter(is_likely).chain(files().filter(|run| !is_likely(run))) {
+            // A topic entry has only one place. Any other key may recur in a higher block.
+            if found.is_some_and(|(height, ..)| is_topic || height >= run.info.last) {
+                continue;
+            }
+            found = found.max(run.find(key)?);
+            if is_topic && found.is_some() {
+                self.lock().topic_file = run.info.number;
             }
         }
-        Ok(None)
+        Ok(found)
     }
 
-    /// Writes the in-memory records of all blocks up to `height` to a new sorted file (a run).
-    /// Drops the records of pruned blocks, which are those below `first_block`. Returns the runs
-    /// that the state store must list in its next manifest. The run files are synced, but the
-    /// caller must still sync the directory.
+    /// Writes the waiting records of all blocks up to `height` to a new sorted file (a run). Drops
+    /// the records of pruned blocks, which are those below `first_block`. Returns the runs that the
+    /// state store must list in its next manifest. The run files are synced, but the caller must
+    /// still sync the directory.
     pub(crate) fn write(&self, height: Seq, first_block: Seq) -> io::Result<Vec<RunInfo>> {
-        let (mut new, runs, number) = {
+        let _writing = lock(&self.writing);
+        let (mut new, mut drafts, runs, merging_up_to) = {
             let contents = &mut *self.lock();
-            contents.last_number += 1;
+            (contents.lowest_added, contents.first_block) = (None, first_block);
             let new = contents.recent.iter().filter(|(_, place)| place.0 <= height);
             let new: Vec<Record> = new.map(|(key, place)| (*key, *place)).collect();
-            (new, contents.runs.clone(), contents.last_number)
+            (new, contents.drafts.to_vec(), contents.runs.clone(), contents.merging_up_to)
         };
-        let (mut kept, mut replaced): (Vec<_>, Vec<_>) =
-            runs.iter().cloned().partition(|run| run.info.last >= first_block);
-        if !new.is_empty() {
+        drafts.retain(|draft| draft.lowest <= height);
+        let is_kept = |run: &Arc<Run>| run.info.last >= first_block || run.info.number <= merging_up_to;
+        let (mut kept, mut replaced): (Vec<_>, Vec<_>) = runs.iter().cloned().partition(is_kept);
+        let count = new.len() + drafts.iter().map(|draft| draft.run.info.records).sum::<usize>();
+        if count > 0 {
             new.sort_unstable();
-            let merging = kept.split_off(kept.len() - runs_to_merge(&kept, new.len()));
-            let mut records: Records<'_> = Box::new(new.into_iter().map(Ok));
-            for run in merging.iter().rev() {
-                records = merged(records, run.records());
-            }
-            let records = records.filter(|record| !matches!(record, Ok((_, place)) if place.0 < first_block));
-            kept.push(Arc::new(Run::write(&self.folder, (number, height), records)?));
+            let free = self.lock().free_runs(&kept);
+            let merging = kept.split_off(kept.len() - runs_to_merge(free, count, self.limits.merged_records));
+            let mut sources: Vec<Records> = vec![Box::new(new.into_iter().map(Ok))];
+            sources.extend(drafts.iter().map(|draft| draft.records_up_to(height)));
+            sources.extend(merging.iter().map(Run::records));
+            let writer = self.write_run(height, merged(sources, first_block))?;
+            writer.sync()?;
+            kept.push(writer.finish());
             replaced.extend(merging);
         }
         let infos = kept.iter().map(|run| run.info).collect();
         let contents = &mut *self.lock();
-        contents.recent.retain(|_, place| place.0 > height);
         contents.runs = Arc::new(kept);
+        contents.replaced.append(&mut contents.merged);
         contents.replaced.extend(replaced.iter().map(|run| run.info));
+        contents.forget_up_to(height, &drafts);
         Ok(infos)
     }
 
@@ -189,7 +315,11 @@ impl Index {
     /// lists these files, so the caller must first make the new manifest durable.
     pub(crate) fn remove_replaced(&self) -> io::Result<()> {
         let replaced = std::mem::take(&mut self.lock().replaced);
-        replaced.iter().try_for_each(|run| self.folder.disk.by_name().remove(&run.name()))
+        replaced.iter().try_for_each(|run| self.remove(run))
+    }
+
+    fn remove(&self, run: &RunInfo) -> io::Result<()> {
+        self.folder.disk.by_name().remove(&run.name())
     }
 
     /// How many records all runs hold in total.
@@ -199,42 +329,30 @@ impl Index {
 
     /// Reads all runs and verifies their checksums.
     pub(crate) fn check(&self) -> io::Result<()> {
-        let runs = self.lock().runs.clone();
-        runs.iter().flat_map(|run| run.records()).try_for_each(|record| record.map(drop))
+        let mut check = RunCheck::default();
+        while self.check_step(&mut check, u64::MAX)? > 0 {}
+        Ok(())
     }
-}
 
-/// Returns how many of the newest `runs` to merge into the next run. `new` is the number of new
-/// records. The merged run must be at least [`FAN_IN`] times as large as the oldest run that goes
-/// into it. Runs therefore grow quickly, and each record is rewritten only a few times.
-fn runs_to_merge(runs: &[Arc<Run>], new: usize) -> usize {
-    let (mut total, mut count) = (new, 0);
-    for (taken, run) in (1..).zip(runs.iter().rev()) {
-        total += run.info.records;
-        if total > MAX_MERGED {
-            break;
+    /// Verifies about `max_bytes` more of the runs. Returns how many bytes it has read, which is
+    /// zero once the check is over.
+    pub(crate) fn check_step(&self, check: &mut RunCheck, max_bytes: u64) -> io::Result<u64> {
+        let (runs, last_number) = {
+            let contents = self.lock();
+            (contents.runs.clone(), *check.last_number.get_or_insert(contents.last_number))
+        };
+        let ((number, frame), mut bytes) = (check.next, 0);
+        for run in runs.iter().filter(|run| (number..=last_number).contains(&run.info.number)) {
+            for frame in if run.info.number == number { frame } else { 0 }..run.info.frames() {
+                bytes += run.check_frame(frame)?;
+                check.next = (run.info.number, frame + 1);
+                if bytes >= max_bytes {
+                    return Ok(bytes);
+                }
+            }
         }
-        if total >= FAN_IN * run.info.records {
-            count = taken;
-        }
+        Ok(bytes)
     }
-    count
-}
-
-type Records<'a> = Box<dyn Iterator<Item = io::Result<Record>> + 'a>;
-
-/// Merges two sorted sequences. If a key occurs in both, the record from `newer` wins.
-fn merged<'a>(newer: Records<'a>, older: impl Iterator<Item = io::Result<Record>> + 'a) -> Records<'a> {
-    let (mut newer, mut older) = (newer.peekable(), older.peekable());
-    Box::new(std::iter::from_fn(move || match (newer.peek(), older.peek()) {
-        (Some(Ok(new)), Some(Ok(old))) => match new.0.cmp(&old.0) {
-            std::cmp::Ordering::Less => newer.next(),
-            std::cmp::Ordering::Equal => older.next().and(newer.next()),
-            std::cmp::Ordering::Greater => older.next(),
-        },
-        (None, _) | (_, Some(Err(_))) => older.next(),
-        _ => newer.next(),
-    }))
 }
 
 #[cfg(test)]

@@ -65,7 +65,7 @@ pub fn import(
     let (proof, (_, total)) = (file.proof()?, file.counts()?);
     check_root(state.tree.root(), proof.as_ref())?;
     let commit = |records| {
-        store.index().add(records);
+        store.index().add(records)?;
         store.commit(state.clone(), proof.clone(), Seq::ZERO).map(drop)
     };
     let (mut some, mut done, stored) = (Vec::new(), 0, store.index().stored_records() as u64);

@@ -241,7 +241,7 @@ fn execute_again<D: Disk>(
                 .map_err(RecoveryError::of_state)?;
             return Ok(Again::Differs(height));
         }
-        store.index().add_block(&executed);
+        store.index().add_block(&executed).map_err(RecoveryError::of_state)?;
         // Save the state to disk at each checkpoint, up to the local checkpoint. Saving frees old
         // pages of the state store, and lets an interrupted replay resume at that checkpoint.
         if height <= local

@@ -6,6 +6,7 @@
 //! and then removes unused files. So after a crash the store has either the previous checkpoint or
 //! the new one.
 
+mod check;
 pub(crate) mod folder;
 mod manifest;
 mod page_files;
@@ -13,7 +14,7 @@ mod reader;
 
 use crate::disk::{Access, SharedDisk, replace_file};
 use crate::index::{self, Index};
-use folder::{Folder, damaged};
+use folder::{Folder, damaged, unreadable};
 use manifest::Manifest;
 use page_files::PageFiles;
 use quorate_ledger::tree::{Tree, TreeSizes};
@@ -25,6 +26,7 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+pub use check::StateCheck;
 pub use folder::is_damage;
 pub use reader::{OpenedState, StateReader, open_state};
 
@@ -82,7 +84,9 @@ impl StateStore {
             by_name.sync_directory()?;
         }
         if by_name.list()?.iter().any(|name| name == DAMAGE_MARK) {
-            return Err(damaged(String::from_utf8_lossy(&by_name.read(DAMAGE_MARK)?)));
+            let why =
+                by_name.read(DAMAGE_MARK).map_err(|error| unreadable("the note of the damage", error))?;
+            return Err(damaged(String::from_utf8_lossy(&why)));
         }
         let folder = Folder::new(disk, ledger);
         Self::open_at(Manifest::read(&folder)?, folder, sizes)

@@ -180,6 +180,6 @@ pub(crate) fn indexing() -> Indexing {
 }
 
 pub(crate) fn indexed((store, block): Indexing) -> Indexing {
-    store.index().add_block(&block);
+    store.index().add_block(&block).expect("the disk must work");
     (store, block)
 }

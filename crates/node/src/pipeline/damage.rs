@@ -23,16 +23,28 @@ impl Shared {
             Err(error) if is_damage(&error) => error,
             Err(error) => disk_failed("state", &error),
         };
-        // Mark the store as damaged, so that the next startup repairs it. This step is skipped if
-        // the epoch has just ended, because the data directory is then closed. Skipping is
-        // harmless: a later read will find the damage again.
+        self.mark_state_damaged(&error);
+        state_is_damaged(&error)
+    }
+
+    /// Marks the state store as damaged, so that the next startup repairs it. Does nothing if the
+    /// epoch has just ended, because the data directory is then closed. That is harmless: a later
+    /// read will find the damage again.
+    fn mark_state_damaged(&self, error: &io::Error) {
         let marked = self
             .directory
             .with(|directory| mark_damaged(&RealDisk::open(&directory.state()?)?, &error.to_string()));
-        match marked {
-            Ok(Err(failure)) => disk_failed("state", &failure),
-            _ => state_is_damaged(&error),
+        if let Ok(Err(failure)) = marked {
+            disk_failed("state", &failure);
         }
+    }
+
+    /// Handles damage in the state store that no transaction or client has met yet. The process
+    /// need not end: the node restarts its replica, which rebuilds the store.
+    pub(super) fn repair_state(&self, error: &io::Error) {
+        self.mark_state_damaged(error);
+        tracing::error!(event = "state_read_failed", %error, "{error}: this node will repair its state");
+        self.request_repair();
     }
 
     /// K4: checks the stored state in the background, after this replica has computed a header that

@@ -69,6 +69,13 @@ impl DiskSpace {
     }
 }
 
+/// The room that this process may use on the disk of `path`.
+#[allow(clippy::useless_conversion, reason = "the types differ between systems")]
+pub(super) fn free_bytes(path: &Path) -> io::Result<u64> {
+    let disk = nix::sys::statvfs::statvfs(path).map_err(io::Error::from)?;
+    Ok(u64::from(disk.fragment_size()).saturating_mul(u64::from(disk.blocks_available())))
+}
+
 fn in_mib(bytes: u64) -> String {
     let tenths = bytes.saturating_mul(10) >> 20;
     format!("{}.{} MiB", tenths / 10, tenths % 10)

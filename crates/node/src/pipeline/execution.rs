@@ -8,6 +8,7 @@ use crate::pipeline::checkpoints::Checkpoints;
 use crate::pipeline::inputs::{CoreInput, ExecutionInput};
 use crate::pipeline::rules;
 use crate::pipeline::shared::Shared;
+use crate::pipeline::upkeep::Upkeep;
 use quorate_api::v1;
 use quorate_crypto::HashedBatch;
 use quorate_engine::Event;
@@ -37,13 +38,14 @@ pub(crate) fn run(
 ) -> Option<Stores> {
     let state_store = shared.state_store.with(|store| store.clone()).ok()?;
     let checkpoints = Checkpoints::start(shared.clone(), core.clone(), retain_blocks);
+    let upkeep = Upkeep::start(shared.clone(), state_store.clone());
     while let Some(next) = input.recv() {
         match next {
             ExecutionInput::Execute { seq, batch } => {
                 let block = execute(&mut machine, shared, seq, batch);
                 corruption.strike(&mut machine);
                 store(shared, &block);
-                state_store.index().add_block(&block);
+                shared.or_stop(state_store.index().add_block(&block));
                 post(core, CoreInput::Event(Event::Executed(block)));
                 if state_store.has_pages_to_sync() {
                     checkpoints.sync_pages();
@@ -74,7 +76,7 @@ pub(crate) fn run(
                 }
             }
             ExecutionInput::Stop => {
-                drop(checkpoints);
+                drop((upkeep, checkpoints));
                 if let Ok(Err(error)) = shared.blocks.with(BlockStore::sync) {
                     disk_failed("blocks", &error);
                 }

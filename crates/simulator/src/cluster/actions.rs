@@ -133,7 +133,9 @@ impl Cluster {
             Ok(block) => block,
             Err(error) => return self.state_failed(member, &error),
         };
-        process.state.index().add_block(&block);
+        if let Err(error) = process.state.index().add_block(&block) {
+            return self.state_failed(member, &error);
+        }
         if steps::append_executed(&mut process.blocks, &block).is_err() {
             // The block could not be written. The process exits now, before it reports the block to
             // any other replica (D3).

@@ -2,10 +2,11 @@
 //! [`RECORDS_PER_FRAME`] records. Keys are hashes and therefore evenly distributed, so a lookup can
 //! use interpolation search.
 
+use super::merging::Records;
 use super::{Key, Place, Record, SUFFIX};
 use crate::disk::{Access, OpenFile};
 use crate::frame::{FrameBinding, OVERHEAD, Position};
-use crate::state::folder::{Folder, damaged};
+use crate::state::folder::{Folder, damaged, unreadable};
 use bincode::{Decode, Encode};
 use quorate_types::Seq;
 use std::io;
@@ -39,11 +40,11 @@ impl RunInfo {
         format!("{:016}{SUFFIX}", self.number)
     }
 
-    fn frames(&self) -> usize {
+    pub(super) fn frames(&self) -> usize {
         self.records.div_ceil(RECORDS_PER_FRAME)
     }
 
-    fn bytes(&self) -> usize {
+    pub(super) fn bytes(&self) -> usize {
         self.records * RECORD_BYTES + self.frames() * OVERHEAD
     }
 }
@@ -79,52 +80,28 @@ impl Run {
         Ok(Self { info, binding: FrameBinding::new(folder.ledger, info.salt), file })
     }
 
-    /// Writes and syncs a run. `records` must be sorted, with distinct keys. `height` is the height
-    /// of the state being committed.
-    pub(super) fn write(
-        folder: &Folder,
-        (number, height): (u64, Seq),
-        mut records: impl Iterator<Item = io::Result<Record>>,
-    ) -> io::Result<Self> {
-        let mut info =
-            RunInfo { number, salt: number.rotate_left(32) ^ height.get(), records: 0, last: Seq::ZERO };
-        let binding = FrameBinding::new(folder.ledger, info.salt);
-        let file = folder.open(&info.name(), 0, Access::Create)?;
-        let (mut payload, mut frames, mut written) = (Vec::new(), Vec::new(), 0);
-        loop {
-            payload.clear();
-            for record in records.by_ref().take(RECORDS_PER_FRAME) {
-                let record = record?;
-                encode(&record, &mut payload);
-                (info.records, info.last) = (info.records + 1, info.last.max(record.1.0));
-            }
-            if payload.is_empty() || frames.len() >= WRITE_BYTES {
-                folder.write(&*file, written as u64, &frames)?;
-                written += frames.len();
-                frames.clear();
-            }
-            if payload.is_empty() {
-                return file.sync().map(|()| Self { info, binding, file });
-            }
-            binding.write(written + frames.len(), Position::default(), &payload, &mut frames);
-        }
-    }
-
     /// Reads the records in frame `number`. The result is never empty.
     fn frame(&self, number: usize) -> io::Result<Vec<Record>> {
         let offset = number * FRAME_BYTES;
-        let bytes = self.file.read(offset as u64, FRAME_BYTES.min(self.info.bytes() - offset))?;
+        let bytes = self.file.read(offset as u64, FRAME_BYTES.min(self.info.bytes() - offset));
+        let bytes = bytes.map_err(|error| unreadable(self.info.name(), error))?;
         let payload = self.binding.read_alone(&bytes, offset);
         let records = payload.and_then(|payload| payload.chunks(RECORD_BYTES).map(decode).collect());
         records.ok_or_else(|| damaged(format!("{} is damaged at byte {offset}", self.info.name())))
     }
 
+    /// Verifies frame `number`, and returns its size.
+    pub(super) fn check_frame(&self, number: usize) -> io::Result<u64> {
+        self.frame(number).map(|records| (records.len() * RECORD_BYTES + OVERHEAD) as u64)
+    }
+
     /// All records, in order.
-    pub(super) fn records(&self) -> impl Iterator<Item = io::Result<Record>> {
-        (0..self.info.frames()).flat_map(|number| match self.frame(number) {
+    pub(super) fn records(self: &Arc<Self>) -> Records {
+        let run = self.clone();
+        Box::new((0..run.info.frames()).flat_map(move |number| match run.frame(number) {
             Ok(records) => records.into_iter().map(Ok).collect(),
             Err(error) => vec![Err(error)],
-        })
+        }))
     }
 
     pub(super) fn find(&self, key: &Key) -> io::Result<Option<Place>> {
@@ -146,5 +123,63 @@ impl Run {
             guesses += 1;
         }
         Ok(None)
+    }
+}
+
+/// A run that is being written.
+pub(super) struct RunWriter(Run);
+
+impl RunWriter {
+    /// Creates the file `number`. `height` goes into the salt.
+    pub(super) fn create(folder: &Folder, (number, height): (u64, Seq)) -> io::Result<Self> {
+        let info =
+            RunInfo { number, salt: number.rotate_left(32) ^ height.get(), records: 0, last: Seq::ZERO };
+        let file = folder.open(&info.name(), 0, Access::Create)?;
+        Ok(Self(Run { info, binding: FrameBinding::new(folder.ledger, info.salt), file }))
+    }
+
+    pub(super) fn info(&self) -> RunInfo {
+        self.0.info
+    }
+
+    /// Appends about `max_bytes` from `records`, which must be sorted and have distinct keys.
+    /// Returns whether it has reached their end.
+    pub(super) fn write(
+        &mut self,
+        folder: &Folder,
+        records: &mut Records,
+        max_bytes: usize,
+    ) -> io::Result<bool> {
+        let Run { info, binding, file } = &mut self.0;
+        let (mut payload, mut frames, start) = (Vec::new(), Vec::new(), info.bytes());
+        loop {
+            let offset = info.bytes();
+            payload.clear();
+            for record in records.by_ref().take(RECORDS_PER_FRAME) {
+                let record = record?;
+                encode(&record, &mut payload);
+                (info.records, info.last) = (info.records + 1, info.last.max(record.1.0));
+            }
+            if !payload.is_empty() {
+                binding.write(offset, Position::default(), &payload, &mut frames);
+            }
+            let is_complete = payload.len() < RECORDS_PER_FRAME * RECORD_BYTES;
+            let stops = is_complete || info.bytes() - start >= max_bytes;
+            if stops || frames.len() >= WRITE_BYTES {
+                folder.write(&**file, (info.bytes() - frames.len()) as u64, &frames)?;
+                frames.clear();
+            }
+            if stops {
+                return Ok(is_complete);
+            }
+        }
+    }
+
+    pub(super) fn sync(&self) -> io::Result<()> {
+        self.0.file.sync()
+    }
+
+    pub(super) fn finish(self) -> Arc<Run> {
+        Arc::new(self.0)
     }
 }

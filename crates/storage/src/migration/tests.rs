@@ -178,7 +178,7 @@ fn a_store_of_another_height_is_discarded() {
     for height in [old.position.0.previous(), old.position.0.next()] {
         let disk = SimulatedDisk::new();
         let (store, tree) = (old.store(disk.clone()), Tree::from_leaves([(b"stale".to_vec(), vec![1])]));
-        store.index().add(vec![(crate::index::key_of_number(b"stale"), (height, 0, 0))]);
+        store.index().add(vec![(crate::index::key_of_number(b"stale"), (height, 0, 0))]).unwrap();
         let state = StoredState { height, header_hash: old.position.1, tree };
         store.commit(copied_to(&store, &state), None, Seq::ZERO).unwrap();
         assert_eq!(old.migrates_to(&disk).index().number(b"stale").unwrap(), None);

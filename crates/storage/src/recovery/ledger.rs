@@ -131,7 +131,7 @@ impl<D: Disk> LedgerSource<'_, D> {
         let mut count = 0;
         for height in (blocks.first().get()..=state.height.get()).map(Seq::new) {
             let entries = blocks.block(height)?.as_ref().map(stored_entries).unwrap_or_default();
-            store.index().add_entries(&entries);
+            store.index().add_entries(&entries)?;
             count += entries.len();
             if count >= ENTRIES_PER_COMMIT {
                 store.commit(state.clone(), proof.clone(), Seq::ZERO)?;

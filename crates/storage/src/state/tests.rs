@@ -86,7 +86,7 @@ fn tree_of(store: &StateStore) -> Tree {
 fn advance(store: &StateStore) -> io::Result<()> {
     let next = height_of(store) + 1;
     let (height, tree) = (Seq::new(next.into()), tree_of(store).changed(&changes(next))?.saved()?);
-    store.index().add(vec![(key_of_entry(b"topic", height.get()), (height, 1, 2))]);
+    store.index().add(vec![(key_of_entry(b"topic", height.get()), (height, 1, 2))])?;
     store.commit(StoredState { height, header_hash: Digest([next; 32]), tree }, None, Seq::ZERO).map(drop)
 }
 
@@ -117,7 +117,17 @@ fn is_whole(store: &StateStore) -> bool {
     assert!(reads.iter().all(|read| read.as_ref().err().is_none_or(is_damage)), "{reads:?}");
     let verified = tree.verify().and_then(|()| store.index().check());
     assert_eq!(verified.is_ok(), reads.iter().all(Result::is_ok), "{verified:?}");
+    assert_eq!(verified.is_ok(), checked(store).is_ok(), "{verified:?}");
     verified.is_ok()
+}
+
+/// Checks all of `store` in the shortest possible steps.
+fn checked(store: &StateStore) -> io::Result<()> {
+    let mut check = StateCheck::default();
+    while !check.is_done() {
+        check.step(store, 1)?;
+    }
+    Ok(())
 }
 
 fn finds_damage(disk: &SimulatedDisk) -> bool {
@@ -210,6 +220,40 @@ fn d4_a_flipped_bit_or_a_lost_file_causes_no_wrong_answer() {
         disk.remove(&name).unwrap();
         assert_eq!(finds_damage(&disk), is_data_file(&name));
     }
+}
+
+#[test]
+fn d4_an_unreadable_byte_is_damage_just_like_a_flipped_bit() {
+    let (disk, _) = filled(2);
+    mark_damaged(&disk, "a reason").unwrap();
+    disk.make_unreadable(DAMAGE_MARK, 0);
+    assert!(finds_damage(&disk));
+    clear_mark(&disk).unwrap();
+    for (name, bytes) in files_on(&disk) {
+        let found = (0..bytes.len()).step_by(29).filter(|offset| {
+            let (flipped, unreadable) = (disk.fork(), disk.fork());
+            flipped.flip(&name, *offset, 0);
+            unreadable.make_unreadable(&name, *offset);
+            assert_eq!(finds_damage(&unreadable), finds_damage(&flipped), "{name} at {offset}");
+            finds_damage(&unreadable)
+        });
+        assert!(found.count() > 0, "{name}");
+    }
+}
+
+#[test]
+fn d4_a_check_takes_small_steps_and_ends_while_the_store_changes() {
+    let (disk, store) = filled(1);
+    let (mut check, mut steps) = (StateCheck::default(), 0);
+    while !check.is_done() {
+        // A step reads one path from the root to a row.
+        assert!(check.step(&store, 1).unwrap() <= 5 * 4_096);
+        advance(&store).unwrap();
+        steps += 1;
+    }
+    assert!((10..60).contains(&steps), "{steps}");
+    disk.flip(manifest::NAME, 40, 0);
+    assert!(is_damage(&checked(&store).unwrap_err()));
 }
 
 #[test]
