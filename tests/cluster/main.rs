@@ -47,6 +47,7 @@ mod tls;
 mod transfer;
 mod turns;
 mod upgrades;
+mod upkeep;
 mod verify_ledgers;
 mod waiting;
 mod watch;

@@ -98,6 +98,7 @@ pub(crate) fn run(
     if let Some(parent) = with_parent {
         die_with(parent)?;
     }
+    let damaged_store_exit = damaged_store_exit()?;
     let mut config = config_of(context, file)?;
     config.api.listen = listen.unwrap_or(config.api.listen);
     config.peer.listen = peer_listen.unwrap_or(config.peer.listen);
@@ -123,8 +124,28 @@ pub(crate) fn run(
         }
         let stop = quorate_node::stop_signal(std::io::stderr().is_terminal());
         let stop = stop.map_err(|error| Failure::new(ErrorCode::Io).what(error.to_string()))?;
-        quorate_node::run(config, |_| {}, stop).await?;
-        Ok(())
+        quorate_node::run(config, |_| {}, stop).await.map_err(|error| {
+            let failure = Failure::from(error);
+            match damaged_store_exit.filter(|_| failure.code == ErrorCode::StoreCorrupt) {
+                Some(exit) => failure.exiting(exit),
+                None => failure,
+            }
+        })
+    })
+}
+
+/// The exit code that the service manager wants after a damaged store. By default, that error
+/// shares its code with a failed disk, although only the latter is worth another start. This is no
+/// option or configuration key, because older programs would refuse a unit file that sets one.
+fn damaged_store_exit() -> Result<Option<u8>> {
+    const NAME: &str = "QUORATE_DAMAGED_STORE_EXIT";
+    let Some(value) = std::env::var_os(NAME).filter(|value| !value.is_empty()) else { return Ok(None) };
+    let exit = value.to_str().and_then(|text| text.parse::<std::num::NonZeroU8>().ok());
+    exit.map(|exit| Some(exit.get())).ok_or_else(|| {
+        Failure::new(ErrorCode::BadConfig)
+            .what(format!("{NAME} is not valid"))
+            .why(format!("{value:?} is not an exit code from 1 to 255"))
+            .fix("set it to such a number, or remove it")
     })
 }
 
