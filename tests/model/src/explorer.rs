@@ -317,7 +317,10 @@ impl Explorer {
         let crash = Crash { blocks_lost: false, peers_know: true };
         for turn in turns {
             let records = self.step(at, whole(turn)).map_or(0, |step| step.records);
-            stimuli.extend((1..=records).map(|kept| Stimulus::CrashIn(turn, kept, crash)));
+            // Even if no record reaches the disk, a vote may have left already (D7).
+            if records > 0 {
+                stimuli.extend((0..=records).map(|kept| Stimulus::CrashIn(turn, kept, crash)));
+            }
         }
         stimuli
     }
@@ -373,3 +376,6 @@ fn activate(mutant: &'static str) {
     #[cfg(not(feature = "mutants"))]
     assert!(mutant.is_empty(), "built without mutants");
 }
+
+#[cfg(test)]
+mod tests;

@@ -22,8 +22,8 @@
 //! - A NEW-VIEW travels with its VIEW-CHANGEs. If the receiver has not entered a view yet, that
 //!   view's votes and proposals wait in the network rather than in the receiver's buffer (R2).
 //! - A replica takes a turn and syncs that turn's log records in a single step of the model, unless
-//!   it crashes before the sync. This simplification hides no behaviour: if a crash undoes a turn
-//!   before the sync, other replicas never see that turn.
+//!   it crashes before the sync. Such a crash keeps none, some or all of the turn's records, and
+//!   other replicas see only the votes that may leave before the sync (D7).
 //! - In rows whose name contains `no decisions`, COMMITs are never delivered. The model then uses
 //!   the sent COMMITs to check agreement (S1), and to check that view changes keep committed
 //!   batches (S9). It does not explore what a replica does after committing a slot.

@@ -91,6 +91,14 @@ pub fn rows() -> Vec<Row> {
         Row { name: "1 view, liar 0, no decisions", ..no_decisions.clone() },
         Row { name: "1 view, liar 0, crash 1, no decisions", crash: Some(1), crashes: 1, ..no_decisions },
         LIAR,
+        // A restarted primary leaves its view (D7), so its crash needs a second view.
+        Row {
+            name: "2 views, crash 0, no decisions, to depth 4",
+            crash: Some(0),
+            crashes: 1,
+            depth: Some(4),
+            ..partial
+        },
         Row {
             name: "2 views, liar 3, no decisions, to depth 7",
             liar: Some(3),

@@ -45,3 +45,8 @@ fn m28_a_new_view_is_believed() {
 fn m54_a_lost_prepare_may_be_contradicted() {
     finds("m54", "1 view, crash 1", "D durable before sent");
 }
+
+#[test]
+fn m55_a_lost_proposal_may_be_contradicted() {
+    finds("m55", "2 views, crash 0, no decisions, to depth 4", "D durable before sent");
+}
