@@ -73,6 +73,11 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations: {summary: "{{ $labels.instance }}: the disk is nearly full, or the data directory too large; a full disk stops the node"}
+      - alert: BlocksDamaged
+        expr: quorate_history_damaged_files > 0
+        for: 15m
+        labels: {severity: warn}
+        annotations: {summary: "{{ $labels.instance }}: block files are damaged, and no peer has supplied the lost blocks"}
       - alert: DiskFillsUp
         expr: predict_linear(quorate_storage_free_bytes[6h], 604800) < 0
         for: 1h

@@ -27,6 +27,7 @@ mod machines;
 mod many_clients;
 mod members;
 mod migration;
+mod old_blocks;
 mod old_installation;
 mod operating;
 mod outcomes;

@@ -36,7 +36,7 @@ const EXIT_LIMIT: Duration = Duration::from_secs(3);
 /// How often the node warns while it waits for its threads at the end of an epoch or before a
 /// repair.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
-/// The minimum time between two repairs of damaged blocks on disk. A replica does not vote during a
+/// The minimum time between two repairs of a damaged state. A replica does not vote during a
 /// repair. Without this interval, a failing disk could cause one repair after another and keep the
 /// replica from voting.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(600);
@@ -45,7 +45,7 @@ const REPAIR_INTERVAL: Duration = Duration::from_secs(600);
 enum End {
     Stop,
     Epoch,
-    DamagedBlock,
+    DamagedState,
 }
 
 /// A running node. Dropping this value does not stop the node.
@@ -140,7 +140,7 @@ pub async fn run_with(
         let end = tokio::select! {
             () = &mut stop => End::Stop,
             () = shared.ended() => End::Epoch,
-            () = shared.repair_is_due(next_repair) => End::DamagedBlock,
+            () = shared.repair_is_due(next_repair) => End::DamagedState,
         };
         // `end_run` closes the clients' streams, so the clients reconnect. The listening socket
         // stays open while the replica restarts for a new epoch or a repair. A client that connects
@@ -159,7 +159,7 @@ pub async fn run_with(
                 tracing::info!(event = "epoch_over", "the epoch is over; the next one begins");
                 Some
             }
-            End::DamagedBlock => {
+            End::DamagedState => {
                 tracing::warn!(
                     event = "repairing",
                     "the node repairs its damaged files, and does not vote meanwhile"

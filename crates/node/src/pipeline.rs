@@ -23,6 +23,7 @@ pub(crate) mod disk_space;
 pub(crate) mod dispatch;
 pub(crate) mod execution;
 pub(crate) mod fair_queue;
+pub(crate) mod history;
 pub(crate) mod inbound;
 pub(crate) mod inputs;
 pub(crate) mod log_thread;

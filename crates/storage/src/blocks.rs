@@ -4,27 +4,42 @@
 pub mod audit;
 mod base;
 mod dispute;
+mod draft;
+mod extending;
+mod flaws;
 mod location;
+mod mending;
+mod old;
 mod opening;
 mod places;
 mod proofs;
 mod reader;
+mod salvage;
 mod sealing;
+mod search;
 pub(crate) mod small_file;
 
 use crate::disk::Disk;
 use crate::frame::{FrameBinding, OVERHEAD, Position};
+use crate::state::folder::unreadable;
 use bincode::{Decode, Encode};
 use location::{BlockLocation, FrameLocation};
+use quorate_ledger::StateProof;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Block, BlockCertificate, Header, LedgerId, Seq, TransactionResult};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
+use std::sync::Mutex;
 
 pub use base::{Base, read_base};
 pub use dispute::Disputed;
-pub(crate) use dispute::{abstain_up_to, read_disputed};
+pub(crate) use dispute::{abstain_up_to, read_disputed, replace_damaged_dispute};
+pub use extending::{Extended, extend};
+pub use flaws::check;
+pub use mending::{Mended, mend};
+pub use old::{Keeper, OldBlock, Wanted};
 pub use places::remove_places;
+pub(crate) use salvage::{Known, salvage};
 
 /// When a block file has reached this size, the store begins a new one.
 pub(crate) const FILE_BYTES: usize = 64 * 1024 * 1024;
@@ -47,7 +62,8 @@ pub enum Entry {
     Certificate(BlockCertificate),
 }
 
-/// The stored blocks. No block is missing between the first stored one and the tip.
+/// The stored blocks. Each block between the first stored one and the tip has a place in a file. If
+/// the block is damaged or lost, reading it fails until [`mend`] has replaced that file.
 #[derive(Debug)]
 pub struct BlockStore<D> {
     disk: D,
@@ -75,6 +91,11 @@ pub struct BlockStore<D> {
     /// Files with writes since the last sync.
     dirty: Vec<u64>,
     directory_dirty: bool,
+    /// The files in which a read has found damage.
+    flawed: Mutex<BTreeSet<u64>>,
+    /// The proof of the state from which the replica started. It stands in for the header and the
+    /// certificate of its block if those are damaged.
+    pinned: Option<StateProof>,
 }
 
 fn name_of(file: u64) -> String {
@@ -87,6 +108,24 @@ fn number_of(name: &str) -> Option<u64> {
     (name_of(number) == name).then_some(number)
 }
 
+/// The numbers of the block files on `disk`, in order.
+fn numbers_on<D: Disk>(disk: &D) -> io::Result<Vec<u64>> {
+    let mut files: Vec<u64> = disk.list()?.iter().filter_map(|name| number_of(name)).collect();
+    files.sort_unstable();
+    Ok(files)
+}
+
+/// Whether `error`, which comes from a read, means that the disk has lost these bytes.
+fn is_bad_sector(error: &io::Error) -> bool {
+    let read = error.raw_os_error().map(|code| unreadable("", io::Error::from_raw_os_error(code)));
+    read.as_ref().unwrap_or(error).kind() == io::ErrorKind::InvalidData
+}
+
+/// Whether `error`, which comes from a read, means that a file is damaged, too short or missing.
+fn is_unreadable(error: &io::Error) -> bool {
+    is_bad_sector(error) || matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
+}
+
 /// Reads a range of bytes from a block file. The store wrote this range earlier, so a missing or
 /// short file is reported as damage.
 fn read_part<D: Disk>(disk: &D, name: &str, offset: usize, length: usize) -> io::Result<Vec<u8>> {
@@ -94,38 +133,72 @@ fn read_part<D: Disk>(disk: &D, name: &str, offset: usize, length: usize) -> io:
         io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof => {
             io::Error::new(io::ErrorKind::InvalidData, format!("the file {name} is missing or too short"))
         }
-        _ => error,
+        _ => unreadable(name, error),
     })
+}
+
+/// Reads the frame at `place` from the file `name`.
+fn read_frame<D: Disk>(disk: &D, name: &str, ledger: LedgerId, place: FrameLocation) -> io::Result<Entry> {
+    let (file, offset) = (place.file(), place.offset());
+    let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("block file {file} is damaged"));
+    let bytes = read_part(disk, name, offset, place.length())?;
+    // The checksum covers the frame's offset in the file, so `read_alone` needs this offset.
+    let frame = FrameBinding::new(ledger, file).read_alone(&bytes, offset).ok_or_else(damaged)?;
+    quorate_codec::decode(frame).map_err(|_| damaged())
+}
+
+fn read_entry<D: Disk>(disk: &D, ledger: LedgerId, place: FrameLocation) -> io::Result<Entry> {
+    read_frame(disk, &name_of(place.file()), ledger, place)
 }
 
 /// The name of an empty marker file. Its presence means that a read has found damage.
 const DAMAGE_MARK: &str = "damage";
 /// The suffix that `set_aside` adds to file names.
 const SET_ASIDE_SUFFIX: &str = ".damaged";
+/// The name of an empty marker file. While it exists, the `*.damaged` files belong to the blocks
+/// that `set_aside` is renaming.
+const SETTING_ASIDE_MARK: &str = "setting-aside";
 
 /// Takes all blocks on `disk` out of use without deleting them: renames the block files and the
 /// file that holds the [`Base`]. The file named `disputed` stays in use, since it records the
-/// heights at which this replica must not sign again. The `*.places` files are removed.
+/// heights at which this replica must not sign again. The `*.places` files are removed, and so are
+/// the files that an earlier call has set aside.
 ///
 /// # Errors
 /// If the disk fails.
 pub fn set_aside<D: Disk>(disk: &mut D) -> io::Result<()> {
     places::remove(disk, |_| true)?;
+    flaws::remove(disk)?;
     let names = disk.list()?;
-    for name in names.iter().filter(|name| number_of(name).is_some() || *name == base::NAME) {
-        // The disk may still hold a damaged file of the same name from an earlier recovery. If so,
-        // append a number to get an unused name.
-        let numbered = (2..).map(|number| format!("{name}{SET_ASIDE_SUFFIX}.{number}"));
-        let mut aside = std::iter::once(format!("{name}{SET_ASIDE_SUFFIX}")).chain(numbered);
-        let free = aside
-            .find(|aside| !names.contains(aside))
-            .expect("there must be an unused number for the new name");
-        disk.rename(name, &free)?;
+    let in_use: Vec<_> =
+        names.iter().filter(|name| number_of(name).is_some() || *name == base::NAME).collect();
+    if !names.iter().any(|name| name == SETTING_ASIDE_MARK) {
+        if in_use.is_empty() {
+            return disk.sync_directory();
+        }
+        names.iter().filter(|name| name.contains(SET_ASIDE_SUFFIX)).try_for_each(|name| disk.remove(name))?;
+        disk.create(SETTING_ASIDE_MARK, 0)?;
+        disk.sync_directory()?;
     }
+    for name in in_use {
+        disk.rename(name, &format!("{name}{SET_ASIDE_SUFFIX}"))?;
+    }
+    disk.sync_directory()?;
+    disk.remove(SETTING_ASIDE_MARK)?;
     disk.sync_directory()
 }
 
-/// The number of the oldest block file that is in use.
+/// Whether a call of [`set_aside`] was interrupted.
+pub(crate) fn is_being_set_aside<D: Disk>(disk: &D) -> io::Result<bool> {
+    Ok(disk.list()?.iter().any(|name| name == SETTING_ASIDE_MARK))
+}
+
+/// Whether the store on `disk` has a base, damaged or not. It then lacks the first blocks.
+pub(crate) fn has_base<D: Disk>(disk: &D) -> io::Result<bool> {
+    Ok(disk.list()?.iter().any(|name| name == base::NAME))
+}
+
+/// No block file below this number is in use.
 fn oldest_kept(base: &Option<Base>) -> u64 {
     base.as_ref().map_or(1, |base| base.first_file)
 }
@@ -167,6 +240,7 @@ impl<D: Disk> BlockStore<D> {
             remove_places(&mut disk)?;
             disk.remove(DAMAGE_MARK)?;
         }
+        draft::finish(&mut disk)?;
         let base = read_base(&disk, ledger)?;
         let mut store = Self {
             ledger,
@@ -182,11 +256,31 @@ impl<D: Disk> BlockStore<D> {
             certified: Seq::ZERO,
             dirty: Vec::new(),
             directory_dirty: false,
+            flawed: Mutex::new(flaws::read(&disk, ledger)?),
+            pinned: None,
             disk,
         };
         store.remove_files_before_base()?;
         store.load(durable)?;
         Ok(store)
+    }
+
+    /// Lets `proof` stand in for the header and the certificate of its block if those are damaged.
+    pub(crate) fn pin(&mut self, proof: Option<StateProof>) {
+        self.pinned = proof;
+    }
+
+    /// Passes on `read`, unless it has found damage at the height of the pinned proof.
+    fn or_pinned<T>(
+        &self,
+        height: Seq,
+        read: io::Result<Option<T>>,
+        part: impl FnOnce(&StateProof) -> T,
+    ) -> io::Result<Option<T>> {
+        match self.pinned.as_ref().filter(|proof| proof.header.height == height) {
+            Some(proof) if read.as_ref().is_err_and(is_unreadable) => Ok(Some(part(proof))),
+            _ => read,
+        }
     }
 
     /// The position after the last frame.
@@ -406,25 +500,18 @@ impl<D: Disk> BlockStore<D> {
         }
     }
 
-    fn read(&self, place: FrameLocation) -> io::Result<Entry> {
-        let (file, offset) = (place.file(), place.offset());
-        let bytes = read_part(&self.disk, &name_of(file), offset, place.length())?;
-        let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("block file {file} is damaged"));
-        // The checksum covers the frame's offset in the file, so `read_alone` needs this offset.
-        let frame = FrameBinding::new(self.ledger, file).read_alone(&bytes, offset).ok_or_else(damaged)?;
-        quorate_codec::decode(frame).map_err(|_| damaged())
-    }
-
     /// Reads the block at `height`, with its results.
     ///
     /// # Errors
     /// If the disk fails or the block is damaged.
     pub fn block(&self, height: Seq) -> io::Result<Option<StoredBlock>> {
         let Some(kept) = self.locate(height)? else { return Ok(None) };
-        match self.read(kept.block)? {
+        let file = kept.block.file();
+        let read = read_entry(&self.disk, self.ledger, kept.block).and_then(|entry| match entry {
             Entry::Block(stored) if stored.block.header.height == height => Ok(Some(stored)),
-            _ => Err(small_file::damaged(&name_of(kept.block.file()))),
-        }
+            _ => Err(small_file::damaged(&name_of(file))),
+        });
+        self.noting(file, read)
     }
 
     /// The header at `height`, if that is the height of a stored block or of the [`Base`] (the
@@ -436,7 +523,8 @@ impl<D: Disk> BlockStore<D> {
         if let Some(base) = self.base.as_ref().filter(|base| base.header.height == height) {
             return Ok(Some(base.header.clone()));
         }
-        Ok(self.block(height)?.map(|stored| stored.block.header))
+        let read = self.block(height).map(|stored| stored.map(|stored| stored.block.header));
+        self.or_pinned(height, read, |proof| proof.header.clone())
     }
 
     /// The certificate of the block at `height`, if that block has one of its own. `height` may
@@ -448,13 +536,20 @@ impl<D: Disk> BlockStore<D> {
         if let Some(base) = self.base.as_ref().filter(|base| base.header.height == height) {
             return Ok(Some(base.certificate.clone()));
         }
+        self.or_pinned(height, self.stored_certificate(height), |proof| proof.certificate.clone())
+    }
+
+    fn stored_certificate(&self, height: Seq) -> io::Result<Option<BlockCertificate>> {
         let Some(place) = self.locate(height)?.and_then(|kept| kept.certificate) else { return Ok(None) };
-        match self.read(place)? {
+        let read = read_entry(&self.disk, self.ledger, place).and_then(|entry| match entry {
             Entry::Certificate(certificate) if certificate.height == height => Ok(Some(certificate)),
             _ => Err(small_file::damaged(&name_of(place.file()))),
-        }
+        });
+        self.noting(place.file(), read)
     }
 }
 
+#[cfg(test)]
+mod repair_tests;
 #[cfg(test)]
 mod tests;

@@ -14,6 +14,7 @@
 //! - `blocks/disputed`: the heights of disputed blocks. A block is disputed if executing it again
 //!   after a restart gave a header that differs from the stored one (K4). The files `*.disputed`
 //!   keep the blocks as they were before the restart.
+//! - `blocks/flawed`: the numbers of the block files that are damaged and not mended yet (D8).
 //! - `handovers`: one file for each finished epoch. The file proves who the next epoch's members
 //!   are.
 //! - `transfer/transfer`: the parts of a state that the replica has fetched so far. Instead of
@@ -26,8 +27,8 @@
 //!   the state and lists its files.
 //! - `state.redb`: a redb database that holds the state and the index. Backups have this file
 //!   instead of `state`. So do older data directories, until their [`migration`].
-//! - `*.damaged`, `*.damaged.N`: files that a node set aside because blocks or the state were
-//!   damaged. No program reads them.
+//! - `*.damaged`: the blocks and the state that a node last set aside because it could not start
+//!   from them. No program reads them.
 
 pub mod backup;
 pub mod blocks;

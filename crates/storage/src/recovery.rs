@@ -6,7 +6,7 @@ mod epoch;
 mod ledger;
 mod takeover;
 
-use crate::blocks::{BlockStore, Disputed, set_aside};
+use crate::blocks::{BlockStore, Disputed, Known, salvage};
 use crate::disk::Disk;
 use crate::log::LogError;
 use crate::state::{StateStore, is_damage};
@@ -37,6 +37,9 @@ pub enum RecoveryError {
     /// The state is damaged.
     #[error("{0}")]
     State(String),
+    /// A block that the replica needs in order to start is damaged.
+    #[error("the store is damaged: {0}")]
+    Blocks(String),
     /// This program cannot use the genesis, or does not know the ledger's version of the rules.
     #[error("{0}")]
     Ledger(LedgerError),
@@ -61,13 +64,21 @@ impl RecoveryError {
         if is_damage(&error) { Self::State(error.to_string()) } else { Self::Disk(error) }
     }
 
+    /// Classifies a block store error as either damage or a disk failure.
+    fn of_blocks(error: std::io::Error) -> Self {
+        match error.kind() {
+            std::io::ErrorKind::InvalidData => Self::Blocks(error.to_string()),
+            _ => Self::Disk(error),
+        }
+    }
+
     /// Whether this error reports a missing, truncated or damaged file on a working disk. Returns
     /// `false` after a failed write or sync: the process must then stop and must not try again
     /// (D3).
     pub fn is_damage(&self) -> bool {
         match self {
             Self::Disk(error) => is_damage(error),
-            Self::Corrupt(_) => true,
+            Self::Blocks(_) | Self::Corrupt(_) => true,
             Self::Log(_) | Self::State(_) | Self::Ledger(_) => false,
         }
     }
@@ -81,25 +92,21 @@ pub enum Opened {
     /// A crash had interrupted the installation of a fetched state, and recovery has completed the
     /// installation (T3).
     Installed,
-    /// The blocks were damaged and have been taken out of use: their files were renamed to
-    /// `*.damaged`. The block store resumes at the first height above the stored state. The string
-    /// describes the damage.
-    SetAside(String),
+    /// Block files were damaged, as the string describes. The store has kept the good blocks, and
+    /// lists the files in [`BlockStore::damaged_files`].
+    Damaged(String),
 }
 
 /// Opens a replica's block store. Expects to find every block that had been synced to disk. It
 /// works out the height of the last synced block from the local checkpoint in the log (`records`)
-/// and from the state in `store`. If an expected block is damaged or missing, the replica can still
-/// continue from the stored state, provided that the state has a proof. This function then renames
-/// all block files to `*.damaged`, and the block store resumes at the first height above the stored
-/// state.
+/// and from the state in `store`. If an expected block is damaged or missing, the store
+/// opens with a hole in its place, which the running replica fills from its peers (D8).
 ///
 /// `opening` is the height of the last block before the log's epoch; see
 /// [`crate::Handovers::opening`].
 ///
 /// # Errors
-/// If a store cannot be read or written, or blocks are damaged and no stored state can replace
-/// them.
+/// If a store cannot be read or written, or nothing shows where the stored blocks begin.
 pub fn open_blocks<D: Disk>(
     disk: impl Fn() -> std::io::Result<D>,
     (ledger, file_bytes): (LedgerId, usize),
@@ -114,19 +121,19 @@ pub fn open_blocks<D: Disk>(
     // checkpoint must be on disk.
     let durable = if was_fetched(records, opening, position) { local } else { local.max(position) };
     let open = |durable| disk().and_then(|disk| BlockStore::open_with(disk, ledger, file_bytes, durable));
+    let proof = store.proof().filter(|proof| proof.header.height == position);
     let (mut blocks, aside) = match open(durable) {
         Err(damage) if damage.kind() == std::io::ErrorKind::InvalidData => {
-            let proof = store.proof().filter(|proof| proof.header.height == position);
-            if proof.is_none() || position < local {
-                return Err(RecoveryError::Corrupt(format!(
-                    "{damage}, and there is no stored state from which the replica could continue"
-                )));
-            }
-            set_aside(&mut disk()?)?;
-            (open(Seq::ZERO)?, Opened::SetAside(damage.to_string()))
+            let of_state = store.stored().map(|(state, _)| (state.height, state.header_hash));
+            let of_log = epoch::local_certificate(records).map(|local| (local.height, local.header));
+            let hash = of_state.into_iter().chain(of_log).find(|(height, _)| *height == durable);
+            let known = Known { durable, hash: hash.map(|(_, hash)| hash), proof: proof.as_ref() };
+            let salvaged = salvage(&mut disk()?, ledger, &known).and_then(|()| open(durable));
+            (salvaged.map_err(RecoveryError::of_blocks)?, Opened::Damaged(damage.to_string()))
         }
         opened => (opened?, Opened::Intact),
     };
+    blocks.pin(proof);
     let installed = finish_install(&mut blocks, store)?;
     let opened = if installed && aside == Opened::Intact { Opened::Installed } else { aside };
     Ok((blocks, opened))
@@ -228,7 +235,7 @@ fn execute_again<D: Disk>(
     while machine.height() < blocks.tip() {
         let height = machine.height().next();
         let missing = || RecoveryError::Corrupt(format!("block {height} is missing"));
-        let stored = blocks.block(height)?.ok_or_else(missing)?;
+        let stored = blocks.block(height).map_err(RecoveryError::of_blocks)?.ok_or_else(missing)?;
         machine.check_rules().map_err(LedgerError::from)?;
         let batch = stored.block.batch.clone().map(|batch| Arc::new(HashedBatch::new(batch)));
         let executed = machine.try_execute(height, batch).map_err(RecoveryError::of_state)?;
@@ -248,7 +255,10 @@ fn execute_again<D: Disk>(
             && height.is_checkpoint(ledger.1.parameters.checkpoint_every)
             && let Some(state) = machine.take_checkpoint(height).map_err(RecoveryError::of_state)?
         {
-            let proof = proof_of_state(blocks, height, certificate.cloned())?;
+            let proof = match proof_of_state(blocks, height, certificate.cloned()) {
+                Err(error) if is_damage(&error) => None,
+                proof => proof?,
+            };
             store.commit(state, proof, blocks.first()).map_err(RecoveryError::of_state)?;
         }
     }
@@ -266,12 +276,14 @@ fn stored_machine<D: Disk>(
     let header = match &stored {
         None => None,
         Some(stored) if stored.height == Seq::ZERO => Some(genesis_header(genesis)?),
-        Some(stored) => Some(blocks.header(stored.height)?.ok_or_else(|| {
-            RecoveryError::Corrupt(format!(
-                "the stored state is the state after block {}, but this block is missing",
-                stored.height
-            ))
-        })?),
+        Some(stored) => {
+            Some(blocks.header(stored.height).map_err(RecoveryError::of_blocks)?.ok_or_else(|| {
+                RecoveryError::Blocks(format!(
+                    "the stored state is the state after block {}, but this block is missing",
+                    stored.height
+                ))
+            })?)
+        }
     };
     if stored.is_none() && blocks.first() > Seq::new(1) {
         let first = blocks.first();
@@ -324,7 +336,12 @@ pub fn recover<D: Disk>(
     // compares that header with the checkpoint's certificate (K4).
     let mut height = if first > Seq::new(1) { first.previous() } else { first };
     while height <= machine.height() {
-        if let Some(header) = blocks.header(height)? {
+        // The replica needs no vote on a damaged block below the local checkpoint.
+        let header = match blocks.header(height) {
+            Err(error) if height < settled && is_damage(&error) => None,
+            header => header?,
+        };
+        if let Some(header) = header {
             headers.push((height, header_hash(&header)));
             if height > settled {
                 batches.push((height, header.batch_digest));

@@ -78,7 +78,10 @@ impl Service {
             pid: u64::from(std::process::id()),
             crash_only: quorums.is_crash_only(),
             uptime_ms: u64::try_from(shared.started.elapsed().as_millis()).unwrap_or(u64::MAX),
-            alarms: shared.disk_alarm().into_iter().chain(shared.metrics.slow_disk()).collect(),
+            alarms: [shared.disk_alarm(), shared.metrics.slow_disk(), shared.history.alarm()]
+                .into_iter()
+                .flatten()
+                .collect(),
             rules: self.rules(),
             application_panic: shared.application_panic(),
             two_results: published.two_results.as_ref().map(|results| v1::TwoResults {

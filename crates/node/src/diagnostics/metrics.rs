@@ -94,6 +94,8 @@ pub struct Metrics {
     storage_bytes: Family<KindLabel, Gauge>,
     storage_free: Gauge,
     storage_alarm: Gauge,
+    history_damaged_files: Gauge,
+    history_missing_blocks: Gauge,
     /// Tracks the most recent syncs of the log, to detect a slow disk.
     last_syncs: LastSyncs,
     peer_connected: Family<PeerLabel, Gauge>,
@@ -260,6 +262,16 @@ impl Metrics {
                 "storage_alarm",
                 "1 if the disk is nearly full, or the data directory exceeds max-disk-mib",
             ),
+            history_damaged_files: gauge(
+                r,
+                "history_damaged_files",
+                "block files that are damaged and not mended yet",
+            ),
+            history_missing_blocks: gauge(
+                r,
+                "history_missing_blocks",
+                "blocks that retain-blocks wants, below the first stored one",
+            ),
             last_syncs: LastSyncs::default(),
             peer_connected: family!(r, "peer_connected", "1 if the peer is connected"),
             peer_rtt: family!(r, "peer_rtt_seconds", "round-trip time to the peer"),
@@ -335,6 +347,12 @@ impl Metrics {
     /// `quorate why` show the same alarm.
     pub(crate) fn disk_alarm(&self, is_on: bool) {
         self.storage_alarm.set(i64::from(is_on));
+    }
+
+    /// Sets the gauges for old blocks that this replica cannot read.
+    pub(crate) fn history_gap(&self, damaged_files: usize, missing_blocks: u64) {
+        self.history_damaged_files.set(i64::try_from(damaged_files).unwrap_or(i64::MAX));
+        self.history_missing_blocks.set(i64::try_from(missing_blocks).unwrap_or(i64::MAX));
     }
 
     /// The warning about a slow disk, if there is one.

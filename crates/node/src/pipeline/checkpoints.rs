@@ -100,7 +100,7 @@ fn retire_blocks(shared: &Shared, durable: Seq, retain: Option<u64>) {
             tracing::info!(event = "pruned", %first, "the blocks below {first} were removed")
         }
         Ok(Ok((false, _))) | Err(_) => {}
-        // Damage needs no handling here, because `with_blocks` has already requested a repair.
+        // Damage needs no handling here, because `with_blocks` has already reported it.
         Ok(Err(error)) if is_damage(&error) => {}
         Ok(Err(error)) => disk_failed("blocks", &error),
     }
@@ -118,6 +118,7 @@ fn proof_of_state(shared: &Shared, seq: Seq, certificate: Option<BlockCertificat
 fn run(shared: &Shared, core: &Sender<CoreInput>, work: &Receiver<Work>, retain_blocks: Option<u64>) {
     let Ok(store) = shared.state_store.with(|store| store.clone()) else { return };
     while let Some(next) = work.recv() {
+        let keeps_whole_index = lock(&shared.history.committing);
         let start = Instant::now();
         match next {
             Work::SyncPages => shared.or_stop(store.sync_pages()),
@@ -132,6 +133,7 @@ fn run(shared: &Shared, core: &Sender<CoreInput>, work: &Receiver<Work>, retain_
                 let seq = state.height;
                 let proof = proof_of_state(shared, seq, certificate);
                 let first = shared.blocks.with(|blocks| blocks.first()).unwrap_or(Seq::ZERO);
+                let first = if *keeps_whole_index { Seq::ZERO } else { first };
                 if shared.or_stop(store.commit(state, proof, first)) {
                     shared.metrics.state_written(store.take_written_bytes());
                     shared.metrics.synced("state", start.elapsed());

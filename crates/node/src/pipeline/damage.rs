@@ -11,7 +11,7 @@ use quorate_types::Seq;
 use std::io;
 use std::time::{Duration, Instant};
 
-/// How often a node with a damaged block checks whether it can begin the repair.
+/// How often a node with a damaged state checks whether it can begin the repair.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Shared {
@@ -65,25 +65,19 @@ impl Shared {
         });
     }
 
-    /// Runs `work` on the block store. If `work` finds damage, marks the store as damaged and asks
-    /// the node to restart its replica. The restart checks all block files.
+    /// Runs `work` on the block store. If `work` finds damage, has the damaged file mended (D8).
     pub(crate) fn with_blocks<T>(
         &self,
         work: impl FnOnce(&mut BlockStore<RealDisk>) -> io::Result<T>,
     ) -> Result<io::Result<T>, Closed> {
-        self.blocks.with(|blocks| {
-            let result = work(blocks);
-            if let Some(error) = result.as_ref().err().filter(|error| is_damage(error)) {
-                if blocks.mark_damaged().unwrap_or_else(|failure| disk_failed("blocks", &failure)) {
-                    tracing::error!(event = "block_read_failed", %error, "{error}: this node will repair its blocks");
-                }
-                self.request_repair();
-            }
-            result
-        })
+        let result = self.blocks.with(work)?;
+        if result.as_ref().is_err_and(is_damage) {
+            self.history.wake();
+        }
+        Ok(result)
     }
 
-    /// Whether the node must repair its blocks.
+    /// Whether the node must repair its state store.
     pub(crate) fn needs_repair(&self) -> bool {
         *self.needs_repair.borrow()
     }
@@ -92,7 +86,7 @@ impl Shared {
         self.needs_repair.send_replace(true);
     }
 
-    /// Waits until a repair of the blocks has been requested and `can_repair` allows it. Does not
+    /// Waits until a repair of the state has been requested and `can_repair` allows it. Does not
     /// return before the time `earliest`.
     pub(crate) async fn repair_is_due(&self, earliest: Instant) {
         let _ = self.needs_repair.subscribe().wait_for(|needs| *needs).await;
@@ -107,11 +101,11 @@ impl Shared {
     }
 }
 
-/// Whether a replica can repair its blocks now. A repair takes all stored blocks out of use, and
-/// the replica then continues from its stored state. So the stored state must have a proof and be
-/// at least as new as the local checkpoint. `proven` is the height of the stored state, or zero if
-/// it has no proof. Returns `false` while the replica is catching up, because its stored state may
-/// then be too old. Also returns `false` for a halted replica, which must wait for its operator.
+/// Whether a replica can repair its state store now. If only the index is damaged, the replica
+/// continues from its stored state. So the stored state must have a proof and be at least as new as
+/// the local checkpoint. `proven` is the height of the stored state, or zero if it has no proof.
+/// Returns `false` while the replica is catching up, because its stored state may then be too old.
+/// Also returns `false` for a halted replica, which must wait for its operator.
 fn can_repair(status: &ReplicaStatus, proven: Seq) -> bool {
     let is_behind = status.phase == Phase::CatchingUp || status.executed < status.stable_checkpoint;
     status.phase != Phase::Halted && !is_behind && proven >= status.local_checkpoint

@@ -68,6 +68,7 @@ pub(crate) fn run(
             ExecutionInput::Install(fetched) => {
                 let installed = install(&mut machine, shared, (&state_store, &checkpoints), *fetched);
                 shared.set_proven(machine.height());
+                shared.history.wake();
                 post(core, CoreInput::Event(installed));
             }
             ExecutionInput::ReadBlocks { to, from } => {
@@ -95,8 +96,7 @@ pub(crate) fn run(
 fn is_left_to_next_epoch(machine: &Machine, shared: &Shared, seq: Seq) -> bool {
     let next = machine.members(shared.trust.members().epoch().next());
     let me = shared.member_name(shared.me);
-    // If the blocks need a repair, store the state now, because the repair starts from the stored
-    // state.
+    // If a repair is waiting, store the state now, because the repair starts from the stored state.
     !shared.needs_repair()
         && next.is_some_and(|next| next.after() == seq && next.iter().any(|(_, member)| member.name == me))
 }

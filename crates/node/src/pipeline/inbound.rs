@@ -35,6 +35,7 @@ pub(crate) async fn run(
             NetworkEvent::PeerUp { peer, name, version } => {
                 tracing::info!(event = "peer_up", peer = name, version, "{name} connected");
                 shared.peer_faults.connected(peer);
+                shared.history.connected(peer, &version);
                 post(core, CoreInput::Event(Event::PeerUp(peer)));
             }
             NetworkEvent::PeerDown { peer, reason, stopped } => {
@@ -44,6 +45,7 @@ pub(crate) async fn run(
                 } else {
                     tracing::warn!(event = "peer_down", peer = name, reason, "{name} disconnected: {reason}");
                 }
+                shared.history.disconnected(peer);
                 post(core, CoreInput::Event(Event::PeerDown(peer)));
             }
             NetworkEvent::Unreachable { peer, reason } => {
@@ -83,6 +85,7 @@ pub(crate) async fn run(
             NetworkEvent::Refused { address, reason } => {
                 tracing::warn!(event = "peer_refused", %address, reason, "refused {address}: {reason}");
             }
+            NetworkEvent::Frame { peer, ref bytes, .. } if shared.history.receive(peer, bytes) => {}
             NetworkEvent::Frame { peer, bytes, permit: _permit, .. } => match decode_message(&bytes, &caps) {
                 // Answer a PING here, without passing it to the core. The peer uses PINGs to
                 // measure the round-trip time, and a wait in the core's queue would inflate the

@@ -4,6 +4,7 @@
 use crate::diagnostics::metrics::Metrics;
 use crate::pipeline::block_holds::BlockHolds;
 use crate::pipeline::channel::lock;
+use crate::pipeline::history::History;
 use crate::pipeline::peer_faults::PeerFaults;
 use quorate_api::v1;
 use quorate_engine::Answer;
@@ -60,7 +61,7 @@ pub(crate) struct SharedParts {
 }
 
 /// The data that the threads of a node share during one *run*. A run lasts until the epoch ends,
-/// the node has to repair damaged blocks, or the process stops.
+/// the node has to repair a damaged state, or the process stops.
 pub(crate) struct Shared {
     pub(crate) trust: TrustRoot,
     pub(crate) genesis_text: Arc<str>,
@@ -89,6 +90,7 @@ pub(crate) struct Shared {
     pub(crate) state: SharedState,
     pub(crate) waiters: Waiters,
     pub(crate) peer_faults: PeerFaults,
+    pub(crate) history: History,
     pub(crate) started: Instant,
     disk_alarm: Mutex<Option<String>>,
     /// The latest panic in application code during this run. Such a panic fails only the
@@ -97,7 +99,7 @@ pub(crate) struct Shared {
     published: Mutex<Published>,
     next_client: AtomicU64,
     ended: watch::Sender<bool>,
-    /// Becomes true when a read finds a damaged block.
+    /// Becomes true when the background check finds damage in the state store.
     pub(super) needs_repair: watch::Sender<bool>,
     /// The height that this member reports for linearizable reads (in a READ-MARK), plus one. Zero
     /// means that the member must not sign a READ-MARK at present (X1).
@@ -133,6 +135,7 @@ impl Shared {
             state: parts.state,
             waiters: Waiters::default(),
             peer_faults: PeerFaults::default(),
+            history: History::default(),
             started: Instant::now(),
             disk_alarm: Mutex::new(None),
             application_panic: Mutex::new(None),

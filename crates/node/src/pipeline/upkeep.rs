@@ -91,6 +91,11 @@ fn run(shared: &Shared, store: &StateStore, stop: &Receiver<()>) -> io::Result<(
 
 /// Whether the replica could get a new state, from its peers or from its blocks.
 fn can_replace_state(shared: &Shared) -> bool {
-    let has_all_blocks = || shared.blocks.with(|blocks| blocks.first() == Seq::new(1)).unwrap_or(false);
+    let has_all_blocks = || {
+        shared
+            .blocks
+            .with(|blocks| blocks.first() == Seq::new(1) && blocks.damaged_files().is_empty())
+            .unwrap_or(false)
+    };
     shared.other_members().next().is_some() || has_all_blocks()
 }

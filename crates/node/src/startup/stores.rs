@@ -61,12 +61,18 @@ pub(crate) fn open(
         migration::import(directory, &source.state, (ledger, source.sizes)).map_err(NodeError::Disk)?;
     let mut was_damaged = false;
     let opened = source.open(log, |error, repair| {
-        was_damaged = true;
         let repair = match repair {
+            Repair::Abstain => {
+                return tracing::error!(
+                    event = "disputed_damaged",
+                    "blocks/disputed is damaged. This replica signs no header up to the end of its window"
+                );
+            }
             Repair::Index => "builds its index of transactions again",
             Repair::Execute => "keeps the files as *.damaged, and executes all blocks again",
             Repair::Fetch => "keeps state and blocks as *.damaged, and catches up from its peers",
         };
+        was_damaged = true;
         tracing::error!(
             event = "state_damaged",
             error,
@@ -91,12 +97,11 @@ fn reported(OpenedLedger { blocks, state, machine, opened, disputed }: OpenedLed
             event = "install_finished",
             "the node was installing a fetched state when it last stopped, and has now finished installing it"
         ),
-        Opened::SetAside(damage) => tracing::error!(
+        Opened::Damaged(damage) => tracing::error!(
             event = "blocks_damaged",
             damage,
             first = %blocks.first(),
-            "{damage}. This replica keeps its block files as *.damaged, and no longer has the blocks below {}; to read these blocks, use a backup or another replica",
-            blocks.first()
+            "{damage}. This replica keeps its good blocks, and fetches the others from its peers"
         ),
     }
     if let Some(Disputed { from, to }) = disputed {

@@ -8,6 +8,7 @@ use crate::pipeline::channel::{Receiver, Sender, bounded, unbounded};
 use crate::pipeline::core_thread::{Clocks, CoreThread};
 use crate::pipeline::dispatch::{Dispatcher, Outgoing, PeerLinks};
 use crate::pipeline::execution::Stores;
+use crate::pipeline::history::HistoryThreads;
 use crate::pipeline::inputs::{CoreInput, ExecutionInput, StateInput};
 use crate::pipeline::quota::ClientQuota;
 use crate::pipeline::shared::{Published, Shared, SharedParts};
@@ -120,7 +121,8 @@ pub(crate) fn start(
         handed_over: 0,
     };
     let core_thread = spawn("core", move || core_thread.run(first));
-    let state_thread = spawn_state_server(&shared, state_inputs, &core);
+    let history = HistoryThreads::start(&shared, &links.network, config.storage.retain_blocks);
+    let state_thread = spawn_state_server(&shared, state_inputs, &core, history);
     let handles = Handles { shared, verify, core, state_server };
     let inbound = spawn_inbound(&handles, peers.events, links, caps);
     let execution = (execution, execution_thread);
@@ -223,13 +225,18 @@ fn spawn_execution(
     spawn("execution", move || execution::run(machine, &shared, &inputs, &core, retain_blocks, corruption))
 }
 
+/// Starts the state server. The threads in `history` end with it.
 fn spawn_state_server(
     shared: &Arc<Shared>,
     inputs: Receiver<StateInput>,
     core: &Sender<CoreInput>,
+    history: HistoryThreads,
 ) -> JoinHandle<()> {
     let (shared, core) = (shared.clone(), core.clone());
-    spawn("state-server", move || state_server::run(&shared, &inputs, &core))
+    spawn("state-server", move || {
+        state_server::run(&shared, &inputs, &core);
+        drop(history);
+    })
 }
 
 /// Starts the task that reads from peers. At shutdown, this task may still be running after the

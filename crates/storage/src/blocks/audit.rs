@@ -47,22 +47,35 @@ pub fn read_entries<D: Disk>(
     ledger: LedgerId,
     mut see: impl FnMut(Entry, u64) -> bool,
 ) -> Result<Tail, AuditError> {
-    let first = oldest_kept(&read_base(disk, ledger)?);
+    let base = read_base(disk, ledger)?;
+    let (first, mut next) = (oldest_kept(&base), base.map_or(Seq::new(1), |base| base.first()));
     let mut files: Vec<u64> = disk.list()?.iter().filter_map(|name| number_of(name)).collect();
     files.retain(|file| *file >= first);
     files.sort_unstable();
     let last = files.last().copied();
     let mut before = 0;
-    for (file, expected) in files.into_iter().zip(first..) {
-        if file != expected {
-            return Err(AuditError::Missing(name_of(expected)));
-        }
+    // A store that was extended downwards skips file numbers. A number is missing only if blocks
+    // are missing with it.
+    let (mut expected, mut skipped) = (first, None);
+    for file in files {
+        skipped = skipped.or((file != expected).then_some(expected));
+        expected = file + 1;
         let mut reader = FrameReader::new(disk, ledger, file, 0)?;
         let mut offset = 0;
         while let Some(frame) = reader.next(disk)? {
             let Ok(entry) = quorate_codec::decode(frame.payload) else {
                 return Err(AuditError::Damaged { file: name_of(file), offset });
             };
+            let follows = match &entry {
+                Entry::Block(stored) => stored.block.header.height == next,
+                Entry::Certificate(certificate) => certificate.height < next,
+            };
+            if let Some(skipped) = skipped.filter(|_| !follows) {
+                return Err(AuditError::Missing(name_of(skipped)));
+            }
+            if let Entry::Block(stored) = &entry {
+                (next, skipped) = (stored.block.header.height.next(), None);
+            }
             offset += frame.bytes.len();
             if !see(entry, before + offset as u64) {
                 return Ok(Tail { torn: 0 });

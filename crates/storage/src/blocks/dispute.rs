@@ -4,13 +4,13 @@
 //! which it fetches from the members. The replica may already have signed the disputed headers. To
 //! avoid contradicting those signatures, it signs nothing more at the disputed heights.
 
-use super::{BlockStore, name_of, remove_places, small_file};
+use super::{BlockStore, name_of, numbers_on, remove_places, small_file};
 use crate::disk::Disk;
 use bincode::{Decode, Encode};
 use quorate_types::{LedgerId, Seq};
 use std::io;
 
-const NAME: &str = "disputed";
+pub(super) const NAME: &str = "disputed";
 /// The file name suffix for copies of disputed blocks. The store keeps the copies as evidence.
 const EVIDENCE_SUFFIX: &str = ".disputed";
 
@@ -41,6 +41,17 @@ pub(crate) fn abstain_up_to<D: Disk>(disk: &mut D, ledger: LedgerId, to: Seq) ->
     widen(disk, ledger, Seq::new(1), to).map(drop)
 }
 
+/// If the list of disputed heights is damaged, replaces it with all heights up to `to`. Returns
+/// whether it was damaged.
+pub(crate) fn replace_damaged_dispute<D: Disk>(disk: &mut D, ledger: LedgerId, to: Seq) -> io::Result<bool> {
+    match read_disputed(disk, ledger) {
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            small_file::write(disk, ledger, NAME, &Disputed { from: Seq::new(1), to }).map(|()| true)
+        }
+        read => read.map(|_| false),
+    }
+}
+
 impl<D: Disk> BlockStore<D> {
     /// The heights at which this replica signs nothing more.
     pub fn disputed(&self) -> Option<Disputed> {
@@ -68,14 +79,15 @@ impl<D: Disk> BlockStore<D> {
         }
         let at = self.at(height).expect("the disputed block must not be sealed");
         let (file, offset) = (place.file(), place.offset());
-        for file in file..=self.file {
-            self.keep_as_evidence(&name_of(file))?;
+        let later: Vec<u64> = numbers_on(&self.disk)?.into_iter().filter(|other| *other > file).collect();
+        for file in std::iter::once(&file).chain(&later) {
+            self.keep_as_evidence(&name_of(*file))?;
         }
         let tip = self.tip();
         let disputed = widen(&mut self.disk, self.ledger, height, tip)?;
         self.disputed = Some(disputed);
         // The newest file is removed first, so that a crash leaves no gap between files.
-        for file in (file + 1..=self.file).rev() {
+        for file in later.into_iter().rev() {
             self.disk.remove(&name_of(file))?;
         }
         self.disk.truncate(&name_of(file), offset as u64)?;

@@ -30,6 +30,16 @@ impl FrameLocation {
         }
     }
 
+    /// The location of a lost block that belongs in `file`. No frame is this short, so reading the
+    /// location reports damage.
+    pub(super) fn hole(file: u64) -> Self {
+        Self::new(file, 0, 1)
+    }
+
+    pub(super) fn is_hole(self) -> bool {
+        self.length() == 1
+    }
+
     pub(super) fn file(self) -> u64 {
         u64::from(self.file)
     }

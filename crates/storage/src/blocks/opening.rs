@@ -3,7 +3,7 @@
 use super::location::{BlockLocation, FrameLocation};
 use super::places::{self, Head};
 use super::reader::{FrameReader, WINDOW_BYTES};
-use super::{BlockStore, Entry, name_of, number_of, oldest_kept};
+use super::{BlockStore, Entry, name_of, numbers_on, oldest_kept};
 use crate::disk::Disk;
 use crate::frame::Position;
 use quorate_types::Seq;
@@ -13,8 +13,7 @@ use std::io;
 impl<D: Disk> BlockStore<D> {
     /// Finds all blocks on the disk, and makes them durable; see [`BlockStore::open_with`].
     pub(super) fn load(&mut self, durable: Seq) -> io::Result<()> {
-        let mut files: Vec<u64> = self.disk.list()?.iter().filter_map(|name| number_of(name)).collect();
-        files.sort_unstable();
+        let files = numbers_on(&self.disk)?;
         self.read_heads(&files);
         let mut torn = self.scan_unsealed(&files, durable)?;
         if self.sealed.iter().any(|head| head.reach > self.end()) {
@@ -58,8 +57,7 @@ impl<D: Disk> BlockStore<D> {
     fn read_heads(&mut self, files: &[u64]) {
         self.sealed.clear();
         for &file in files {
-            let follows =
-                |head: &Head| file == self.first_unsealed_file() && head.first == self.last_sealed().next();
+            let follows = |head: &Head| head.first == self.last_sealed().next();
             let Some(head) = Head::read(&self.disk, self.ledger, file).filter(follows) else { break };
             self.sealed.push(head);
         }

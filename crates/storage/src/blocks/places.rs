@@ -5,7 +5,7 @@
 //! The first frame is the [`Head`]. Each further frame holds the locations of one group of blocks.
 
 use super::location::BlockLocation;
-use super::{read_part, reader, small_file};
+use super::{is_bad_sector, read_part, reader, small_file};
 use crate::disk::{Disk, replace_file};
 use crate::frame::{FrameBinding, OVERHEAD, Position};
 use quorate_types::{LedgerId, Seq};
@@ -65,6 +65,16 @@ fn read_frame<D: Disk>(
 }
 
 impl Head {
+    /// The head of block file `file`, which has `length` bytes and holds `blocks` from `first` on.
+    pub(super) fn of(file: u64, length: usize, first: Seq, blocks: &[BlockLocation]) -> Self {
+        let end = Position { file, offset: length };
+        let certificates = blocks.iter().filter_map(|kept| kept.certificate);
+        let reach = certificates.fold(end, |reach, place| reach.max(place.end()));
+        let proven = blocks.iter().rposition(|kept| kept.certificate.is_some());
+        let proven = proven.map_or(Seq::ZERO, |at| first.plus(at as u64));
+        Self { end, first, count: blocks.len(), proven, reach }
+    }
+
     /// The height of the file's last block. If the file has no blocks, the height of the last block
     /// in earlier files.
     pub(super) fn last(&self) -> Seq {
@@ -85,8 +95,12 @@ impl Head {
             proven: Seq::new(number(3)?),
             reach: Position { file: number(4)?, offset: size(5)? },
         };
-        let reaches = |length| reader::reaches(disk, &super::name_of(file), length).ok();
-        (reaches(head.end.offset)? && !reaches(head.end.offset + 1)?).then_some(head)
+        // An unreadable sector says nothing against the head.
+        let reaches = |length, expected| match reader::reaches(disk, &super::name_of(file), length) {
+            Ok(reaches) => reaches == expected,
+            Err(error) => is_bad_sector(&error),
+        };
+        (reaches(head.end.offset, true) && reaches(head.end.offset + 1, false)).then_some(head)
     }
 
     /// Writes the `*.places` file atomically and durably.
@@ -111,6 +125,15 @@ impl Head {
             binding.write(bytes.len(), Position::default(), &payload, &mut bytes);
         }
         replace_file(disk, &name_of(self.end.file), &bytes)
+    }
+
+    /// Reads the locations of all blocks.
+    pub(super) fn locations<D: Disk>(&self, disk: &D, ledger: LedgerId) -> io::Result<Vec<BlockLocation>> {
+        let mut all = Vec::with_capacity(self.count);
+        while all.len() < self.count {
+            all.extend(self.locations_from(disk, ledger, self.first.plus(all.len() as u64))?);
+        }
+        Ok(all)
     }
 
     /// Reads the locations of block `height` and of the later blocks in the same group. The result

@@ -23,7 +23,7 @@ impl<D: Disk> BlockStore<D> {
         if let Some(head) = self.sealed_from(height).iter().find(|head| head.proven >= height) {
             let mut next = height.max(head.first);
             while next < head.proven {
-                let group = head.locations_from(&self.disk, self.ledger, next)?;
+                let group = self.noting(head.end.file, head.locations_from(&self.disk, self.ledger, next))?;
                 if let Some(at) = group.iter().position(|kept| kept.certificate.is_some()) {
                     return Ok(Some(next.plus(at as u64)));
                 }
@@ -67,6 +67,20 @@ impl<D: Disk> BlockStore<D> {
         most_links: u64,
     ) -> io::Result<Vec<CertifiedBlock>> {
         let mut found = Vec::new();
+        match self.add_certified_blocks(&mut found, from, (most, most_bytes), most_links) {
+            // The blocks before a damaged one are still of use.
+            Err(error) if found.is_empty() || error.kind() != io::ErrorKind::InvalidData => Err(error),
+            _ => Ok(found),
+        }
+    }
+
+    fn add_certified_blocks(
+        &self,
+        found: &mut Vec<CertifiedBlock>,
+        from: Seq,
+        (most, most_bytes): (usize, usize),
+        most_links: u64,
+    ) -> io::Result<()> {
         let mut bytes = 0;
         let mut height = from.max(Seq::new(1));
         let mut links = VecDeque::new();
@@ -85,7 +99,7 @@ impl<D: Disk> BlockStore<D> {
             found.push(CertifiedBlock { block: stored.block, links: links.clone().into(), certificate });
             height = height.next();
         }
-        Ok(found)
+        Ok(())
     }
 
     /// Updates `links` to hold the headers at heights `height + 1 ..= last`. `links` may already

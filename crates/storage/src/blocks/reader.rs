@@ -1,8 +1,10 @@
 //! Reads the frames of a block file through a bounded buffer, called the window.
 
-use super::name_of;
+use super::location::FrameLocation;
+use super::{is_bad_sector, name_of};
 use crate::disk::Disk;
 use crate::frame::{self, FrameBinding};
+use crate::state::folder::unreadable;
 use quorate_types::LedgerId;
 use std::io;
 
@@ -19,7 +21,12 @@ pub(super) fn reaches<D: Disk>(disk: &D, name: &str, length: usize) -> io::Resul
 }
 
 /// Finds the length of a file by bisection, since a [`Disk`] does not report lengths.
-fn length_of<D: Disk>(disk: &D, name: &str) -> io::Result<usize> {
+pub(super) fn length_of<D: Disk>(disk: &D, name: &str) -> io::Result<usize> {
+    // An unreadable sector lies within the file, unless every read of the file fails.
+    let reaches = |disk, name, length| match reaches(disk, name, length) {
+        Err(error) if is_bad_sector(&error) && length < FrameLocation::OFFSET_LIMIT => Ok(true),
+        reached => reached.map_err(|error| unreadable(name, error)),
+    };
     let (mut reached, mut beyond) = (0, WINDOW_BYTES);
     while reaches(disk, name, beyond)? {
         (reached, beyond) = (beyond, beyond * 2);
@@ -106,7 +113,8 @@ impl FrameReader {
             match disk.read_at(&self.name, self.offset as u64, needed.max(WINDOW_BYTES).min(left)) {
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
                 read => {
-                    (self.window, self.start) = (read?, self.offset);
+                    (self.window, self.start) =
+                        (read.map_err(|error| unreadable(&self.name, error))?, self.offset);
                     return Ok(());
                 }
             }
@@ -119,7 +127,8 @@ impl FrameReader {
 
     fn read_whole<D: Disk>(&mut self, disk: &D) -> io::Result<()> {
         if !self.whole {
-            (self.window, self.start, self.whole) = (disk.read(&self.name)?, 0, true);
+            (self.window, self.start, self.whole) =
+                (disk.read(&self.name).map_err(|error| unreadable(&self.name, error))?, 0, true);
             self.length = self.window.len();
         }
         Ok(())

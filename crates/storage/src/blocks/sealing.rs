@@ -26,16 +26,11 @@ impl<D: Disk> BlockStore<D> {
         let limit = self.blocks[at].block.start().min(self.synced);
         while let Some(&end) = self.closed.front().filter(|end| **end <= limit) {
             let count = self.unsealed_up_to(end.file);
-            let certificates = self.blocks.range(..count).filter_map(|kept| kept.certificate);
-            let reach = certificates.fold(end, |reach, place| reach.max(place.end()));
-            if reach > limit {
+            let blocks: Vec<_> = self.blocks.range(..count).copied().collect();
+            let head = Head::of(end.file, end.offset, self.last_sealed().next(), &blocks);
+            if head.reach > limit {
                 break;
             }
-            let blocks: Vec<_> = self.blocks.range(..count).copied().collect();
-            let first = self.last_sealed().next();
-            let proven = blocks.iter().rposition(|kept| kept.certificate.is_some());
-            let proven = proven.map_or(Seq::ZERO, |at| first.plus(at as u64));
-            let head = Head { end, first, count, proven, reach };
             head.write(&mut self.disk, self.ledger, &blocks)?;
             self.sealed.push(head);
             self.closed.pop_front();
@@ -66,7 +61,9 @@ impl<D: Disk> BlockStore<D> {
     /// The location of the block at `height`, if that block is stored.
     pub(super) fn locate(&self, height: Seq) -> io::Result<Option<BlockLocation>> {
         match self.sealed_from(height).first().filter(|head| head.first <= height) {
-            Some(head) => Ok(Some(head.locations_from(&self.disk, self.ledger, height)?[0])),
+            Some(head) => {
+                Ok(Some(self.noting(head.end.file, head.locations_from(&self.disk, self.ledger, height))?[0]))
+            }
             None => Ok(self.at(height).map(|at| self.blocks[at])),
         }
     }

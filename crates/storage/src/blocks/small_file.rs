@@ -3,6 +3,7 @@
 
 use crate::disk::{Disk, replace_file};
 use crate::frame::{FrameBinding, Position};
+use crate::state::folder::unreadable;
 use bincode::{Decode, Encode};
 use quorate_types::LedgerId;
 use std::io;
@@ -28,7 +29,7 @@ pub(crate) fn read<T: Decode<()>, D: Disk + ?Sized>(
     if !disk.list()?.iter().any(|other| other == name) {
         return Ok(None);
     }
-    let bytes = disk.read(name)?;
+    let bytes = disk.read(name).map_err(|error| unreadable(name, error))?;
     let frame =
         FrameBinding::new(ledger, FILE_NUMBER).read(&bytes, 0).filter(|frame| frame.end == bytes.len());
     let frame = frame.ok_or_else(|| damaged(name))?;

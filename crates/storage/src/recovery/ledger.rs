@@ -6,7 +6,7 @@ use super::{
     stable_checkpoint_in,
 };
 use crate::blocks::audit::newest_height;
-use crate::blocks::{self, BlockStore, Disputed, read_base, remove_places};
+use crate::blocks::{self, BlockStore, Disputed, has_base, remove_places, replace_damaged_dispute};
 use crate::disk::{Disk, SharedDisk};
 use crate::handovers::Handovers;
 use crate::index::stored_entries;
@@ -53,16 +53,19 @@ pub struct OpenedLedger<D> {
     pub disputed: Option<Disputed>,
 }
 
-/// How a replica replaces a damaged state.
+/// How a replica repairs the damage that keeps it from starting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Repair {
     /// Only the state store's index is damaged. The replica rebuilds the index from its blocks.
     Index,
     /// The replica executes all blocks again.
     Execute,
-    /// The replica has pruned old blocks, so it cannot re-execute them. It moves the remaining
-    /// blocks out of its block store and fetches a state from its peers.
+    /// Blocks that the replica would have to execute are pruned or damaged. It moves the remaining
+    /// blocks out of its block store and catches up from its peers.
     Fetch,
+    /// Only the list of disputed heights is damaged. The replica signs no header up to the end of
+    /// its window, which covers every height that the list can have named.
+    Abstain,
 }
 
 impl<D: Disk> LedgerSource<'_, D> {
@@ -77,38 +80,57 @@ impl<D: Disk> LedgerSource<'_, D> {
         (log, records): (&mut impl Log<Error = LogError>, &mut Vec<Record>),
         mut on_damage: impl FnMut(&str, Repair),
     ) -> Result<OpenedLedger<D>, RecoveryError> {
-        let why = match self.open_stores(records) {
-            Err(RecoveryError::State(why)) => why,
-            opened => return opened,
+        let window_end = stable_checkpoint_in(records).plus(self.genesis.parameters.window);
+        if replace_damaged_dispute(&mut (self.blocks)()?, self.ledger, window_end)? {
+            on_damage("the file disputed is damaged", Repair::Abstain);
+        }
+        let mut opened = self.open_stores(records);
+        if let Err(RecoveryError::State(why)) = opened {
+            opened = self.rebuild_state(records, &why, &mut on_damage);
+        }
+        let why = match &opened {
+            Err(RecoveryError::State(why) | RecoveryError::Blocks(why)) if self.has_peers()? => why,
+            _ => return opened,
         };
-        let repaired = self.rebuild_index(records, || on_damage(&why, Repair::Index));
+        self.check_log(records)?;
+        on_damage(why, Repair::Fetch);
+        hit("a replica fetches a state in place of a damaged one");
+        // Mark the state as damaged on disk until the repair is complete. If a crash interrupts the
+        // repair, the restarted replica finds the mark and starts the repair again.
+        state::mark_damaged(&*self.state, why)?;
+        // This replica may already have signed headers up to the stable checkpoint. Record these
+        // heights before the blocks are gone, so that it never signs a second header at one of
+        // them. The protocol core receives the heights in `Recovered::disputed`.
+        let stable = stable_checkpoint_in(records);
+        blocks::abstain_up_to(&mut (self.blocks)()?, self.ledger, stable)?;
+        *records = records.drain(..).filter_map(|record| without_local_checkpoint(record, stable)).collect();
+        log.compact(records)?;
+        blocks::set_aside(&mut (self.blocks)()?)?;
+        state::set_aside(&*self.state)?;
+        self.open_stores(records)
+    }
+
+    /// Repairs a state store that is damaged for the reason `why`, without the help of peers.
+    fn rebuild_state(
+        &self,
+        records: &[Record],
+        why: &str,
+        on_damage: &mut impl FnMut(&str, Repair),
+    ) -> Result<OpenedLedger<D>, RecoveryError> {
+        if blocks::is_being_set_aside(&(self.blocks)()?)? {
+            return Err(RecoveryError::State(why.to_owned()));
+        }
+        let repaired = self.rebuild_index(records, || on_damage(why, Repair::Index));
         match repaired.and_then(|opened| Ok(OpenedLedger { opened, ..self.open_stores(records)? })) {
             Err(RecoveryError::State(_)) => {}
             opened => return opened,
         }
-        let is_pruned = read_base(&(self.blocks)()?, self.ledger)?.is_some();
-        if is_pruned && !self.has_peers()? {
-            return Err(RecoveryError::State(why));
+        if has_base(&(self.blocks)()?)? {
+            return Err(RecoveryError::State(why.to_owned()));
         }
-        if is_pruned {
-            self.check_log(records)?;
-        }
-        on_damage(&why, if is_pruned { Repair::Fetch } else { Repair::Execute });
-        // Mark the state as damaged on disk until the repair is complete. If a crash interrupts the
-        // repair, the restarted replica finds the mark and starts the repair again.
-        state::mark_damaged(&*self.state, &why)?;
-        if is_pruned {
-            hit("a replica fetches a state in place of a damaged one");
-            // This replica may already have signed headers up to the stable checkpoint. Record
-            // these heights before the blocks are gone, so that it never signs a second header at
-            // one of them. The protocol core receives the heights in `Recovered::disputed`.
-            let stable = stable_checkpoint_in(records);
-            blocks::abstain_up_to(&mut (self.blocks)()?, self.ledger, stable)?;
-            *records =
-                records.drain(..).filter_map(|record| without_local_checkpoint(record, stable)).collect();
-            log.compact(records)?;
-            blocks::set_aside(&mut (self.blocks)()?)?;
-        }
+        on_damage(why, Repair::Execute);
+        // If a crash interrupts the repair, the restarted replica finds the mark and starts again.
+        state::mark_damaged(&*self.state, why)?;
         state::set_aside(&*self.state)?;
         self.open_stores(records)
     }
@@ -121,16 +143,16 @@ impl<D: Disk> LedgerSource<'_, D> {
             .map_err(RecoveryError::of_state)?;
         let (state, proof) = store.stored().expect("a whole state is stored");
         begin();
-        // The loop below reads every block and would fail at a damaged one. So let `open_blocks`
-        // find any damage first. It scans all block files only if their `*.places` index files are
-        // missing.
-        remove_places(&mut (self.blocks)()?)?;
         let opening = self.handovers.opening(records)?;
-        let (blocks, opened) =
+        let (mut blocks, opened) =
             open_blocks(self.blocks, (self.ledger, self.block_file_bytes), &store, (records, opening))?;
         let mut count = 0;
         for height in (blocks.first().get()..=state.height.get()).map(Seq::new) {
-            let entries = blocks.block(height)?.as_ref().map(stored_entries).unwrap_or_default();
+            // A damaged block is indexed when its file is mended.
+            let entries = match blocks.block(height) {
+                Err(error) if is_damage(&error) => continue,
+                stored => stored?.as_ref().map(stored_entries).unwrap_or_default(),
+            };
             store.index().add_entries(&entries)?;
             count += entries.len();
             if count >= ENTRIES_PER_COMMIT {
@@ -138,6 +160,7 @@ impl<D: Disk> LedgerSource<'_, D> {
                 count = 0;
             }
         }
+        blocks.store_damaged_files()?;
         store.commit(state, proof, Seq::ZERO)?;
         state::clear_mark(&*self.state)?;
         Ok(opened)
@@ -149,7 +172,11 @@ impl<D: Disk> LedgerSource<'_, D> {
         if stable_checkpoint_in(records) == Seq::ZERO {
             return Err(RecoveryError::Corrupt("the state is damaged, and the log was lost".to_owned()));
         }
-        not_cut_short(records, newest_height(&(self.blocks)()?, self.ledger)?, self.genesis.parameters.window)
+        let newest = match newest_height(&(self.blocks)()?, self.ledger) {
+            Err(error) if is_damage(&error) => Seq::ZERO,
+            newest => newest?,
+        };
+        not_cut_short(records, newest, self.genesis.parameters.window)
     }
 
     /// Whether the latest known epoch has more than one member.
@@ -174,10 +201,9 @@ impl<D: Disk> LedgerSource<'_, D> {
 
     fn open_stores(&self, records: &[Record]) -> Result<OpenedLedger<D>, RecoveryError> {
         match self.open_once(records) {
-            // When the block store opens, it skips each block file that has a `*.places` index file
-            // (see `BlockStore::seal`). The damage may be in a skipped file. Remove the index files
-            // and retry, so that the store scans every block file and finds the damage.
-            Err(RecoveryError::Disk(error)) if is_damage(&error) => {
+            // The damage may be in a `*.places` file, which only says where the blocks are. Without
+            // these files, the store scans every block file.
+            Err(RecoveryError::Blocks(_)) => {
                 remove_places(&mut (self.blocks)()?)?;
                 self.open_once(records)
             }
@@ -191,12 +217,12 @@ impl<D: Disk> LedgerSource<'_, D> {
         let opening = self.handovers.opening(records)?;
         let (mut blocks, opened) =
             open_blocks(self.blocks, (self.ledger, self.block_file_bytes), &state, (records, opening))?;
-        // When the block store opens, it does not check its older, sealed files for damage (see
-        // `BlockStore::seal`). The only block that recovery may still need from a sealed file is
-        // the one at height `blocks.certified()`. Read it now, so that any damage shows up early.
-        blocks.header(blocks.certified())?;
-        if let Some(retain) = self.retain_blocks {
-            prune_at_start(&mut blocks, &state, local_checkpoint_in(records), retain)?;
+        // Damage in the block that would become the base only puts the pruning off.
+        if let Some(retain) = self.retain_blocks
+            && let Err(error) = prune_at_start(&mut blocks, &state, local_checkpoint_in(records), retain)
+            && !is_damage(&error)
+        {
+            return Err(error.into());
         }
         let certificate = self.local_certificate(records)?;
         let Replayed { machine, disputed } = replay(

@@ -144,6 +144,8 @@ fn read_blocks(ledger: &Ledger<'_>, last: u64) -> Result<bool, String> {
         match ledger.runtime.block_on(client.block(height)) {
             Ok(_) | Err(ClientError::NotFound(_)) => {}
             Err(wrong @ ClientError::BadAnswer { .. }) => return Err(format!("block {height}: {wrong}")),
+            // The other members may have pruned the damaged block.
+            Err(_) if ledger.net.count_logged(CHANGED, "no peer has supplied block") > 0 => {}
             Err(_) => return Ok(false),
         }
     }

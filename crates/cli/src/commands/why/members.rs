@@ -114,13 +114,24 @@ impl Snapshot<'_> {
         (cause, format!("start {missing}, or repair their links to {name}"))
     }
 
-    /// Reports disks that are slow or nearly full. Neither problem stops the ledger.
+    /// Reports disks that are slow or nearly full, and gaps in old blocks. None of these problems
+    /// stops the ledger.
     pub(super) fn of_disks(&self) -> Vec<Finding> {
         let alarms = |(member, waits): (usize, &v1::Waits)| {
             let alarms = waits.status.as_ref().map(|status| status.alarms.clone()).unwrap_or_default();
             alarms.into_iter().map(move |alarm| (member, alarm)).collect::<Vec<_>>()
         };
         let of_alarm = |(member, alarm): (usize, String)| {
+            if alarm.starts_with(quorate_node::HISTORY_GAP) {
+                let action = "the replica fetches these blocks by itself; if the gap stays, start or upgrade a \
+                              member that has them: see 'Damaged files' in docs/troubleshooting.md";
+                return finding(
+                    member,
+                    "history",
+                    format!("{}: {alarm}", self.names[member]),
+                    action.to_owned(),
+                );
+            }
             let action = if alarm.starts_with(quorate_node::SLOW_DISK) {
                 "move the data directory to a faster disk, or stop other programs that write to this disk"
             } else {

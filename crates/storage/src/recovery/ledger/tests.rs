@@ -228,9 +228,44 @@ fn d4_a_damage_mark_makes_the_next_start_check_sealed_files() {
     assert_eq!([(); 2].map(|()| first.blocks.mark_damaged().unwrap()), [true, false]);
     replica.disks.lose_unsynced_writes();
     let (mut second, repair) = replica.start().unwrap();
-    assert!(matches!(second.opened, Opened::SetAside(_)), "{:?}", second.opened);
-    assert_eq!((repair, second.blocks.first()), (None, CHECKPOINT.next()));
+    assert!(matches!(second.opened, Opened::Damaged(_)), "{:?}", second.opened);
+    assert_eq!((repair, second.blocks.first()), (None, Seq::new(1)));
+    assert!((2..=TIP.get()).all(|height| second.blocks.block(Seq::new(height)).unwrap().is_some()));
     assert!(second.blocks.mark_damaged().unwrap(), "the start has removed the mark");
+}
+
+#[test]
+fn d8_a_replica_with_a_damaged_state_and_a_damaged_block_catches_up_from_its_peers() {
+    let [replica, ..] = Replica::new(4, false).damaged();
+    replica.disks.blocks.flip("0000000000000001.blk", 60, 0);
+    replica.interrupted().iter().step_by(3).for_each(|killed| killed.after_any_cut(is_ready_to_fetch));
+    assert_eq!([(); 2].map(|()| replica.start().unwrap().1), [Some(Repair::Fetch), None]);
+    replica.after_any_cut(is_ready_to_fetch);
+}
+
+#[test]
+fn d8_a_damaged_block_below_an_older_state_costs_nothing_else() {
+    let replica = Replica::new(4, false);
+    let (opened, _) = replica.start().unwrap();
+    // The replica logs a local checkpoint, and is killed before it has stored that state.
+    let (mut log, mut records) = replica.log().unwrap();
+    records.push(Record::LocalCheckpoint(opened.blocks.certificate(TIP).unwrap().unwrap()));
+    log.compact(&records).unwrap();
+    remove_places(&mut replica.disks.blocks.clone()).unwrap();
+    replica.disks.blocks.flip("0000000000000001.blk", 60, 0);
+    let (opened, repair) = replica.start().unwrap();
+    assert_eq!((repair, opened.machine.height(), opened.blocks.damaged_files()), (None, TIP, vec![1]));
+}
+
+#[test]
+fn d8_a_replica_that_has_lost_its_disputed_heights_abstains_for_a_window() {
+    let replica = Replica::new(4, false);
+    blocks::abstain_up_to(&mut replica.disks.blocks.clone(), genesis_ledger_id(&replica.genesis), TIP)
+        .unwrap();
+    replica.disks.blocks.flip("disputed", 20, 0);
+    assert_eq!([(); 2].map(|()| replica.start().unwrap().1), [Some(Repair::Abstain), None]);
+    let (opened, _) = replica.start().unwrap();
+    assert_eq!((opened.machine.height(), opened.blocks.disputed().unwrap().to), (TIP, CHECKPOINT.plus(16)));
 }
 
 #[test]

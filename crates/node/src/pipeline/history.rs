@@ -1,0 +1,135 @@
+//! Keeps a replica's old blocks whole (D8). One thread checks the block files, and fetches damaged
+//! or missing blocks from peers. Another thread answers the same requests of peers. Neither takes
+//! part in the protocol, and both work at a bounded rate.
+
+mod gap;
+mod keeper;
+mod server;
+mod wire;
+
+use crate::pipeline::channel::lock;
+use crate::pipeline::shared::Shared;
+use quorate_network::Network;
+use quorate_types::ReplicaId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
+use std::time::Instant;
+use wire::{Ask, Frame, Piece};
+
+pub use gap::HISTORY_GAP;
+pub(crate) use wire::FEATURE;
+
+/// How many bytes a second a replica fetches or rewrites, and how many it sends to each peer.
+const BYTES_PER_SECOND: u32 = 16 << 20;
+
+/// What the other threads tell the two threads of this module, and what they learn from them.
+#[derive(Default)]
+pub(crate) struct History {
+    mail: Mutex<Mail>,
+    changed: Condvar,
+    /// Held while a thread commits to the state store. `true` while the index must keep the records
+    /// of blocks below the first stored one, because those blocks are about to be added.
+    pub(crate) committing: Mutex<bool>,
+}
+
+#[derive(Default)]
+struct Mail {
+    is_stopped: bool,
+    /// Whether the block store may have a new gap.
+    has_news: bool,
+    /// The connected peers, and whether each one understands the frames of [`wire`].
+    peers: BTreeMap<ReplicaId, bool>,
+    /// The peers that have connected since the keeper last looked.
+    arrived: BTreeSet<ReplicaId>,
+    /// The latest request of each peer.
+    asks: BTreeMap<ReplicaId, Ask>,
+    /// The peer that the keeper has asked, and the request's id.
+    awaited: Option<(ReplicaId, u64)>,
+    piece: Option<Piece>,
+    alarm: Option<String>,
+}
+
+impl History {
+    fn change(&self, change: impl FnOnce(&mut Mail)) {
+        change(&mut lock(&self.mail));
+        self.changed.notify_all();
+    }
+
+    /// Waits until `is_ready` holds or the time `until` has come. `None` once the run ends.
+    fn wait(&self, until: Instant, is_ready: impl Fn(&Mail) -> bool) -> Option<MutexGuard<'_, Mail>> {
+        let left = until.saturating_duration_since(Instant::now());
+        let waited = self
+            .changed
+            .wait_timeout_while(lock(&self.mail), left, |mail| !mail.is_stopped && !is_ready(mail));
+        Some(waited.unwrap_or_else(PoisonError::into_inner).0).filter(|mail| !mail.is_stopped)
+    }
+
+    /// Reports that a read has found damage, or that the first block has changed.
+    pub(crate) fn wake(&self) {
+        self.change(|mail| mail.has_news = true);
+    }
+
+    /// Records that `peer` has connected with the version text `version`.
+    pub(crate) fn connected(&self, peer: ReplicaId, version: &str) {
+        self.change(|mail| {
+            mail.peers.insert(peer, wire::is_understood_by(version));
+            mail.arrived.insert(peer);
+        });
+    }
+
+    pub(crate) fn disconnected(&self, peer: ReplicaId) {
+        self.change(|mail| {
+            mail.peers.remove(&peer);
+        });
+    }
+
+    /// Takes a frame from `peer` if it concerns old blocks, and returns whether it does.
+    pub(crate) fn receive(&self, peer: ReplicaId, bytes: &[u8]) -> bool {
+        let Some(frame) = Frame::decode(bytes) else { return false };
+        self.change(|mail| match frame {
+            Frame::Ask(ask) => drop(mail.asks.insert(peer, ask)),
+            Frame::Piece(piece) if mail.awaited == Some((peer, piece.id)) => mail.piece = Some(piece),
+            Frame::Piece(_) => {}
+        });
+        true
+    }
+
+    /// The warning about damaged or missing blocks, if there are any.
+    pub(crate) fn alarm(&self) -> Option<String> {
+        lock(&self.mail).alarm.clone()
+    }
+}
+
+/// The two running threads. Dropping this value stops them, and waits until they have ended.
+pub(crate) struct HistoryThreads {
+    shared: Arc<Shared>,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl HistoryThreads {
+    /// # Panics
+    /// If the operating system fails to spawn a thread.
+    pub(crate) fn start(shared: &Arc<Shared>, network: &Network, retain_blocks: Option<u64>) -> Self {
+        let spawn = |name: &str, body: Box<dyn FnOnce() + Send>| {
+            let thread = std::thread::Builder::new().name(name.to_owned()).spawn(body);
+            thread.expect("the operating system must allow another thread")
+        };
+        let keeper = keeper::HistoryKeeper::new(shared.clone(), network.clone(), retain_blocks);
+        let (served, network) = (shared.clone(), network.clone());
+        let threads = vec![
+            spawn("history", Box::new(move || keeper.run())),
+            spawn("history-server", Box::new(move || server::run(&served, &network))),
+        ];
+        Self { shared: shared.clone(), threads }
+    }
+}
+
+impl Drop for HistoryThreads {
+    fn drop(&mut self) {
+        self.shared.history.change(|mail| mail.is_stopped = true);
+        for thread in self.threads.drain(..) {
+            let _ = thread.join();
+        }
+    }
+}

@@ -1,0 +1,398 @@
+//! The thread that checks the block files and closes gaps. The work on the files is in
+//! `quorate_storage::blocks`; this module schedules it, paces it, and asks the peers.
+
+use super::gap::Gap;
+use super::wire::{Ask, Frame, PIECE_BYTES};
+use super::{BYTES_PER_SECOND, Mail};
+use crate::diagnostics::fatal::disk_failed;
+use crate::pipeline::channel::lock;
+use crate::pipeline::disk_space::free_bytes;
+use crate::pipeline::shared::{Shared, wall_millis};
+use quorate_crypto::header_hash;
+use quorate_network::Network;
+use quorate_pbft::Phase;
+use quorate_storage::blocks::{self, Extended, Keeper, Mended, OldBlock, Wanted};
+use quorate_storage::index::stored_entries;
+use quorate_storage::{BlockStore, Handovers, RealDisk, StoredBlock};
+use quorate_types::{BlockCertificate, ReplicaId, Seq};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// How many bytes a second the background check reads.
+const CHECKED_BYTES_PER_SECOND: u32 = 4 << 20;
+/// After a pass over all files, the check rests this many times as long as the pass took.
+const REST_FACTOR: u32 = 20;
+const REST: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(24 * 3_600));
+/// The shortest and the longest pause after an attempt that has left a gap.
+const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(600));
+/// How long a peer may take to begin its answer. It gets one more second for each MiB.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// A peer that has lied or has not answered is asked last for this long.
+const DISTRUST: Duration = Duration::from_secs(60);
+/// A repair gives up once the disk has less free space.
+const MIN_FREE_BYTES: u64 = 2 * BYTES_PER_SECOND as u64;
+/// How often the thread looks at the store, and updates the alarm.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct HistoryKeeper {
+    shared: Arc<Shared>,
+    network: Network,
+    retain_blocks: Option<u64>,
+    gap: Gap,
+    looked: Instant,
+    /// The first block at the time when no other member had the block before it.
+    gone_below: Option<Seq>,
+    /// Whether every other member answered the latest fetch without the wanted block.
+    all_lack: bool,
+    /// The rate of the present work in bytes a second, and when the work so far is paid for.
+    pace: (u32, Instant),
+    /// Peers are asked in the order of these times.
+    turns: BTreeMap<ReplicaId, Instant>,
+    last_id: u64,
+    has_unstored_index: bool,
+}
+
+/// A pass of the background check.
+struct Pass {
+    /// The files that are left, the next one last.
+    files: Vec<u64>,
+    began: Instant,
+}
+
+fn stopping() -> io::Error {
+    io::Error::new(io::ErrorKind::Interrupted, "the node is stopping")
+}
+
+impl HistoryKeeper {
+    /// Also publishes the gap, so that the node's first status shows it.
+    pub(super) fn new(shared: Arc<Shared>, network: Network, retain_blocks: Option<u64>) -> Self {
+        let now = Instant::now();
+        let mut keeper = Self {
+            shared,
+            network,
+            retain_blocks,
+            gap: Gap::default(),
+            looked: now,
+            gone_below: None,
+            all_lack: false,
+            pace: (BYTES_PER_SECOND, now),
+            turns: BTreeMap::new(),
+            last_id: wall_millis() << 16,
+            has_unstored_index: false,
+        };
+        let _ = keeper.look();
+        keeper
+    }
+
+    /// Runs until the run ends.
+    pub(super) fn run(mut self) {
+        let (mut next_repair, mut pause, mut tried) = (Instant::now(), RETRY.0, Gap::default());
+        let (mut pass, mut next_pass) = (None, Instant::now());
+        let (shared, mut is_busy) = (self.shared.clone(), true);
+        loop {
+            let until = Instant::now() + if is_busy { Duration::ZERO } else { LOOK_INTERVAL };
+            let has_mail = |mail: &Mail| mail.has_news || !mail.arrived.is_empty();
+            let Some(mut mail) = shared.history.wait(until, has_mail) else { return };
+            mail.has_news = false;
+            let has_new_peer = !std::mem::take(&mut mail.arrived).is_empty();
+            drop(mail);
+            if self.look().is_err() {
+                return;
+            }
+            if self.gap.first != tried.first || self.gap.damaged != tried.damaged {
+                (next_repair, pause) = (Instant::now(), RETRY.0);
+            } else if has_new_peer {
+                // A peer that reconnects all the time must not keep this thread busy.
+                next_repair = next_repair.min(Instant::now() + RETRY.0);
+            }
+            is_busy = false;
+            if Instant::now() >= next_repair {
+                tried = self.gap.clone();
+                is_busy = self.repair();
+                pause = if is_busy { RETRY.0 } else { (2 * pause).min(RETRY.1) };
+                next_repair = Instant::now() + if is_busy { Duration::ZERO } else { pause / 2 };
+            }
+            if !is_busy && Instant::now() >= next_pass {
+                let current = pass.get_or_insert_with(|| self.begin_pass());
+                is_busy = self.check_next(current);
+                if !is_busy {
+                    next_pass =
+                        Instant::now() + (current.began.elapsed() * REST_FACTOR).clamp(REST.0, REST.1);
+                    pass = None;
+                }
+            }
+        }
+    }
+
+    /// Reads the gap from the store, and publishes it.
+    fn look(&mut self) -> io::Result<()> {
+        let known = self.gap.damaged.clone();
+        let (damaged, first, tip) = self.with_store(|blocks| {
+            if blocks.damaged_files() != known {
+                blocks.store_damaged_files()?;
+            }
+            Ok((blocks.damaged_files(), blocks.first(), blocks.tip()))
+        })?;
+        for file in damaged.iter().filter(|file| !known.contains(file)) {
+            tracing::error!(
+                event = "blocks_damaged",
+                file,
+                "block file {file} is damaged: this replica keeps its good blocks, and fetches the others from its peers"
+            );
+        }
+        let wanted = self.retain_blocks.map_or(Seq::ZERO, |retain| tip.minus(retain)).next();
+        (self.gap, self.looked) = (Gap { damaged, wanted, first }, Instant::now());
+        self.shared.metrics.history_gap(self.gap.damaged.len(), self.gap.missing());
+        lock(&self.shared.history.mail).alarm = self.gap.alarm(self.gone_below == Some(first));
+        Ok(())
+    }
+
+    /// Runs `work` with its own handle on the directory of the blocks, at `rate` bytes a second.
+    /// Logs a failure. It concerns no file that the store uses, so the node goes on.
+    fn work<T>(
+        &mut self,
+        rate: u32,
+        work: impl FnOnce(&mut RealDisk, &mut Self) -> io::Result<T>,
+    ) -> Option<T> {
+        let directory = self.shared.directory.with(|directory| directory.blocks()).ok()?;
+        self.pace.0 = rate;
+        let done = RealDisk::open(&directory).and_then(|mut disk| work(&mut disk, self));
+        if let Err(error) = &done
+            && !matches!(error.kind(), io::ErrorKind::Interrupted | io::ErrorKind::NotConnected)
+        {
+            tracing::warn!(event = "history_work_failed", %error, "cannot check or repair old blocks at present: {error}");
+        }
+        done.ok()
+    }
+
+    /// Tries to close each gap, and returns whether that has led anywhere.
+    fn repair(&mut self) -> bool {
+        let mut is_further = false;
+        // A block proves the one before it, so the newest file comes first.
+        for file in self.gap.damaged.clone().into_iter().rev() {
+            match self.work(BYTES_PER_SECOND, |disk, keeper| blocks::mend(disk, keeper, file)) {
+                Some(Mended::Whole { fetched }) => {
+                    tracing::info!(
+                        event = "blocks_mended",
+                        file,
+                        fetched,
+                        "block file {file} is whole again; blocks from peers: {fetched}"
+                    );
+                    is_further = true;
+                }
+                Some(Mended::Lacks { height, lost }) => {
+                    tracing::warn!(event = "blocks_unavailable", file, %height, lost, "no peer has supplied block {height}; unreadable blocks in block file {file}: {lost}");
+                }
+                None => {}
+            }
+        }
+        self.extend() || is_further
+    }
+
+    /// Fetches one file of the missing blocks below the first one.
+    fn extend(&mut self) -> bool {
+        let Gap { wanted, first, .. } = self.gap;
+        if self.gap.missing() == 0 {
+            return false;
+        }
+        // A replica that is catching up may install a state, which drops all its blocks.
+        if self.shared.status().phase == Phase::CatchingUp || self.shared.disk_alarm().is_some() {
+            self.shared.history.wait(Instant::now() + LOOK_INTERVAL, |_| false);
+            return self.shared.disk_alarm().is_none();
+        }
+        *lock(&self.shared.history.committing) = true;
+        let extended = self.work(BYTES_PER_SECOND, |disk, keeper| blocks::extend(disk, keeper, wanted));
+        *lock(&self.shared.history.committing) = false;
+        if extended == Some(Extended::Lacks) && self.all_lack && self.gone_below.replace(first) != Some(first)
+        {
+            tracing::warn!(event = "blocks_unavailable", %first, "no other member has the blocks below {first}; to read them, use a backup");
+        }
+        if self.look().is_ok() && self.gap.first < first {
+            let first = self.gap.first;
+            tracing::info!(event = "blocks_fetched", %first, "this replica has fetched old blocks, and has the blocks from {first} on");
+        }
+        extended == Some(Extended::Further)
+    }
+
+    /// Checks the small files, and lists the block files. The pass begins at an arbitrary file, so
+    /// that frequent restarts leave no file unchecked.
+    fn begin_pass(&mut self) -> Pass {
+        let began = Instant::now();
+        let small = self.with_store(BlockStore::restore_small_files).unwrap_or_default();
+        for file in small {
+            tracing::warn!(
+                event = "file_restored",
+                file,
+                "blocks/{file} was damaged, and has been written again"
+            );
+        }
+        self.restore_handovers();
+        let mut files = self.with_store(|blocks| Ok(blocks.files())).unwrap_or_default();
+        let start = usize::try_from(wall_millis() % files.len().max(1) as u64).unwrap_or(0);
+        files.rotate_left(start);
+        Pass { files, began }
+    }
+
+    /// Writes each damaged or missing handover again. The node verified them all when it started.
+    fn restore_handovers(&self) {
+        let Shared { trust, handovers, directory, .. } = &*self.shared;
+        for handover in trust.handovers_to(trust.members().epoch()) {
+            let epoch = handover.header.epoch;
+            if handovers.get(epoch).is_ok_and(|stored| stored.is_some()) {
+                continue;
+            }
+            let written = directory.with(|directory| {
+                Handovers::new(RealDisk::open(&directory.handovers()?)?, trust.ledger()).keep(&handover)
+            });
+            if let Ok(Err(error)) = written {
+                disk_failed("handovers", &error);
+            }
+            tracing::warn!(event = "file_restored", %epoch, "the handover of epoch {epoch} was damaged, and has been written again");
+        }
+    }
+
+    /// Checks the next file of `pass`. Returns `false` if none is left.
+    fn check_next(&mut self, pass: &mut Pass) -> bool {
+        let Some(file) = pass.files.pop() else { return false };
+        self.work(CHECKED_BYTES_PER_SECOND, |disk, keeper| blocks::check(disk, keeper, file));
+        true
+    }
+
+    /// Collects the answer of `peer`. `None` if it is late or malformed.
+    fn ask(
+        &mut self,
+        peer: ReplicaId,
+        Wanted { top, lowest, .. }: Wanted,
+    ) -> io::Result<Option<Vec<OldBlock>>> {
+        let (began, mut answer) = (Instant::now(), Vec::new());
+        loop {
+            self.last_id += 1;
+            let (id, history) = (self.last_id, &self.shared.history);
+            history.change(|mail| (mail.awaited, mail.piece) = (Some((peer, id)), None));
+            Frame::Ask(Ask { id, top, lowest, offset: answer.len() }).send(&self.network, peer);
+            let until = began + ANSWER_TIMEOUT + Duration::from_secs(answer.len() as u64) / (1 << 20);
+            let is_over = |mail: &Mail| mail.piece.is_some() || !mail.peers.contains_key(&peer);
+            let piece = history.wait(until, is_over).ok_or_else(stopping)?.piece.take();
+            let Some(piece) = piece else { return Ok(None) };
+            answer.extend_from_slice(&piece.bytes);
+            if answer.len() >= piece.total || piece.bytes.len() < PIECE_BYTES {
+                self.pace(answer.len())?;
+                return Ok(quorate_codec::decode(&answer).ok());
+            }
+        }
+    }
+
+    /// Whether `answer` is true. A certificate alone proves a block only if the present members
+    /// have signed it, because former members may have lost their keys.
+    fn is_true(&self, wanted: &Wanted, answer: &[OldBlock]) -> bool {
+        let members = self.shared.trust.members();
+        let is_recent = |top: &OldBlock| {
+            let header = &top.stored.block.header;
+            header.epoch == members.epoch() || members.after_header() == Some(header_hash(header))
+        };
+        (wanted.hash.is_some() || answer.first().is_some_and(is_recent))
+            && wanted.verify(answer, |certificate| self.is_signed(certificate))
+    }
+}
+
+impl Keeper<RealDisk> for HistoryKeeper {
+    fn with_store<T>(
+        &mut self,
+        work: impl FnOnce(&mut BlockStore<RealDisk>) -> io::Result<T>,
+    ) -> io::Result<T> {
+        match self.shared.blocks.with(work).map_err(|_| stopping())? {
+            Err(error) if error.kind() != io::ErrorKind::InvalidData => disk_failed("blocks", &error),
+            result => result,
+        }
+    }
+
+    fn fetch(&mut self, wanted: &Wanted) -> io::Result<Option<Vec<OldBlock>>> {
+        let connected = lock(&self.shared.history.mail).peers.clone();
+        let mut unheard: BTreeSet<ReplicaId> = self.shared.other_members().collect();
+        if connected.is_empty() && !unheard.is_empty() {
+            return Err(io::ErrorKind::NotConnected.into());
+        }
+        let mut peers: Vec<_> =
+            connected.into_iter().filter_map(|(peer, fits)| fits.then_some(peer)).collect();
+        peers.sort_by_key(|peer| self.turns.get(peer).copied());
+        self.all_lack = false;
+        for peer in peers {
+            let began = Instant::now();
+            let answer = self.ask(peer, *wanted)?;
+            // The longer a peer takes, the later it is asked again.
+            let mut turn = Instant::now() + 4 * began.elapsed();
+            match answer {
+                Some(answer) if !wanted.is_met_by(&answer) => drop(unheard.remove(&peer)),
+                Some(answer) if self.is_true(wanted, &answer) => {
+                    self.turns.insert(peer, turn);
+                    return Ok(Some(answer));
+                }
+                Some(_) => {
+                    let (name, height) = (self.shared.member_name(peer), wanted.top);
+                    self.shared.metrics.bad_message(name);
+                    tracing::warn!(event = "bad_old_block", peer = name, %height, "{name} sent a wrong answer to a request for block {height}");
+                    turn += DISTRUST;
+                }
+                None => turn += DISTRUST,
+            }
+            self.turns.insert(peer, turn);
+        }
+        self.all_lack = unheard.is_empty();
+        Ok(None)
+    }
+
+    fn is_signed(&self, certificate: &BlockCertificate) -> bool {
+        // Peers refuse a certificate with more signatures than a quorum has.
+        let members = self.shared.trust.members_of(certificate.epoch);
+        members.is_some_and(|members| certificate.signatures.len() <= members.quorums().strong())
+            && self.shared.trust.check_certificate(certificate).is_ok()
+    }
+
+    fn pace(&mut self, bytes: usize) -> io::Result<()> {
+        /// Shorter pauses add up first.
+        const MIN_PAUSE: Duration = Duration::from_millis(50);
+        let (now, (rate, paid)) = (Instant::now(), &mut self.pace);
+        *paid = now.max(*paid) + Duration::from_secs(bytes as u64) / *rate;
+        let until = if *paid > now + MIN_PAUSE { *paid } else { now };
+        drop(self.shared.history.wait(until, |_| false).ok_or_else(stopping)?);
+        if self.looked.elapsed() < LOOK_INTERVAL {
+            return Ok(());
+        }
+        self.look()?;
+        let free =
+            self.shared.directory.with(|directory| free_bytes(directory.path())).map_err(|_| stopping())?;
+        // Only a repair writes, and it must leave the last space to the log.
+        if self.pace.0 == BYTES_PER_SECOND && free.is_ok_and(|free| free < MIN_FREE_BYTES) {
+            return Err(io::Error::new(io::ErrorKind::StorageFull, "the disk is nearly full"));
+        }
+        Ok(())
+    }
+
+    fn index(&mut self, stored: &StoredBlock) -> io::Result<()> {
+        let store = self.shared.state_store.with(|store| store.clone()).map_err(|_| stopping())?;
+        let (index, entries) = (store.index(), stored_entries(stored));
+        // Add a block that is below the store in any case: the index may have dropped a part of it.
+        let is_new = stored.block.header.height < self.gap.first;
+        if let Some(last) = entries.last()
+            && (is_new || self.shared.or_stop(index.transaction(&last.id)).is_none())
+        {
+            self.shared.or_stop(index.add_entries(&entries));
+            self.has_unstored_index = true;
+        }
+        Ok(())
+    }
+
+    fn store_index(&mut self) -> io::Result<()> {
+        let store = self.shared.state_store.with(|store| store.clone()).map_err(|_| stopping())?;
+        let _committing = lock(&self.shared.history.committing);
+        // A start indexes the blocks above the stored state again.
+        if std::mem::take(&mut self.has_unstored_index)
+            && let Some((state, proof)) = store.stored()
+        {
+            self.shared.or_stop(store.commit(state, proof, Seq::ZERO));
+        }
+        Ok(())
+    }
+}

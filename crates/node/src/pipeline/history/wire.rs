@@ -1,0 +1,115 @@
+//! The frames with which replicas exchange old blocks. They share the bulk stream with the
+//! protocol's messages, and begin with a tag that no message has.
+//!
+//! A block with its results can exceed the largest frame. So an answer is an encoded list of
+//! `OldBlock`s, which the asking replica collects piece by piece.
+
+use bytes::Bytes;
+use quorate_network::{Network, Stream};
+use quorate_types::{ReplicaId, Seq};
+
+/// Follows the release number in the version text of a program that understands these frames. An
+/// older program would report them as malformed, so it gets none.
+pub(crate) const FEATURE: &str = "+history";
+
+/// The size of every piece but the last. It is below the frame limit of every ledger.
+pub(super) const PIECE_BYTES: usize = 256 << 10;
+/// The largest answer. It has room for a full block whose outputs are all as large as possible.
+pub(super) const MAX_ANSWER_BYTES: usize = 40 << 20;
+
+const ASK_TAG: &[u8] = b"OLD?";
+const PIECE_TAG: &[u8] = b"OLD!";
+
+pub(super) fn is_understood_by(version: &str) -> bool {
+    version.split(' ').next().is_some_and(|release| release.contains(FEATURE))
+}
+
+/// Asks for the blocks from `top` down to `lowest`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Ask {
+    /// Matches a piece to this request.
+    pub(super) id: u64,
+    pub(super) top: Seq,
+    pub(super) lowest: Seq,
+    /// How many bytes of the answer have arrived.
+    pub(super) offset: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Piece {
+    pub(super) id: u64,
+    /// The size of the whole answer.
+    pub(super) total: usize,
+    pub(super) bytes: Vec<u8>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Frame {
+    Ask(Ask),
+    Piece(Piece),
+}
+
+impl Frame {
+    pub(super) fn send(&self, network: &Network, to: ReplicaId) {
+        network.send(to, Stream::Bulk, Bytes::from(self.encode()));
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        match self {
+            Self::Ask(Ask { id, top, lowest, offset }) => {
+                let numbers = [*id, top.get(), lowest.get(), *offset as u64];
+                [ASK_TAG, numbers.map(u64::to_be_bytes).as_flattened()].concat()
+            }
+            Self::Piece(Piece { id, total, bytes }) => {
+                [PIECE_TAG, &id.to_be_bytes(), &(*total as u64).to_be_bytes(), bytes].concat()
+            }
+        }
+    }
+
+    /// `None` if `bytes` are not such a frame, or exceed a limit.
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (tag, rest) = bytes.split_at_checked(ASK_TAG.len())?;
+        let number = |at: usize| Some(u64::from_be_bytes(*rest.get(at * 8..)?.first_chunk()?));
+        let size = |at| usize::try_from(number(at)?).ok().filter(|size| *size <= MAX_ANSWER_BYTES);
+        match tag {
+            ASK_TAG if rest.len() == 32 => {
+                let (top, lowest) = (Seq::new(number(1)?), Seq::new(number(2)?));
+                Some(Self::Ask(Ask { id: number(0)?, top, lowest, offset: size(3)? }))
+            }
+            PIECE_TAG if rest.len() <= 16 + PIECE_BYTES => {
+                Some(Self::Piece(Piece { id: number(0)?, total: size(1)?, bytes: rest[16..].to_vec() }))
+            }
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::pipeline::rules::version_text;
+    use quorate_types::{Message, limits, operation};
+
+    #[test]
+    fn frames_are_bounded_and_differ_from_messages() {
+        let ask = Frame::Ask(Ask { id: 1, top: Seq::MAX, lowest: Seq::new(3), offset: 4 });
+        let piece = |total, length| Frame::Piece(Piece { id: 7, total, bytes: vec![9; length] });
+        for frame in [ask, piece(0, 0), piece(MAX_ANSWER_BYTES, PIECE_BYTES)] {
+            let bytes = frame.encode();
+            assert!(quorate_codec::decode::<Message>(&bytes).is_err());
+            assert!((0..20).all(|length| Frame::decode(&bytes[..length]).is_none()));
+            assert_eq!(Frame::decode(&bytes), Some(frame));
+        }
+        for frame in [piece(MAX_ANSWER_BYTES + 1, 1), piece(1, PIECE_BYTES + 1)] {
+            assert_eq!(Frame::decode(&frame.encode()), None);
+        }
+        // Every ledger admits a frame with the largest list of a state's parts.
+        assert!(piece(0, PIECE_BYTES).encode().len() <= limits::MAX_STATE_PARTS * 65);
+    }
+
+    #[test]
+    fn older_programs_get_no_such_frames() {
+        assert!(is_understood_by(&version_text(operation::APP)));
+        assert!(!is_understood_by("0.1.0") && !is_understood_by("0.1.0 rules/3 my+history/2"));
+    }
+}
