@@ -8,7 +8,7 @@ use crate::startup::identity::{has_next_vote_key, vote_keys};
 use quorate_api::{handover_to, v1};
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_proof::{Nonce, ReadMark};
-use quorate_types::{Epoch, Ready, Seq, Signature, StoreId};
+use quorate_types::{Epoch, PublicKey, Ready, Seq, Signature, StoreId};
 use std::sync::Mutex;
 use tonic::Status;
 
@@ -29,12 +29,12 @@ impl Readiness {
         Self { store, keys: Mutex::new(keys), config }
     }
 
-    /// Returns the current vote key and, during a key rotation, the new one. An operator may create
-    /// the new key's file while the node runs, so each call looks for that file until it has been
-    /// loaded.
-    pub(crate) fn keys(&self) -> Vec<Ed25519Signer> {
+    /// Returns this node's vote keys. An operator may create the file of a new key while the node
+    /// runs. So as long as the newest loaded key is `seated`, the member's key in this epoch, each
+    /// call looks for that file.
+    fn keys(&self, seated: Option<PublicKey>) -> Vec<Ed25519Signer> {
         let mut keys = lock(&self.keys);
-        if keys.len() < 2
+        if keys.last().map(Signer::public_key) == seated
             && has_next_vote_key(&self.config)
             && let Ok(found) = vote_keys(&self.config)
         {
@@ -45,6 +45,12 @@ impl Readiness {
 }
 
 impl Service {
+    /// Returns the key with which this member votes in this epoch.
+    pub(crate) fn seated_key(&self) -> Option<Ed25519Signer> {
+        let vote = self.shared.trust.members().get(self.shared.me).map(|member| member.vote);
+        self.readiness.keys(vote).into_iter().find(|key| Some(key.public_key()) == vote)
+    }
+
     pub(crate) fn handovers(&self, from: u64) -> Result<v1::Handovers, Status> {
         let found = self.shared.handovers.from(Epoch::new(from), MAX_HANDOVERS);
         let found = found.map_err(|error| Status::data_loss(error.to_string()))?;
@@ -85,9 +91,7 @@ impl Service {
     pub(crate) fn read_index(&self, nonce: &[u8]) -> Result<v1::Mark, Status> {
         let nonce: Nonce = nonce.try_into().map_err(|_| Status::invalid_argument("a nonce has 32 bytes"))?;
         let members = self.shared.trust.members();
-        let vote = members.get(self.shared.me).map(|member| member.vote);
-        let key = self.readiness.keys().into_iter().find(|key| Some(key.public_key()) == vote);
-        let (Some(executed), Some(key)) = (self.shared.read_index(), key) else {
+        let (Some(executed), Some(key)) = (self.shared.read_index(), self.seated_key()) else {
             return Err(Status::unavailable("this node cannot serve linearizable reads now"));
         };
         let bytes = ReadMark::signed_bytes(&self.shared.trust.ledger(), members.epoch(), &nonce, executed);
@@ -99,9 +103,20 @@ impl Service {
         })
     }
 
+    /// G3: signs a READY with each vote key that may give one to whoever asks.
+    ///
+    /// Any client can send a READY in a RECOVER, and so end the epoch. The ledger accepts it if its
+    /// key is a member's, and no epoch has listed its directory. That is also true of the original
+    /// directory of a member of the genesis, which needs no admitting. A node on such a directory
+    /// therefore signs only with the new key of a rotation, which is no member's yet.
     pub(crate) fn ready(&self) -> v1::Ready {
         let height = self.shared.state.read().height();
         let store = self.readiness.store;
+        let member = self.shared.trust.members().get(self.shared.me);
+        let seated = member.map(|member| member.vote);
+        let is_listed = member.is_some_and(|member| member.store == Some(store));
+        let is_original = self.shared.directory.with(|directory| directory.may_vote(None)).unwrap_or(true);
+        let may_sign = |key: &&Ed25519Signer| is_listed || !is_original || Some(key.public_key()) != seated;
         let of = |key: &Ed25519Signer| {
             let vote = key.public_key();
             let ready = Ready { vote, store, height, signature: Signature([0; 64]) };
@@ -111,7 +126,7 @@ impl Service {
         v1::Ready {
             store: store.0.to_vec(),
             height: height.get(),
-            of: self.readiness.keys().iter().map(of).collect(),
+            of: self.readiness.keys(seated).iter().filter(may_sign).map(of).collect(),
         }
     }
 }

@@ -10,9 +10,13 @@ use quorate_api::v1;
 use quorate_crypto::{Claim, Ed25519Verifier, Rule, Signer, Verifier};
 use quorate_pbft::Phase;
 use quorate_storage::directory::newest_known;
-use quorate_types::{Approval, LedgerTime, PublicKey, RaiseTarget, Signature, StateKey, operation, raise};
-use std::collections::BTreeSet;
+use quorate_types::{Approval, LedgerTime, PublicKey, RaiseTarget, Signature, operation, raise};
+use std::collections::{BTreeMap, BTreeSet};
 use tonic::Status;
+
+/// After this many false signatures, a node looks at no further approval of a request. Anybody may
+/// send the request, and each signature costs a verification.
+const MAX_FALSE_APPROVALS: usize = 4;
 
 impl Service {
     /// Returns which versions of the rules are in force, and the newest versions that this program
@@ -83,10 +87,8 @@ impl Service {
             ));
         }
         let members = self.shared.trust.members();
-        let vote = members.get(self.shared.me).map(|member| member.vote);
         let phase = self.shared.status().phase;
-        let key = self.readiness.keys().into_iter().find(|key| Some(key.public_key()) == vote);
-        let Some(key) = key.filter(|_| self.shared.may_vote && phase == Phase::Normal) else {
+        let Some(key) = self.seated_key().filter(|_| self.shared.may_vote && phase == Phase::Normal) else {
             return Err(Status::unavailable(
                 "this replica does not vote now, so it cannot declare that its program knows the new rules",
             ));
@@ -123,20 +125,24 @@ impl Service {
         own: &PublicKey,
     ) -> Result<(), String> {
         let message = target.approved_bytes(&self.shared.trust.ledger());
-        let holds = |approval: &&Approval| {
+        let holds = |approval: &Approval| {
             let claim = Claim::new(approval.key, message.clone(), approval.signature, Rule::Strict);
             Ed25519Verifier.verify(&[claim]) == [true]
         };
-        let state = self.shared.state.read();
-        let no_operators = state.operators().next().is_none();
-        let may_approve = |approval: &&Approval| match no_operators {
-            true => approval.key == *own,
-            false => state.get(&StateKey::Operator(approval.key)).is_some(),
+        // Release the state's lock before verifying: execution waits for it.
+        let (mut persons, mut needed): (BTreeMap<_, _>, _) = {
+            let state = self.shared.state.read();
+            (
+                state.operators().map(|(key, _, person)| (key, person)).collect(),
+                usize::from(state.approvals()),
+            )
         };
-        let approving = approvals.iter().filter(may_approve).take(usize::from(u16::MAX)).filter(holds);
-        let approving: BTreeSet<PublicKey> = approving.map(|approval| approval.key).collect();
-        let needed = if no_operators { 1 } else { usize::from(state.approvals()) };
-        if approving.len() >= needed {
+        let no_operators = persons.is_empty();
+        if no_operators {
+            (persons, needed) = ([(*own, *own)].into(), 1);
+        }
+        let approving = approving_persons(approvals, &persons, needed, holds);
+        if approving >= needed {
             return Ok(());
         }
         Err(match no_operators {
@@ -146,16 +152,67 @@ impl Service {
                     .to_owned()
             }
             false => {
-                format!(
-                    "{needed} operators must approve the raise; so far, {} have approved it",
-                    approving.len()
-                )
+                format!("{needed} operators must approve the raise; so far, {approving} have approved it")
             }
         })
     }
 }
 
+/// Counts the persons who have approved, up to `needed` (A4). `persons` maps each operator's key to
+/// its owner. `holds` verifies a signature, and is called for at most one approval of each person.
+fn approving_persons(
+    approvals: &[Approval],
+    persons: &BTreeMap<PublicKey, PublicKey>,
+    needed: usize,
+    mut holds: impl FnMut(&Approval) -> bool,
+) -> usize {
+    let (mut seen, mut valid) = (BTreeSet::new(), 0);
+    for approval in approvals {
+        if valid == needed || seen.len() - valid == MAX_FALSE_APPROVALS {
+            break;
+        }
+        if persons.get(&approval.key).is_some_and(|person| seen.insert(person)) && holds(approval) {
+            valid += 1;
+        }
+    }
+    valid
+}
+
 fn approval_from(wire: &v1::RulesApproval) -> Option<Approval> {
     let key = PublicKey(wire.key[..].try_into().ok()?);
     Some(Approval { key, signature: Signature(wire.signature[..].try_into().ok()?) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Counts approvals by the keys `by`, of which `needed` are required. Keys 0 to 99 belong to
+    /// operators, and key 1 is a spare of key 0. Returns the count, and the number of verifications.
+    fn count(by: impl IntoIterator<Item = u8>, needed: usize, are_valid: bool) -> (usize, usize) {
+        let key = |id: u8| PublicKey([id; 32]);
+        let persons = (0..100).map(|id| (key(id), key(if id == 1 { 0 } else { id }))).collect();
+        let approval = |id| Approval { key: key(id), signature: Signature([0; 64]) };
+        let (approvals, mut verified) = (by.into_iter().map(approval).collect::<Vec<_>>(), 0);
+        let valid = approving_persons(&approvals, &persons, needed, |_| {
+            verified += 1;
+            are_valid
+        });
+        (valid, verified)
+    }
+
+    #[test]
+    fn a_stranger_cannot_choose_how_many_approvals_are_verified() {
+        assert_eq!(count([7; 5_000], 2, false), (0, 1));
+        assert_eq!(count([7; 5_000], 2, true), (1, 1));
+        assert_eq!(count(0..100, 60, false), (0, MAX_FALSE_APPROVALS));
+        assert_eq!(count(0..100, 2, true), (2, 2));
+        assert_eq!(count(100..200, 1, true), (0, 0));
+    }
+
+    #[test]
+    fn a4_a_spare_key_is_no_second_approval_of_a_raise() {
+        assert_eq!(count([0, 1], 2, true).0, 1);
+        assert_eq!(count([0, 1, 2], 2, true).0, 2);
+    }
 }
