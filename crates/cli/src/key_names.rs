@@ -1,12 +1,13 @@
 //! Looks up the names of clients, operators and members, so that commands can show names next to
 //! keys.
 
+use crate::failure::Result;
 use crate::names::word;
 use crate::output::Output;
-use quorate_client::{Client, PublicKey, TrustRoot};
+use quorate_client::{Access, Client, PublicKey, TrustRoot};
 use quorate_crypto::public_key_to_text;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// The timeout for looking up the names of keys. If no gateway answers in time, the command shows
@@ -30,6 +31,21 @@ impl KeyNames {
         let mut names = Self::default();
         names.add(client, keys).await;
         names
+    }
+
+    /// Looks up the names of `keys` in a text that people approve. Unlike [`KeyNames::of`], accepts
+    /// only states that `access` accepts, and fails rather than leave a name out.
+    pub(crate) async fn proven(
+        trust: &TrustRoot,
+        access: Access<'_>,
+        keys: impl IntoIterator<Item = PublicKey>,
+    ) -> Result<Self> {
+        let keys: BTreeSet<PublicKey> = keys.into_iter().collect();
+        let mut found = Self::in_genesis(trust, keys.iter().copied());
+        let others: Vec<PublicKey> = keys.into_iter().filter(|key| found.get(key).is_none()).collect();
+        let rights = access.rights_of(&others).await?;
+        found.names.extend(rights.iter().filter_map(|rights| Some((rights.key, rights.name()?.to_owned()))));
+        Ok(found)
     }
 
     /// Looks up the names of `keys` in the genesis, for commands that contact no gateway.

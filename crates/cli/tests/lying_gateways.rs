@@ -2,6 +2,11 @@
 //! requests to an honest replica and tampers with the answers. No client may accept a changed
 //! answer. If a client also knows honest gateways, its reads must succeed.
 
+#[path = "lying_gateways/commands.rs"]
+mod commands;
+#[path = "lying_gateways/lies.rs"]
+mod lies;
+
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -28,8 +33,8 @@ use tower_service::Service;
 const PREFIX_BYTES: usize = 5;
 
 /// A function that tampers with an answer. It receives the gRPC method path, the encoded answer and
-/// the request. The request is empty for every method except `GetMark`. The function returns the
-/// forged answer, or `None` to forward the honest one.
+/// the request. The request is empty for every method except `GetMark` and `ProveState`. The
+/// function returns the forged answer, or `None` to forward the honest one.
 type Lie = dyn Fn(&str, &[u8], &[u8]) -> Option<Vec<u8>> + Send + Sync;
 
 struct Liar {
@@ -86,7 +91,7 @@ async fn pass_on(State(liar): State<Arc<Liar>>, request: Request) -> Response {
     }
     let (head, mut body) = request.into_parts();
     let mut content = Bytes::new();
-    if path.ends_with("/GetMark") {
+    if path.ends_with("/GetMark") || path.ends_with("/ProveState") {
         content = body.collect().await.unwrap().to_bytes();
         body = Body::from(content.clone());
     }

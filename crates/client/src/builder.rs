@@ -3,13 +3,14 @@
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::gateways::{Api, Credentials, Gateway, HANDSHAKE_TIMEOUT, Handshake, Pool, Trust};
+use crate::read::{Freshness, read_keys};
 use crate::session::{Session, SessionError, Warn};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use quorate_api::{EndpointError, Tls, certificates, identity, v1};
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_proof::{TrustRoot, genesis_file};
-use quorate_types::{LedgerId, RegistryMode};
+use quorate_types::{LedgerId, RegistryMode, StateKey};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -255,8 +256,15 @@ impl Builder {
             },
             _ => Session::random(),
         };
+        let pool = Pool::new(gateways, handshake.preferred, trust, handshake.clock);
+        if handshake.is_time_doubtful
+            && let Ok(read) =
+                read_keys(&pool, vec![StateKey::Registry.to_bytes()], Freshness::default()).await
+        {
+            pool.clock.observe_reported(read.state.header.time);
+        }
         Ok(Client::new(
-            Pool::new(gateways, handshake.preferred, trust, handshake.clock),
+            pool,
             self.key,
             session,
             self.timeout.unwrap_or(DEFAULT_TIMEOUT),

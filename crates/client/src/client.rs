@@ -8,7 +8,9 @@ mod reports;
 mod state;
 mod submissions;
 
-pub use access::{Access, AccessProposal, AccessSettings, ClientKey, OperatorKey};
+pub use access::{
+    Access, AccessProposal, AccessSettings, ClientKey, Evidence, Membership, Newest, OperatorKey,
+};
 
 use crate::checks::{check_application, check_operations};
 use crate::error::{ClientError, TRANSACTION};

@@ -82,7 +82,9 @@ mod session;
 mod submit;
 
 pub use builder::Builder;
-pub use client::{Access, AccessProposal, AccessSettings, Client, ClientKey, OperatorKey};
+pub use client::{
+    Access, AccessProposal, AccessSettings, Client, ClientKey, Evidence, Membership, Newest, OperatorKey,
+};
 pub use error::{ClientError, Error};
 pub use history::{KeyHistory, PastWrite, TopicHistory, WriteKind};
 pub use kv::{Kv, Topic};

@@ -62,7 +62,7 @@ pub(crate) enum Access {
         #[arg(long)]
         at_once: bool,
     },
-    /// List the keys of all clients, as one gateway reports them
+    /// List the keys of all clients
     List {
         /// List former keys: the keys of removed clients, and keys that were replaced
         #[arg(long)]
@@ -96,9 +96,15 @@ pub(crate) enum Operators {
         spare_of: Option<String>,
     },
     /// Remove an operator's key, and the proposals that this key has signed
+    ///
+    /// The operator's other keys stay valid, which is right for a lost key. If the person leaves,
+    /// add --all-keys.
     Remove {
         /// Name or key of the operator
         operator: String,
+        /// Remove every key of this person, including spare keys
+        #[arg(long)]
+        all_keys: bool,
     },
     /// Set how many operators must approve each change
     Approvals {

@@ -10,12 +10,13 @@ mod words;
 use crate::args::{Access, Operators, Settings};
 use crate::clock::millis;
 use crate::commands::member::{self, submit_call};
+use crate::commands::recent;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::key_names::KeyNames;
 use crate::names::word;
 use crate::output::time;
 use council::Council;
+pub(crate) use council::persons_of;
 use quorate_client::{Client, KeyRights, ProvenOutcome};
 use quorate_crypto::{Signer, public_key_to_text};
 use quorate_types::{AccessChange, ErrorCode, NamedKey, PublicKey, TransactionId};
@@ -53,10 +54,8 @@ pub(crate) async fn run_operators(context: &Context, command: Operators) -> Resu
             let change = AccessChange::AddOperator { operator, spare_of: other.transpose()? };
             return council.decide(change).await;
         }
-        Operators::Remove { operator } => {
-            let council = Council::meet(context).await?;
-            let key = keys::operator(context, &council.operators, &operator)?;
-            return council.decide(AccessChange::RemoveOperator(key)).await;
+        Operators::Remove { operator, all_keys } => {
+            return remove_operator(context, &operator, all_keys).await;
         }
         Operators::Approvals { number } => AccessChange::SetApprovals(number),
         Operators::Set(settings) => return set(context, &settings).await,
@@ -69,13 +68,34 @@ pub(crate) async fn decide(context: &Context, change: AccessChange) -> Result {
     Council::meet(context).await?.decide(change).await
 }
 
+/// Removes the key that `operator` names or, with `all_keys`, every key of that person.
+async fn remove_operator(context: &Context, operator: &str, all_keys: bool) -> Result {
+    let council = Council::meet(context).await?;
+    if all_keys {
+        let keys = keys::of_person(context, &council, operator).await?;
+        return council.decide_all(keys.into_iter().map(AccessChange::RemoveOperator).collect()).await;
+    }
+    let key = keys::operator(context, &council.operators, operator)?;
+    let changes = vec![AccessChange::RemoveOperator(key)];
+    let remaining = words::remaining(&key, &changes, &council.operators);
+    let remaining: Vec<String> = remaining.iter().map(|other| public_key_to_text(&other.key)).collect();
+    council.decide_with(changes, json!({ "remaining_keys": remaining })).await?;
+    if let Some(other) = remaining.first() {
+        context.output.note(format!("to remove the person: quorate operator remove {other} --all-keys"));
+    }
+    Ok(())
+}
+
 async fn set(context: &Context, settings: &Settings) -> Result {
     let council = Council::meet(context).await?;
     let mut changes = Vec::new();
     changes.extend(settings.registry.map(|mode| AccessChange::SetRegistry(mode.into())));
     let (first, longest) = (settings.view_timeout.map(millis), settings.view_timeout_max.map(millis));
     if first.is_some() || longest.is_some() {
-        let now = council.settings.view_timeouts;
+        let now = match first.and(longest) {
+            Some(_) => council.settings.view_timeouts,
+            None => recent::current(context, &council.client).await?.settings().await?.view_timeouts,
+        };
         changes.push(AccessChange::SetViewTimeouts {
             first_ms: first.unwrap_or(now.first_ms),
             longest_ms: longest.unwrap_or(now.longest_ms),
@@ -97,9 +117,9 @@ async fn change_client(
     change: impl FnOnce(PublicKey) -> AccessChange,
 ) -> Result {
     let council = Council::meet(context).await?;
-    let key = keys::client(context, &council.client, name).await?;
-    let rights = council.client.access().rights(key).await?;
-    if let Some(record) = rights.record.as_ref().filter(|record| record.removed) {
+    let key = keys::client(context, council.access(), name).await?;
+    let record = council.access().rights_of(&[key]).await?.pop().and_then(|rights| rights.record);
+    if let Some(record) = record.filter(|record| record.removed) {
         return Err(Failure::new(ErrorCode::ChangeRefused)
             .what(format!("client {} was removed in block {}", word(&record.name), record.changed))
             .why("removal is permanent, and none of the client's keys can write")
@@ -154,18 +174,29 @@ async fn settle(context: &Context, client: &Client, height: u64) {
 
 /// Approves a change of clients, operators or settings. `member approve` and `operator approve`
 /// call this function if `proposal` is not a membership change.
-pub(crate) async fn approve(context: &Context, client: &Client, proposal: TransactionId) -> Result {
-    let found = client.access().proposals().await?.into_iter().find(|found| found.id == proposal);
-    let pending = found.map(|found| found.pending).ok_or_else(|| {
+pub(crate) async fn approve(
+    context: &Context,
+    access: quorate_client::Access<'_>,
+    client: &Client,
+    proposal: TransactionId,
+) -> Result {
+    let council = Council::of(context, client.clone(), access).await?;
+    let pending = match council.settings.height {
+        0 => None,
+        height => client.access().proposal(proposal, height).await?,
+    };
+    let pending = pending.ok_or_else(|| {
         Failure::new(ErrorCode::ChangeRefused)
             .what(format!("there is no proposal {proposal}"))
             .why("the proposal has taken effect, was withdrawn, has expired, or was never made")
             .fix("list the proposals: quorate operator list, or quorate member list")
     })?;
-    let names = KeyNames::of(client, words::keys_in(&pending.changes)).await;
-    let words = words::changes(&pending.changes, &names);
+    let words = council.words(&pending.changes).await?;
     let done = submit_call(context, client.access().approve(proposal)).await?;
-    Council::of(context, client.clone()).await?.report(&[proposal], &done, &words, json!({})).await
+    // The change may have altered the operators, and how many of them must approve. If the approver
+    // may no longer read the ledger, the earlier numbers must do.
+    let after = Council::of(context, client.clone(), client.access().since(done.verified.height.get())).await;
+    after.unwrap_or(council).report(&[proposal], &done, &words, json!({})).await
 }
 
 /// Formats a key's rights as text, followed by a line that names the block whose state proves them.

@@ -6,19 +6,19 @@ mod ready;
 
 use crate::args::Member as Command;
 use crate::clock::wall_ms;
-use crate::commands::access;
 use crate::commands::outcome::{committed, txid, with_progress};
+use crate::commands::{access, recent};
 use crate::context::{Context, load_config};
 use crate::failure::{Failure, Result};
 use crate::names::{check_new, word};
-use list::{KnownMembers, arithmetic, in_words};
-use quorate_client::{Client, ClientError, Outcome, ProvenOutcome};
+use list::{Tally, arithmetic_after, in_words, joiner_document, joiner_lines};
+use quorate_client::{Client, ClientError, Membership, Outcome, ProvenOutcome};
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_node::{FileConfig, StoreAt};
 use quorate_types::genesis::address::{api_fault, peer_fault};
 use quorate_types::{
-    AccessChange, Change, ErrorCode, Governance, Joiner, Pending, Ready, Refusal, Seat, Signature, StoreId,
-    TransactionId, governance,
+    AccessChange, Change, ErrorCode, Governance, Joiner, MemberSet, Pending, Ready, Refusal, Seat, Signature,
+    StoreId, TransactionId, governance,
 };
 use serde_json::json;
 use std::path::Path;
@@ -43,7 +43,7 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
         }
         Command::Remove { name, faults } => {
             let client = client(context).await?;
-            let known = KnownMembers::ask(&client).await?;
+            let known = recent::current(context, &client).await?.membership().await?;
             let change = Change { remove: Some(name), add: None, faults: faults.unwrap_or(known.set.faults) };
             propose(context, &client, &known, change, None).await
         }
@@ -100,11 +100,11 @@ pub(crate) async fn submit_call(
 async fn propose(
     context: &Context,
     client: &Client,
-    known: &KnownMembers,
+    known: &Membership,
     change: Change,
     ready: Option<Ready>,
 ) -> Result {
-    let (words, after) = (in_words(&change), arithmetic(known.count_after(&change), change.faults));
+    let words = in_words(&change);
     let waits = |pending: &Pending| pending.change == change && pending.until.0 > wall_ms();
     if let Some((id, _)) = known.proposals.iter().find(|(_, pending)| waits(pending)) {
         return Err(Failure::new(ErrorCode::ChangeRefused)
@@ -112,48 +112,58 @@ async fn propose(
             .why(format!("other operators have not approved the proposal {id} yet"))
             .fix(format!("let each of them run: quorate member approve {id}")));
     }
-    let done = submit(context, client, &Governance::Propose { change, ready }).await?;
-    report(context, client, "quorate.member.propose.v1", (done.verified.id, &done), &words, &after).await
+    let done = submit(context, client, &Governance::Propose { change: change.clone(), ready }).await?;
+    report(context, client, "quorate.member.propose.v1", (done.verified.id, &done), (&known.set, &change))
+        .await
 }
 
 /// Prints the block at which a change takes effect, or says that the change still needs approvals.
+/// `before` holds the members before `change`.
 async fn report(
     context: &Context,
     client: &Client,
     schema: &str,
     (proposal, done): (TransactionId, &ProvenOutcome),
-    words: &str,
-    after: &str,
+    (before, change): (&MemberSet, &Change),
 ) -> Result {
-    let known = KnownMembers::ask(client).await?;
-    let waits = known.proposals.iter().find(|(id, _)| *id == proposal);
+    let (words, joiner, after) = (in_words(change), joiner_lines(change), arithmetic_after(before, change));
+    let access = client.access().since(done.verified.height.get());
+    // Look the proposal up by its id, because a gateway can leave it out of a list.
+    let waits = access.member_proposal(proposal).await?;
+    let mut known = access.membership().await?;
+    known.proposals = Vec::from_iter(waits.clone().map(|pending| (proposal, pending)));
+    let tally = Tally::of(client, &known).await;
+    let waits = waits.map(|pending| tally.count(&pending));
     let from = known.next.as_ref().map_or(known.set.after, |next| next.after).next();
     let document = json!({
         "schema": schema, "proposal": proposal.to_string(), "height": done.verified.height.get(), "change": words,
-        "arithmetic": after, "approvals": waits.map(|(_, pending)| pending.approvals.len()),
+        "arithmetic": after, "approvals": waits, "joiner": joiner_document(change),
         "approvals_needed": known.approvals, "effective_from": waits.is_none().then_some(from.get()),
     });
     context.output.data(&document, || match waits {
-        Some((id, pending)) => {
-            let (have, need) = (pending.approvals.len(), known.approvals);
-            format!("proposed {id}: {words}, approved by {have} of {need} operators\n  then {after}")
+        Some(have) => {
+            let need = known.approvals;
+            format!(
+                "proposed {proposal}: {words}, approved by {have} of {need} operators{joiner}\n  then {after}"
+            )
         }
-        None => format!("{words} from block {from} on\n  {after}"),
+        None => format!("{words} from block {from} on{joiner}\n  {after}"),
     });
     Ok(())
 }
 
 async fn rotate(context: &Context, config: &FileConfig) -> Result {
     let client = client(context).await?;
-    let known = KnownMembers::ask(&client).await?;
+    let known = recent::current(context, &client).await?.membership().await?;
     let own = own_seat(config, &known)?.clone();
-    let store = store(&config.node.dir)?.id;
+    let store = store(&config.node.dir)?;
     let (vote, transport) = quorate_node::make_next_keys(config)?;
     let (peer, api) = addresses(&client, &own);
-    let joiner = joiner(&client, (own.member.name.clone(), store), (&vote, &transport), (peer, api));
+    let joiner = joiner(&client, (own.member.name.clone(), store.id), (&vote, &transport), (peer, api));
     let change = Change { remove: Some(own.member.name), add: Some(joiner), faults: known.set.faults };
+    let node = ready::Node { store: store.id, keys: vec![own.member.vote, vote.public_key()] };
     let attempt = async || {
-        let ready = ready::at_height_of_node(&client, &vote, store, context.global.timeout).await?;
+        let ready = ready::at_height_of_node(&client, &vote, &node, context.global.timeout).await?;
         propose(context, &client, &known, change.clone(), Some(ready)).await
     };
     ready::retry_if_too_old(context.global.timeout, attempt).await?;
@@ -211,7 +221,7 @@ fn joiner(
 }
 
 /// Fails if the new member would be unreachable at the addresses in `joining`.
-fn check_address(client: &Client, known: &KnownMembers, joining: &Joining) -> Result {
+fn check_address(client: &Client, known: &Membership, joining: &Joining) -> Result {
     let Joining { peer, api, replace, .. } = joining;
     for (option, address, fault) in [("--peer", peer, peer_fault(peer)), ("--api", api, api_fault(api))] {
         if let Some(fault) = fault {
@@ -252,7 +262,7 @@ fn bad_address(option: &str, address: &str, fault: impl Into<String>) -> Failure
 
 async fn add(context: &Context, config: &FileConfig, joining: Joining) -> Result {
     let client = client(context).await?;
-    let known = KnownMembers::ask(&client).await?;
+    let known = recent::current(context, &client).await?.membership().await?;
     check_address(&client, &known, &joining)?;
     let store = store(&config.node.dir)?;
     check_new(&store.node)?;
@@ -281,9 +291,10 @@ async fn add(context: &Context, config: &FileConfig, joining: Joining) -> Result
 }
 
 /// Finds the member whose vote key is in the node's directory.
-fn own_seat<'k>(config: &FileConfig, known: &'k KnownMembers) -> Result<&'k Seat> {
+fn own_seat<'k>(config: &FileConfig, known: &'k Membership) -> Result<&'k Seat> {
     let keys = quorate_node::Keys::load(config)?.vote_keys();
-    let seat = keys.iter().find_map(|key| known.seat(&key.public_key()));
+    let seat =
+        keys.iter().find_map(|key| known.set.seats.iter().find(|seat| seat.member.vote == key.public_key()));
     seat.ok_or_else(|| {
         Failure::new(ErrorCode::NotAMember)
             .what(format!("the keys in {} belong to no member", config.node.keys.display()))
@@ -297,21 +308,20 @@ fn store(dir: &Path) -> Result<StoreAt> {
 /// Approves the proposal `id`, which may be a membership change or any other operator proposal.
 pub(crate) async fn approve(context: &Context, id: &str, ready: Option<&str>) -> Result {
     let client = client(context).await?;
-    let known = KnownMembers::ask(&client).await?;
     let proposal = txid(id)?;
-    let found = known.proposals.iter().find(|(other, _)| *other == proposal);
-    let Some((_, pending)) = found else {
-        return access::approve(context, &client, proposal).await;
+    let proven = recent::newest(&client).await?;
+    let Some(pending) = proven.member_proposal(proposal).await? else {
+        return access::approve(context, proven, &client, proposal).await;
     };
+    let known = proven.membership().await?;
     let ready = match (&pending.change.add, ready) {
         (None, _) => None,
         (Some(_), Some(text)) => Some(ready::from_text(text)?),
         (Some(joiner), None) => ready::from_gateways(&client, joiner, context.global.timeout).await,
     };
-    let (words, after) =
-        (in_words(&pending.change), arithmetic(known.count_after(&pending.change), pending.change.faults));
     let done = submit(context, &client, &Governance::Approve { proposal, ready }).await?;
-    report(context, &client, "quorate.member.approve.v1", (proposal, &done), &words, &after).await
+    report(context, &client, "quorate.member.approve.v1", (proposal, &done), (&known.set, &pending.change))
+        .await
 }
 
 /// Withdraws the operator's own proposal `id`, whatever kind of change it contains.
@@ -342,9 +352,9 @@ async fn print_ready(context: &Context, config: &FileConfig) -> Result {
 /// must be running on the new directory and following the ledger.
 pub(crate) async fn recover(context: &Context, config: &FileConfig) -> Result {
     let client = client(context).await?;
-    let known = KnownMembers::ask(&client).await?;
+    let known = recent::newest(&client).await?.membership().await?;
     let own = own_seat(config, &known)?;
-    let store = store(&config.node.dir)?.id;
+    let StoreAt { id: store, must_be_named, .. } = store(&config.node.dir)?;
     if own.member.store == Some(store) {
         let document = json!({
             "schema": "quorate.node.recover.v1", "step": "named", "store": store.to_string(), "epoch": known.epoch,
@@ -360,8 +370,10 @@ pub(crate) async fn recover(context: &Context, config: &FileConfig) -> Result {
         .into_iter()
         .find(|key| key.public_key() == vote)
         .expect("one of these keys belongs to the member");
+    // A node on its original directory signs nothing that could serve in a RECOVER (G3).
+    let node = ready::Node { store, keys: Vec::from_iter(must_be_named.then_some(vote)) };
     let attempt = async || {
-        let ready = ready::at_height_of_node(&client, &key, store, context.global.timeout).await?;
+        let ready = ready::at_height_of_node(&client, &key, &node, context.global.timeout).await?;
         submit(context, &client, &Governance::Recover { ready }).await
     };
     let submitted = ready::retry_if_too_old(context.global.timeout, attempt).await;
@@ -372,7 +384,7 @@ pub(crate) async fn recover(context: &Context, config: &FileConfig) -> Result {
         ),
         _ => failure,
     })?;
-    let after = KnownMembers::ask(&client).await?;
+    let after = client.access().since(done.verified.height.get()).membership().await?;
     let from = after.next.as_ref().map_or(after.set.after, |next| next.after).next();
     let document = json!({
         "schema": "quorate.node.recover.v1", "step": "named", "store": store.to_string(),

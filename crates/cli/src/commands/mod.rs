@@ -22,6 +22,7 @@ pub(crate) mod outcome;
 pub(crate) mod pages;
 pub(crate) mod quorum;
 pub(crate) mod receipt;
+pub(crate) mod recent;
 pub(crate) mod rules;
 pub(crate) mod status;
 pub(crate) mod testnet;

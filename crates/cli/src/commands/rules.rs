@@ -1,23 +1,27 @@
 //! `quorate rules`: shows and raises the version of the rules that a ledger follows.
 
 use crate::args::{NodeFile, Raising, Rules as Command};
-use crate::clock::millis;
+use crate::clock::{millis, wall_ms};
 use crate::commands::member::as_operator;
 use crate::commands::outcome::with_progress;
+use crate::commands::recent;
 use crate::context::{Context, load_config};
 use crate::failure::{Failure, Result};
 use crate::output::time;
-use quorate_client::{Client, Outcome, v1};
-use quorate_crypto::{Ed25519Signer, Signer};
+use quorate_client::{Client, Outcome, TrustRoot, v1};
+use quorate_crypto::{Claim, Ed25519Signer, Ed25519Verifier, Rule, Signer, Verifier};
 use quorate_types::text_file;
 use quorate_types::{
-    Approval, Declaration, ErrorCode, LedgerTime, MemberSet, PublicKey, Raise, RaiseTarget, Signature,
-    StoreId, governance, raise, rules,
+    Approval, Declaration, ErrorCode, LedgerTime, PublicKey, Raise, RaiseTarget, Signature, StoreId,
+    governance, operation, raise, rules,
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
+
+/// How far a gateway's clock may differ from a trusted one before a command disbelieves it.
+const CLOCK_TOLERANCE_MS: u64 = 60_000;
 
 pub(crate) async fn run(context: &Context, command: Command) -> Result {
     match command {
@@ -40,21 +44,28 @@ struct RulesReport {
 
 /// Collects, for each application, the versions of its rules that the replicas report in
 /// `statuses`. The ledger's own rules are listed under the name [`raise::LEDGER`]. A replica that
-/// does not report an application is taken to support only the first version of its rules.
-fn reports(statuses: &[v1::Status]) -> BTreeMap<String, RulesReport> {
-    let mut found = BTreeMap::from([(raise::LEDGER.to_owned(), RulesReport::default())]);
-    for rules in statuses.iter().flat_map(|status| &status.rules) {
-        let report = found.entry(rules.application.clone()).or_default();
-        report.active = report.active.max(rules.active);
-    }
-    for (application, report) in &mut found {
-        report.active = report.active.max(rules::FIRST);
-        for status in statuses {
-            let own = status.rules.iter().find(|rules| rules.application == *application);
-            report.known.insert(status.node.clone(), own.map_or(rules::FIRST, |rules| rules.known));
-        }
-    }
-    found
+/// does not report an application is taken to support only the first version of its rules. A
+/// version counts as active only if f + 1 replicas report it or a later one.
+fn reports(trust: &TrustRoot, statuses: &[v1::Status]) -> BTreeMap<String, RulesReport> {
+    let own = Some(trust.genesis().app.as_str()).filter(|application| *application != operation::APP);
+    let report = |application: &str| {
+        let of = |status: &v1::Status| {
+            let found = status.rules.iter().find(|rules| rules.application == application);
+            found.map_or((rules::FIRST, rules::FIRST), |rules| (rules.active, rules.known))
+        };
+        let active = confirmed(trust, statuses.iter().map(|status| of(status).0));
+        let known = statuses.iter().map(|status| (status.node.clone(), of(status).1)).collect();
+        RulesReport { active: active.unwrap_or(0).max(rules::FIRST), known }
+    };
+    [raise::LEDGER].into_iter().chain(own).map(|name| (name.to_owned(), report(name))).collect()
+}
+
+/// Returns the highest value that f + 1 of the gateways' `reported` values reach, so that no liar can
+/// raise it. If there are fewer values, returns the lowest.
+fn confirmed<T: Ord + Copy>(trust: &TrustRoot, reported: impl Iterator<Item = T>) -> Option<T> {
+    let mut values: Vec<T> = reported.collect();
+    values.sort_unstable_by(|one, other| other.cmp(one));
+    values.get(usize::from(trust.members().quorums().faults())).or(values.last()).copied()
 }
 
 /// Returns the newest version of the rules that every member supports. If a member has not
@@ -72,9 +83,10 @@ async fn statuses(client: &Client) -> Vec<v1::Status> {
 async fn show(context: &Context) -> Result {
     let client = context.client(None).await?;
     let members = usize::from(client.trust().members().count());
-    let found = reports(&statuses(&client).await);
+    let found = reports(&client.trust(), &statuses(&client).await);
     let document = |(application, report): (&String, &RulesReport)| {
-        let next = (application == raise::LEDGER).then(|| rules::rules(report.active + 1)).flatten();
+        let next =
+            (application == raise::LEDGER).then(|| rules::rules(report.active.saturating_add(1))).flatten();
         json!({
             "application": application, "active": report.active, "known": report.known,
             "can_be_raised": known_by_all(report, members) > report.active,
@@ -95,7 +107,7 @@ async fn show(context: &Context) -> Result {
 fn in_words(application: &str, report: &RulesReport, members: usize) -> String {
     let active = report.active;
     let mut lines = vec![format!("{} follows version {active} of its rules", raise::subject(application))];
-    let next = active + 1;
+    let next = active.saturating_add(1);
     if let Some(rules) = rules::rules(next).filter(|_| application == raise::LEDGER) {
         lines.push(format!("  version {next}: {}", rules.summary));
     }
@@ -124,7 +136,8 @@ fn in_words(application: &str, report: &RulesReport, members: usize) -> String {
 async fn target(client: &Client, raising: &Raising) -> Result<RaiseTarget> {
     let statuses = statuses(client).await;
     let application = raising.application.clone().unwrap_or_default();
-    let found = reports(&statuses);
+    let trust = client.trust();
+    let found = reports(&trust, &statuses);
     let report = found.get(&application).ok_or_else(|| {
         let known: Vec<&str> = found.keys().map(String::as_str).filter(|name| !name.is_empty()).collect();
         let what = format!("the ledger has no application {application} with rules of its own");
@@ -136,17 +149,39 @@ async fn target(client: &Client, raising: &Raising) -> Result<RaiseTarget> {
                 .fix("use this name, or leave --application out to raise the ledger's own rules")
         }
     })?;
-    // Estimate the current time from the replicas, since this machine's clock may be wrong. Ledger
-    // time alone is not enough, because it stands still while the ledger is idle. So for each
-    // replica, take the later of ledger time and the replica's clock.
-    let now = statuses.iter().map(|status| status.ledger_time_ms.max(status.wall_ms)).min().unwrap_or(0);
     let lasts = millis(raising.valid_for);
     if lasts > raise::LONGEST_MS {
         return Err(Failure::input("--valid-for is too long", "an approval is valid for a day at most")
             .fix("choose a shorter time"));
     }
-    let until = LedgerTime(now).plus_millis(lasts);
-    Ok(RaiseTarget { application, version: report.active + 1, until })
+    let (active, block_time) = match client.access().newest().await {
+        Ok(newest) => {
+            (client.access().since(newest.height).rules_version(&application).await?, newest.time.0)
+        }
+        // A member approves with its vote key, with which it cannot read a private ledger.
+        Err(_) if statuses.len() >= trust.members().quorums().weak() => (report.active, 0),
+        Err(_) if client.public_key().is_none() && !statuses.is_empty() => (report.active, 0),
+        Err(error) => return Err(error.into()),
+    };
+    // Estimate the current time from the replicas, since this machine's clock may be wrong. Ledger
+    // time alone is not enough, because it stands still while the ledger is idle. So for each
+    // replica, take the later of ledger time and the replica's clock.
+    let times = || statuses.iter().map(|status| status.ledger_time_ms.max(status.wall_ms));
+    let own = wall_ms().saturating_add_signed(client.clock_ahead_ms()).max(block_time);
+    let mut now = confirmed(&trust, times()).unwrap_or(own);
+    if statuses.len() < trust.members().quorums().strong() {
+        // Too few replicas have answered to outvote a liar.
+        now = now.clamp(own.saturating_sub(CLOCK_TOLERANCE_MS), own.saturating_add(CLOCK_TOLERANCE_MS));
+    }
+    // The member with the slowest clock must not find the approval valid for too long.
+    let slowest = times().min().unwrap_or(now).max(now.saturating_sub(CLOCK_TOLERANCE_MS));
+    let until = LedgerTime(now).plus_millis(lasts).min(LedgerTime(slowest).plus_millis(raise::LONGEST_MS));
+    Ok(RaiseTarget { application, version: active.saturating_add(1), until })
+}
+
+/// Whether `key` made `signature` over `message`.
+fn is_signed(key: PublicKey, message: Vec<u8>, signature: Signature) -> bool {
+    Ed25519Verifier.verify(&[Claim::new(key, message, signature, Rule::Strict)]) == [true]
 }
 
 fn approval(client: &Client, target: &RaiseTarget, key: &Ed25519Signer) -> Approval {
@@ -256,8 +291,7 @@ async fn client_of_all_members(context: &Context, client: &Client) -> Result<Cli
     if statuses(client).await.len() >= usize::from(client.trust().members().count()) {
         return context.client(None).await;
     }
-    let known = client.members().await?;
-    let seats = MemberSet::from_bytes(&known.members).map(|set| set.seats).unwrap_or_default();
+    let seats = recent::newest(client).await?.membership().await?.set.seats;
     let trust = client.trust();
     let hints = trust.genesis().members.iter().map(|member| member.api.clone());
     let mut context = context.clone();
@@ -278,13 +312,22 @@ async fn client_of_all_members(context: &Context, client: &Client) -> Result<Cli
 /// `target`. Then submits the transaction that raises the rules, with the declarations attached.
 /// Returns the height of the transaction's block.
 pub(crate) async fn raise_with(client: &Client, target: &RaiseTarget, approvals: &[Approval]) -> Result<u64> {
-    let members = client.trust().members().clone();
+    let (members, ledger) = (client.trust().members().clone(), client.trust().ledger());
+    // A node verifies only one approval of each operator, so a false one must not take its place.
+    let holds =
+        |approval: &&Approval| is_signed(approval.key, target.approved_bytes(&ledger), approval.signature);
+    let approvals: &[Approval] = &approvals.iter().filter(holds).copied().collect::<Vec<_>>();
+    let is_valid = |Declaration { vote, store, signature }: &Declaration| {
+        let member = members.iter().find(|(_, member)| member.vote == *vote);
+        member.is_some_and(|(_, member)| member.store.is_none_or(|listed| listed == *store))
+            && is_signed(*vote, target.declared_bytes(&ledger, members.epoch(), (vote, store)), *signature)
+    };
     let mut declared: BTreeMap<PublicKey, Declaration> = BTreeMap::new();
     let mut refusals = Vec::new();
     for (endpoint, answer) in client.declare_rules(target, approvals).await {
-        match answer.map(|wire| (wire.node.clone(), declaration_from(&wire))) {
-            Ok((_, Some(declaration))) => drop(declared.insert(declaration.vote, declaration)),
-            Ok((node, None)) => refusals.push(format!("{node} sent no declaration")),
+        match answer.map(|wire| declaration_from(&wire).filter(is_valid)) {
+            Ok(Some(declaration)) => drop(declared.insert(declaration.vote, declaration)),
+            Ok(None) => refusals.push(format!("{endpoint} sent no valid declaration")),
             Err(why) => refusals.push(format!("{endpoint}: {why}")),
         }
     }
@@ -322,7 +365,7 @@ pub(crate) async fn raise_with(client: &Client, target: &RaiseTarget, approvals:
 /// Selects the required number of `approvals`, each from a different operator. Surplus approvals
 /// must be dropped, because the ledger accepts only the exact number.
 async fn needed(client: &Client, approvals: &[Approval]) -> Result<Vec<Approval>> {
-    let access = client.access();
+    let access = recent::newest(client).await?;
     let (settings, operators) = (access.settings().await?, access.operators().await?);
     let person = |approval: &Approval| {
         let operator = operators.iter().find(|operator| operator.key == approval.key)?;
@@ -348,7 +391,7 @@ pub(crate) async fn raise_to_newest(client: &Client, operators: &[Ed25519Signer]
     let members = usize::from(client.trust().members().count());
     let mut last = Ok(());
     for _ in 0..TRIES {
-        let mut found = reports(&statuses(client).await).into_iter();
+        let mut found = reports(&client.trust(), &statuses(client).await).into_iter();
         let next = found.find(|(_, report)| known_by_all(report, members) > report.active);
         let Some((application, _)) = next else { return Ok(()) };
         let raising = Raising { application: Some(application), valid_for: RAISE_LIMIT };

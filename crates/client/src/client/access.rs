@@ -1,6 +1,10 @@
 //! Shows and changes who may send transactions, and who may read the ledger.
 
+mod claims;
 mod lists;
+mod members;
+mod proven;
+mod survey;
 
 use super::Client;
 use crate::checks::invalid;
@@ -9,6 +13,8 @@ use crate::gateways::Api;
 use crate::submit::Outcome;
 use futures_util::future::join_all;
 pub use lists::{AccessProposal, AccessSettings, ClientKey, OperatorKey};
+pub use members::{Evidence, Membership};
+pub use proven::Newest;
 use quorate_api::v1;
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_proof::{KeyProof, KeyRights};
@@ -27,7 +33,7 @@ impl Client {
     /// Returns a handle for inspecting and changing the ledger's access rights and its lists of
     /// clients and operators.
     pub fn access(&self) -> Access<'_> {
-        Access { client: self }
+        Access { client: self, since: None }
     }
 }
 
@@ -52,6 +58,8 @@ impl Client {
 #[derive(Clone, Copy, Debug)]
 pub struct Access<'c> {
     client: &'c Client,
+    /// See [`Access::since`].
+    since: Option<u64>,
 }
 
 impl Access<'_> {

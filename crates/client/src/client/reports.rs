@@ -21,7 +21,7 @@ impl Client {
 
     /// Asks all gateways for the list of members, and returns the answer of the gateway that
     /// reports the greatest height. The list comes without a proof, so a faulty gateway can falsify
-    /// it.
+    /// it. [`crate::Access::membership`] checks the list.
     ///
     /// # Errors
     /// If no gateway answers.

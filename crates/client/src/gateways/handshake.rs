@@ -27,6 +27,9 @@ pub(crate) struct Handshake {
     /// The highest epoch that any gateway reported. It is not proven.
     pub(crate) epoch: u64,
     pub(crate) clock: Clock,
+    /// Whether at most f gateways answered, and claim that the ledger's time is far ahead. Only a
+    /// proof can confirm that. Otherwise a liar could choose when a transaction is valid.
+    pub(crate) is_time_doubtful: bool,
 }
 
 impl Handshake {
@@ -45,12 +48,18 @@ impl Handshake {
         let (quorums, statuses) = (trust.members().quorums(), || of_ledger.iter().map(|(_, status)| *status));
         let clock = Clock::measure(statuses().map(|status| status.wall_ms), quorums.strong())?;
         let ledger_times = statuses().map(|status| status.ledger_time_ms);
-        clock.observe_reported(ledger_time(ledger_times, usize::from(quorums.faults())));
+        let time = ledger_time(ledger_times, usize::from(quorums.faults()));
+        let is_time_doubtful = of_ledger.len() < quorums.weak()
+            && time.0 > clock.signing_ms().saturating_add(CLOCK_TOLERANCE_MS);
+        if !is_time_doubtful {
+            clock.observe_reported(time);
+        }
         Ok(Self {
             preferred: preferred(&of_ledger),
             answered: of_ledger.iter().map(|(index, _)| *index).collect(),
             epoch: statuses().map(|status| status.epoch).max().unwrap_or(0),
             clock,
+            is_time_doubtful,
         })
     }
 }

@@ -10,15 +10,15 @@ use quorate_client::KeyRights;
 use quorate_crypto::public_key_to_text;
 use quorate_types::{AccessChange, ErrorCode, NamedKey, PublicKey, Refusal, TransactionId, rules};
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An upper bound on the size of a transaction in bytes, excluding its list of changes.
 const TRANSACTION_OVERHEAD: usize = 256;
 /// How many bytes each new client adds to a transaction, excluding the client's name.
 const CHANGE_OVERHEAD: usize = 35;
 /// The command checks whether the ledger already knows the keys of the new clients. With up to
-/// `FEW` new clients, it sends one query per key. With more, it downloads the lists of all current
-/// and former clients instead.
+/// `FEW` new clients, it asks for a proof about each key. With more, it downloads the lists of all
+/// current and former clients, and asks only about the keys that it finds there.
 const FEW: usize = 8;
 
 /// What the ledger knows about the key of a new client.
@@ -59,7 +59,7 @@ pub(super) async fn run(context: &Context, clients: Vec<NamedKey>) -> Result {
     let mut more = json!({ "clients": new.len(), "skipped": skipped });
     let text = if proposals.len() == 1 {
         let changes: Vec<AccessChange> = new.iter().cloned().map(AccessChange::AddClient).collect();
-        words::changes(&changes, &KeyNames::default())
+        words::changes(&changes, &KeyNames::default(), &[])
     } else {
         more["proposals"] = proposals.iter().map(TransactionId::to_string).collect();
         format!("{} clients may write", new.len())
@@ -137,7 +137,7 @@ fn nothing_to_do(
 
 /// Looks up what the ledger already knows about the keys of `clients`.
 async fn known(council: &Council, clients: &[NamedKey]) -> Result<BTreeMap<PublicKey, Known>> {
-    let access = council.client.access();
+    let access = council.access();
     let mut known = BTreeMap::new();
     for (id, changes) in council.waiting().await? {
         let added = changes.into_iter().filter_map(|change| match change {
@@ -146,24 +146,16 @@ async fn known(council: &Council, clients: &[NamedKey]) -> Result<BTreeMap<Publi
         });
         known.extend(added);
     }
-    if clients.len() <= FEW {
-        for client in clients {
-            known.extend(by_rights(&access.rights(client.key).await?).map(|found| (client.key, found)));
-        }
-        return Ok(known);
+    let mut keys: Vec<PublicKey> = clients.iter().map(|client| client.key).collect();
+    if keys.len() > FEW {
+        // If the lists lack a key that is taken, the ledger refuses the proposal.
+        let mut listed: BTreeSet<PublicKey> = council.operators.iter().map(|operator| operator.key).collect();
+        listed.extend(access.former_clients("").await?.iter().map(|client| client.key));
+        listed.extend(access.clients().await?.iter().map(|client| client.key));
+        keys.retain(|key| listed.contains(key));
     }
-    for former in access.former_clients("").await? {
-        // A former client's key can never be registered again. But on an open ledger,
-        // `former_clients` also lists keys that operators froze and that never belonged to a
-        // client. These entries have no name, and a new client may still register their keys.
-        if !former.name.is_empty() || former.record.as_ref().is_some_and(|record| record.removed) {
-            known.insert(former.key, Known::Never(format!("client {} had it", word(&former.name))));
-        }
-    }
-    known.extend(access.clients().await?.into_iter().map(|client| (client.key, Known::Client(client.name))));
-    for operator in &council.operators {
-        known.insert(operator.key, Known::Never(is_of_operator(&operator.name)));
-    }
+    let rights = access.rights_of(&keys).await?;
+    known.extend(rights.iter().filter_map(|rights| Some((rights.key, by_rights(rights)?))));
     Ok(known)
 }
 

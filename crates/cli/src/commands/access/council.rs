@@ -3,11 +3,12 @@
 
 use super::{outcome, settle, words};
 use crate::commands::member::{as_operator, submit_call};
+use crate::commands::recent;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::output::time;
-use quorate_client::{AccessSettings, Client, OperatorKey, ProvenOutcome};
+use quorate_client::{Access, AccessSettings, Client, OperatorKey, ProvenOutcome};
 use quorate_crypto::{Signer, public_key_to_text};
 use quorate_types::{AccessChange, ErrorCode, PublicKey, TransactionId, rules};
 use serde_json::{Value, json};
@@ -55,15 +56,27 @@ impl Council {
     pub(super) async fn meet(context: &Context) -> Result<Self> {
         let context = as_operator(context);
         let client = context.client(None).await?;
-        let council = Self::of(&context, client).await?;
+        let council = Self::of(&context, client.clone(), recent::newest(&client).await?).await?;
         need_rules(council.settings.rules)?;
         check_operator(&council.operators, &context.own_key()?.public_key())?;
         Ok(council)
     }
 
-    pub(super) async fn of(context: &Context, client: Client) -> Result<Self> {
-        let (settings, operators) = (client.access().settings().await?, client.access().operators().await?);
+    /// Reads the settings and the operators through `access`.
+    pub(super) async fn of(context: &Context, client: Client, access: Access<'_>) -> Result<Self> {
+        let (settings, operators) = (access.settings().await?, access.operators().await?);
         Ok(Self { context: context.clone(), client, settings, operators })
+    }
+
+    /// Reads only proven states that are at least as new as the settings.
+    pub(super) fn access(&self) -> Access<'_> {
+        self.client.access().since(self.settings.height)
+    }
+
+    /// Describes `changes` for those who propose or approve them.
+    pub(super) async fn words(&self, changes: &[AccessChange]) -> Result<String> {
+        let names = KeyNames::proven(&self.client.trust(), self.access(), words::keys_in(changes)).await?;
+        Ok(words::changes(changes, &names, &self.operators))
     }
 
     /// Proposes one change, and prints the outcome.
@@ -72,14 +85,18 @@ impl Council {
     }
 
     pub(super) async fn decide_all(&self, changes: Vec<AccessChange>) -> Result {
-        let names = KeyNames::of(&self.client, words::keys_in(&changes)).await;
-        let words = words::changes(&changes, &names);
+        self.decide_with(changes, json!({})).await
+    }
+
+    /// Proposes `changes`, and prints the outcome. `more` holds extra fields for the JSON output.
+    pub(super) async fn decide_with(&self, changes: Vec<AccessChange>, more: Value) -> Result {
+        let words = self.words(&changes).await?;
         let waiting = self.waiting().await?;
         if let Some((id, _)) = waiting.iter().find(|(_, waiting)| *waiting == changes) {
             return Err(proposed_already(format!("this change is proposed already: {words}"), *id));
         }
         let done = self.propose(changes).await?;
-        self.report(&[done.verified.id], &done, &words, json!({})).await
+        self.report(&[done.verified.id], &done, &words, more).await
     }
 
     /// Returns the proposals that still need approvals. If the ledger requires only one approval,
@@ -88,7 +105,7 @@ impl Council {
         if self.settings.approvals <= 1 {
             return Ok(Vec::new());
         }
-        let found = self.client.access().proposals().await?;
+        let found = self.access().proposals().await?;
         Ok(found.into_iter().map(|found| (found.id, found.pending.changes)).collect())
     }
 
@@ -159,15 +176,17 @@ pub(super) fn proposed_already(what: impl Into<String>, proposal: TransactionId)
 
 /// Counts the distinct operators who own `keys`. One operator can own several keys. Former
 /// operators do not count.
-pub(super) fn persons_of(operators: &[OperatorKey], keys: &[PublicKey]) -> usize {
+pub(crate) fn persons_of(operators: &[OperatorKey], keys: &[PublicKey]) -> usize {
     let present = operators.iter().filter(|operator| keys.contains(&operator.key));
     present.map(|operator| operator.person).collect::<BTreeSet<_>>().len()
 }
 
 /// Describes what other operators must do for `proposal` to take effect.
 pub(super) fn what_next(proposal: TransactionId, missing: usize, until: u64) -> String {
+    // A proposal takes effect only when it gets an approval, even if it has enough of them because
+    // the required number was lowered.
     let others =
-        if missing == 1 { "another operator runs".to_owned() } else { format!("{missing} others run") };
+        if missing <= 1 { "another operator runs".to_owned() } else { format!("{missing} others run") };
     format!(
         "the proposal expires on {}; to approve it, {others}: quorate operator approve {proposal} --key \
          FILE",

@@ -1,11 +1,13 @@
 //! Resolves arguments to public keys. An argument is the key itself, the name of a client or
 //! operator, or the path of a file with the key.
 
+use super::council::Council;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::key_names::KeyNames;
 use crate::names::word;
 use crate::text_files;
-use quorate_client::{Client, OperatorKey};
+use quorate_client::{Access, OperatorKey};
 use quorate_crypto::{Signer, public_key_from_text, public_key_to_text};
 use quorate_types::{ErrorCode, KeyRecord, PublicKey};
 use std::collections::BTreeSet;
@@ -56,11 +58,10 @@ fn public_key_in(text: &str) -> Option<PublicKey> {
 
 /// Resolves `text` to the key of a current or former client. If the client has several keys,
 /// returns the newest one.
-pub(super) async fn client(context: &Context, client: &Client, text: &str) -> Result<PublicKey> {
+pub(super) async fn client(context: &Context, access: Access<'_>, text: &str) -> Result<PublicKey> {
     if let Ok(key) = public_key_from_text(text.trim()) {
         return Ok(key);
     }
-    let access = client.access();
     let mut found = access.clients_named(text).await?;
     if found.is_empty() {
         found = access.former_clients(text).await?;
@@ -96,6 +97,29 @@ pub(super) fn operator(context: &Context, operators: &[OperatorKey], text: &str)
         [] => Err(none("operator", text)),
         _ => Err(several("operator", text, named.into_iter())),
     }
+}
+
+/// Resolves `text` to all keys of one operator. `text` may also name the operator's first key after
+/// its removal, as `operator list` does.
+pub(super) async fn of_person(context: &Context, council: &Council, text: &str) -> Result<Vec<PublicKey>> {
+    let mut named = council.operators.clone();
+    if named.iter().all(|operator| operator.name != text) {
+        let persons: BTreeSet<PublicKey> = named.iter().map(|operator| operator.person).collect();
+        let names = KeyNames::proven(&council.client.trust(), council.access(), persons).await?;
+        for operator in &mut named {
+            operator.name = names.get(&operator.person).unwrap_or_default().to_owned();
+        }
+    }
+    // Several keys may have the name, as long as they belong to one person.
+    let mut seen = BTreeSet::new();
+    named.retain(|operator| operator.name == text && seen.insert(operator.person));
+    let key = operator(context, &named, text)?;
+    let person =
+        council.operators.iter().find(|operator| operator.key == key).map_or(key, |found| found.person);
+    let owned = council.operators.iter().filter(|operator| operator.person == person);
+    let keys: Vec<PublicKey> = owned.map(|operator| operator.key).collect();
+    // If the key is no operator's, let the ledger say so.
+    Ok(if keys.is_empty() { vec![key] } else { keys })
 }
 
 fn none(what: &str, name: &str) -> Failure {

@@ -3,6 +3,7 @@
 use super::council::{persons_of, what_next};
 use super::{keys, rights_document, rights_text, words};
 use crate::clock::wall_ms;
+use crate::commands::recent;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
@@ -17,7 +18,7 @@ use std::path::Path;
 
 pub(super) async fn clients(context: &Context, former: bool) -> Result {
     let client = context.client(None).await?;
-    let access = client.access();
+    let access = recent::newest(&client).await.unwrap_or(client.access());
     let settings = access.settings().await?;
     let clients = if former { access.former_clients("").await? } else { access.clients().await? };
     let now = LedgerTime(wall_ms());
@@ -52,7 +53,7 @@ pub(super) async fn clients(context: &Context, former: bool) -> Result {
 
 pub(super) async fn client(context: &Context, name: &str, receipt: Option<&Path>) -> Result {
     let client = context.client(None).await?;
-    let key = keys::client(context, &client, name).await?;
+    let key = keys::client(context, client.access(), name).await?;
     let proof = client.access().proof(key).await?;
     let (rights, signers) = proof
         .verify(&client.trust())
@@ -68,37 +69,50 @@ pub(super) async fn client(context: &Context, name: &str, receipt: Option<&Path>
 
 pub(super) async fn operators(context: &Context) -> Result {
     let client = context.client(None).await?;
-    let access = client.access();
+    let proven = recent::newest(&client).await.ok();
+    let access = proven.unwrap_or(client.access());
     let settings = access.settings().await?;
     let (operators, proposals) = (access.operators().await?, access.proposals().await?);
     let keys = proposals
         .iter()
         .flat_map(|proposal| words::keys_in(&proposal.pending.changes).chain([proposal.pending.proposer]));
-    let names = KeyNames::of(&client, keys).await;
+    let spares = operators.iter().filter(|operator| operator.person != operator.key);
+    let keys = keys.chain(spares.map(|operator| operator.person));
+    let names = match proven {
+        Some(access) => KeyNames::proven(&client.trust(), access, keys).await?,
+        None => KeyNames::of(&client, keys).await,
+    };
     let timeouts = settings.view_timeouts;
     let document = json!({
         "schema": "quorate.operator.list.v1", "height": settings.height,
         "approvals_needed": settings.approvals, "registry": settings.registry.name(),
         "view_timeout_ms": timeouts.first_ms, "view_timeout_max_ms": timeouts.longest_ms,
-        "operators": operators.iter().map(operator_document).collect::<Vec<_>>(),
-        "proposals": proposals.iter().map(|one| proposal_document(one, &names)).collect::<Vec<_>>(),
+        "operators": operators.iter().map(|one| operator_document(one, &names)).collect::<Vec<_>>(),
+        "proposals": proposals.iter().map(|one| proposal_document(one, &names, &operators)).collect::<Vec<_>>(),
     });
     context.output.data(&document, || text(&settings, &operators, &proposals, &names));
     Ok(())
 }
 
-fn operator_document(operator: &OperatorKey) -> Value {
+fn operator_document(operator: &OperatorKey, names: &KeyNames) -> Value {
+    let is_spare = operator.person != operator.key;
     json!({
         "name": operator.name, "key": public_key_to_text(&operator.key),
         "person": public_key_to_text(&operator.person),
+        "spare_of": is_spare.then(|| names.get(&operator.person)),
     })
 }
 
-fn proposal_document(AccessProposal { id, pending, .. }: &AccessProposal, names: &KeyNames) -> Value {
+fn proposal_document(
+    AccessProposal { id, pending, .. }: &AccessProposal,
+    names: &KeyNames,
+    operators: &[OperatorKey],
+) -> Value {
+    let change = |one| words::one_of(one, &pending.changes, names, operators);
     json!({
         "id": id.to_string(), "proposer": public_key_to_text(&pending.proposer),
-        "changes": pending.changes.iter().map(|change| words::change(change, names)).collect::<Vec<_>>(),
-        "approvals": pending.approvals.len(), "until": time(pending.until.0),
+        "changes": pending.changes.iter().map(change).collect::<Vec<_>>(),
+        "approvals": persons_of(operators, &pending.approvals), "until": time(pending.until.0),
     })
 }
 
@@ -122,18 +136,26 @@ fn text(
         ),
     ];
     for operator in operators {
-        let owner = operators.iter().find(|other| other.key == operator.person && other.key != operator.key);
-        let spare = owner.map_or_else(String::new, |owner| format!("  spare key of {}", word(&owner.name)));
+        let spare = match operator.person {
+            person if person == operator.key => String::new(),
+            person if operators.iter().any(|other| other.key == person) => {
+                format!("  spare key of {}", names.author(&person))
+            }
+            person => format!("  spare key of {}, whose first key was removed", names.author(&person)),
+        };
         lines.push(format!("{:<12} {}{spare}", word(&operator.name), public_key_to_text(&operator.key)));
     }
     for AccessProposal { id, pending, .. } in proposals {
         let have = persons_of(operators, &pending.approvals);
         lines.push(format!(
             "proposed {id}: {}\n  by {}, approved by {have} of {need}; {}",
-            words::changes(&pending.changes, names),
+            words::changes(&pending.changes, names, operators),
             names.author(&pending.proposer),
             what_next(*id, usize::from(need).saturating_sub(have), pending.until.0)
         ));
+        if words::is_abbreviated(&pending.changes) {
+            lines.push("  to see each new client: quorate operator list -o json".to_owned());
+        }
     }
     lines.join("\n")
 }

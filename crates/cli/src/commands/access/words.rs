@@ -3,12 +3,12 @@
 use crate::key_names::KeyNames;
 use crate::names::word;
 use crate::output::{shown, time};
-use quorate_client::{ClientKey, KeyRights};
+use quorate_client::{ClientKey, KeyRights, OperatorKey};
 use quorate_crypto::public_key_to_text;
 use quorate_types::{AccessChange, KeyRecord, LedgerTime, NamedKey, PublicKey, RegistryMode};
 
-/// The text output shows at most this many changes of a proposal. The JSON document lists all
-/// changes.
+/// The text output counts a run of more than this many new clients, and does not name them. The
+/// JSON document of `operator list` names them all.
 const MAX_TOLD: usize = 3;
 
 /// Returns the public keys that appear in `changes` without their owner's name. The caller looks up
@@ -45,7 +45,7 @@ pub(super) fn meaning(mode: RegistryMode) -> &'static str {
 }
 
 /// Describes what `change` does once it takes effect.
-pub(super) fn change(change: &AccessChange, names: &KeyNames) -> String {
+fn change(change: &AccessChange, names: &KeyNames) -> String {
     match change {
         AccessChange::AddClient(client) => format!("client {} may write", named(client)),
         AccessChange::RemoveClient(client) => format!("client {} is removed for ever", known(client, names)),
@@ -78,16 +78,54 @@ pub(super) fn change(change: &AccessChange, names: &KeyNames) -> String {
     }
 }
 
-/// Describes the changes of one proposal, abbreviating a long list.
-pub(super) fn changes(all: &[AccessChange], names: &KeyNames) -> String {
-    if all.len() > MAX_TOLD && all.iter().all(|change| matches!(change, AccessChange::AddClient(_))) {
-        return format!("{} clients may write", all.len());
+/// Returns the keys that the owner of the operator key `key` still has after the changes `all`.
+pub(super) fn remaining<'o>(
+    key: &PublicKey,
+    all: &[AccessChange],
+    operators: &'o [OperatorKey],
+) -> Vec<&'o OperatorKey> {
+    let person = operators.iter().find(|operator| operator.key == *key).map(|operator| operator.person);
+    let owned = operators.iter().filter(|operator| Some(operator.person) == person);
+    owned.filter(|operator| !all.contains(&AccessChange::RemoveOperator(operator.key))).collect()
+}
+
+/// Describes `one` of the changes `all`. If it removes a key of one of `operators`, names the keys
+/// that this person keeps.
+pub(super) fn one_of(
+    one: &AccessChange,
+    all: &[AccessChange],
+    names: &KeyNames,
+    operators: &[OperatorKey],
+) -> String {
+    let text = change(one, names);
+    let AccessChange::RemoveOperator(key) = one else { return text };
+    let kept = remaining(key, all, operators).into_iter();
+    let kept: Vec<String> =
+        kept.map(|other| named(&NamedKey { name: other.name.clone(), key: other.key })).collect();
+    match kept.len() {
+        0 => text,
+        1 => format!("{text}, but this person stays an operator with the key {}", kept[0]),
+        _ => format!("{text}, but this person stays an operator with the keys {}", kept.join(", ")),
     }
-    let mut told: Vec<String> = all.iter().take(MAX_TOLD).map(|one| change(one, names)).collect();
-    if all.len() > MAX_TOLD {
-        told.push(format!("and {} more changes", all.len() - MAX_TOLD));
-    }
-    told.join("; ")
+}
+
+/// Splits `all` into runs of new clients, and single other changes.
+fn runs(all: &[AccessChange]) -> impl Iterator<Item = &[AccessChange]> {
+    all.chunk_by(|one, next| matches!((one, next), (AccessChange::AddClient(_), AccessChange::AddClient(_))))
+}
+
+/// Whether [`changes`] leaves out the names of some new clients.
+pub(super) fn is_abbreviated(all: &[AccessChange]) -> bool {
+    runs(all).any(|run| run.len() > MAX_TOLD)
+}
+
+/// Describes every change of one proposal. Only a long run of new clients is abbreviated.
+pub(super) fn changes(all: &[AccessChange], names: &KeyNames, operators: &[OperatorKey]) -> String {
+    let told = runs(all).flat_map(|run| match run.len() > MAX_TOLD {
+        true => vec![format!("{} clients may write", run.len())],
+        false => run.iter().map(|one| one_of(one, all, names, operators)).collect(),
+    });
+    told.collect::<Vec<_>>().join("; ")
 }
 
 /// The state of a client's key, both as a single word and as a short phrase.

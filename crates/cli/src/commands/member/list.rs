@@ -1,71 +1,60 @@
-//! `quorate member list`: shows the members and the proposed changes, as one gateway reports them.
+//! `quorate member list`: shows the members and the proposed changes.
 
+use crate::commands::access::persons_of;
 use crate::context::Context;
-use crate::failure::{Failure, Result};
+use crate::failure::Result;
 use crate::names::{word, words};
-use quorate_client::{Client, v1};
+use quorate_client::{Client, Evidence, Membership, OperatorKey};
 use quorate_crypto::public_key_to_text;
-use quorate_types::{Change, ErrorCode, MemberSet, Pending, PublicKey, Quorums, Seat, Seq, TransactionId};
+use quorate_types::{Change, MemberSet, Pending, Quorums, Seat};
 use serde_json::{Value, json};
 
-/// The members and the proposed membership changes, as one gateway reports them. The report comes
-/// without a proof. A command that acts on a false report does no harm, because the ledger itself
-/// validates every change that the command submits.
-pub(super) struct KnownMembers {
-    pub(super) epoch: u64,
-    pub(super) height: Seq,
-    pub(super) set: MemberSet,
-    pub(super) next: Option<MemberSet>,
-    pub(super) approvals: u32,
-    pub(super) proposals: Vec<(TransactionId, Pending)>,
+/// Describes the quorum size of the members `set` after `change`.
+pub(super) fn arithmetic_after(set: &MemberSet, change: &Change) -> String {
+    let joined = set.seats.len() + usize::from(change.add.is_some());
+    arithmetic(joined.saturating_sub(usize::from(change.remove.is_some())), change.faults)
 }
 
-impl KnownMembers {
-    pub(super) async fn ask(client: &Client) -> Result<Self> {
-        let found = client.members().await?;
-        let bad = || {
-            Failure::new(ErrorCode::Unreachable)
-                .what("a gateway's list of members cannot be read")
-                .why("the gateway is faulty, or runs another version of the program")
-                .fix("ask another gateway: --endpoint HOST:PORT")
-        };
-        let set = |bytes: &[u8]| MemberSet::from_bytes(bytes).map_err(|_| bad());
-        let proposal = |wire: &v1::Proposal| {
-            let id = wire.id[..].try_into().map_err(|_| bad())?;
-            Ok((TransactionId(id), Pending::from_bytes(&wire.pending).map_err(|_| bad())?))
-        };
-        Ok(Self {
-            epoch: found.epoch,
-            height: Seq::new(found.height),
-            set: set(&found.members)?,
-            next: Some(&found.next_members)
-                .filter(|bytes| !bytes.is_empty())
-                .map(|bytes| set(bytes))
-                .transpose()?,
-            approvals: found.approvals,
-            proposals: found.proposals.iter().map(proposal).collect::<Result<_>>()?,
-        })
+/// Counts the approvals of proposals as the ledger does: each person once, and no removed key (A4).
+pub(super) struct Tally(Option<Vec<OperatorKey>>);
+
+impl Tally {
+    /// Reads the operators, if there is a proposal to count.
+    pub(super) async fn of(client: &Client, known: &Membership) -> Self {
+        if known.proposals.is_empty() || known.evidence != Evidence::Proof {
+            return Self(None);
+        }
+        Self(client.access().since(known.height.get()).operators().await.ok())
     }
 
-    pub(super) fn seat(&self, vote: &PublicKey) -> Option<&Seat> {
-        self.set.seats.iter().find(|seat| seat.member.vote == *vote)
-    }
-
-    /// How many members there are after `change`.
-    pub(super) fn count_after(&self, change: &Change) -> usize {
-        self.set.seats.len() + usize::from(change.add.is_some()) - usize::from(change.remove.is_some())
+    /// Counts keys instead of persons if the operators are unknown, as they are to a stranger on a
+    /// private ledger.
+    pub(super) fn count(&self, pending: &Pending) -> usize {
+        self.0.as_ref().map_or(pending.approvals.len(), |operators| persons_of(operators, &pending.approvals))
     }
 }
 
 /// Describes the quorum size for `n` members that tolerate `faults` faulty members.
-pub(super) fn arithmetic(n: usize, faults: u16) -> String {
+fn arithmetic(n: usize, faults: u16) -> String {
     let n = u16::try_from(n).unwrap_or(u16::MAX);
     Quorums::declared(n, faults).map_or_else(|error| error.to_string(), |quorums| quorums.explain())
 }
 
 pub(super) async fn run(context: &Context) -> Result {
     let client = context.client(None).await?;
-    let known = KnownMembers::ask(&client).await?;
+    let known = client.access().membership().await?;
+    let tally = Tally::of(&client, &known).await;
+    let evidence = match known.evidence {
+        Evidence::Proof => "proof",
+        Evidence::Agreement => "agreement",
+        _ => {
+            context.output.note(
+                "warning: this list is the word of one gateway; before you approve anything, list again \
+                 with your key (--key FILE) or with more gateways",
+            );
+            "hearsay"
+        }
+    };
     let seat = |seat: &Seat| {
         json!({
             "name": seat.member.name, "vote": public_key_to_text(&seat.member.vote),
@@ -80,7 +69,8 @@ pub(super) async fn run(context: &Context) -> Result {
             json!({
                 "id": id.to_string(), "remove": pending.change.remove,
                 "add": pending.change.add.as_ref().map(|joiner| joiner.name.clone()),
-                "faults": pending.change.faults, "approvals": pending.approvals.len(), "until_ms": pending.until.0,
+                "faults": pending.change.faults, "approvals": tally.count(pending), "until_ms": pending.until.0,
+                "joiner": joiner_document(&pending.change), "proposer": public_key_to_text(&pending.proposer),
             })
         })
         .collect();
@@ -90,12 +80,13 @@ pub(super) async fn run(context: &Context) -> Result {
         "faults": known.set.faults, "arithmetic": arithmetic, "approvals_needed": known.approvals,
         "members": known.set.seats.iter().map(seat).collect::<Vec<_>>(),
         "epoch_ends_after": known.next.as_ref().map(|next| next.after.get()), "proposals": proposals,
+        "evidence": evidence,
     });
-    context.output.data(&document, || text(&known, &arithmetic));
+    context.output.data(&document, || text(&known, &tally, &arithmetic));
     Ok(())
 }
 
-fn text(known: &KnownMembers, arithmetic: &str) -> String {
+fn text(known: &Membership, tally: &Tally, arithmetic: &str) -> String {
     let mut lines =
         vec![format!("epoch {}, which began after block {}: {arithmetic}", known.epoch, known.set.after)];
     for Seat { member, .. } in &known.set.seats {
@@ -106,13 +97,40 @@ fn text(known: &KnownMembers, arithmetic: &str) -> String {
         lines.push(format!("from block {} on: {names}", next.after.next()));
     }
     for (id, pending) in &known.proposals {
-        let (have, need) = (pending.approvals.len(), known.approvals);
+        let (have, need) = (tally.count(pending), known.approvals);
         lines.push(format!(
-            "proposed {id}: {}, approved by {have} of {need} operators",
-            in_words(&pending.change)
+            "proposed {id}: {}, approved by {have} of {need} operators{}\n  then {}",
+            in_words(&pending.change),
+            joiner_lines(&pending.change),
+            arithmetic_after(&known.set, &pending.change)
         ));
     }
     lines.join("\n")
+}
+
+/// Describes the keys and addresses that `change` gives a seat to. Only these tell a member's own
+/// rotation from a takeover of its seat. Each line begins with a line break.
+pub(super) fn joiner_lines(change: &Change) -> String {
+    let Some(joiner) = &change.add else { return String::new() };
+    let lines = [
+        ("vote key", public_key_to_text(&joiner.vote)),
+        ("transport key", public_key_to_text(&joiner.transport)),
+        ("data directory", joiner.store.to_string()),
+        ("peer address", word(&joiner.peer)),
+        ("client API", word(&joiner.api)),
+    ];
+    lines.iter().map(|(what, value)| format!("\n  {what:<15} {value}")).collect()
+}
+
+/// The JSON form of [`joiner_lines`].
+pub(super) fn joiner_document(change: &Change) -> Value {
+    change.add.as_ref().map_or(Value::Null, |joiner| {
+        json!({
+            "name": joiner.name, "vote": public_key_to_text(&joiner.vote),
+            "transport": public_key_to_text(&joiner.transport), "store": joiner.store.to_string(),
+            "peer": joiner.peer, "api": joiner.api,
+        })
+    })
 }
 
 pub(super) fn in_words(change: &Change) -> String {

@@ -1,11 +1,10 @@
 //! A READY is a node's signed statement that it is following the ledger. The ledger requires a
 //! READY before it admits a new member, new keys for a member, or a new data directory (G3).
 
-use super::list::KnownMembers;
 use crate::failure::{Failure, Result};
-use quorate_client::{Client, ErrorCode};
-use quorate_crypto::{Ed25519Signer, Signer};
-use quorate_types::{Governance, Joiner, Ready, Refusal, Seq, Signature, StoreId};
+use quorate_client::{Client, ErrorCode, v1};
+use quorate_crypto::{Claim, Ed25519Signer, Ed25519Verifier, Rule, Signer, Verifier};
+use quorate_types::{Governance, Joiner, PublicKey, Ready, Refusal, Seq, Signature, StoreId};
 use std::time::{Duration, Instant};
 
 /// The pause before a node is asked again.
@@ -40,12 +39,14 @@ async fn retry<T>(
 /// joining. This READY therefore states the height of the newest certified block that this command
 /// has verified.
 pub(super) async fn at_newest_block(client: &Client, vote: &Ed25519Signer, store: StoreId) -> Result<Ready> {
-    let block = client.block(0).await?;
-    let height = match &block.certificate {
-        Some(_) => block.header.height,
-        None => client.block(block.header.height.get().saturating_sub(1).max(1)).await?.header.height,
-    };
-    Ok(sign(client, vote, store, height))
+    Ok(sign(client, vote, store, Seq::new(client.access().newest().await?.height)))
+}
+
+/// How to recognise the answer of one node among those of all gateways.
+pub(super) struct Node {
+    pub(super) store: StoreId,
+    /// The vote keys, of which one must sign the answer. Empty for a node that signs no answer.
+    pub(super) keys: Vec<PublicKey>,
 }
 
 /// Signs a READY for the node of an existing member. The node must be running. The READY names the
@@ -56,25 +57,32 @@ pub(super) async fn at_newest_block(client: &Client, vote: &Ed25519Signer, store
 pub(super) async fn at_height_of_node(
     client: &Client,
     vote: &Ed25519Signer,
-    store: StoreId,
+    node: &Node,
     wait: Duration,
 ) -> Result<Ready> {
-    let ask = async || height_of_node(client, store).await;
+    let ask = async || height_of_node(client, node).await;
     let height = retry(wait, |failure| failure.code == ErrorCode::NotReady, ask).await?;
-    Ok(sign(client, vote, store, height))
+    Ok(sign(client, vote, node.store, height))
 }
 
-async fn height_of_node(client: &Client, store: StoreId) -> Result<Seq> {
-    let known = KnownMembers::ask(client).await?.height;
-    let answers = client.readies().await.into_iter().filter_map(|(_, ready)| ready.ok());
-    let height = answers.filter(|ready| ready.store == store.0).map(|ready| ready.height).max();
+async fn height_of_node(client: &Client, node: &Node) -> Result<Seq> {
+    let known = Seq::new(client.access().newest().await?.height);
+    let answers = answers_for(client, node.store).await;
+    let height = if node.keys.is_empty() {
+        // Any gateway can claim the directory. It must not make the node look further than it is.
+        answers.iter().map(|answer| Seq::new(answer.height)).min()
+    } else {
+        let signed = node.keys.iter().filter_map(|vote| newest_signed(client, &answers, *vote, node.store));
+        signed.map(|ready| ready.height).max()
+    };
     let height = height.ok_or_else(|| {
         Failure::new(ErrorCode::NotReady)
             .what("the node that uses this directory does not answer")
             .why("only the node itself knows how far it has caught up with the ledger")
             .fix("start the node, and add its client API address to --endpoint HOST:PORT,...")
+            .fix("if the node runs, check that it can read all key files in its directory")
     })?;
-    let height = Seq::new(height).min(known);
+    let height = height.min(known);
     // G3: a READY states how far the node has caught up. The ledger would refuse it if the node is
     // more than two checkpoint intervals behind, so fail now.
     if known.above(height) > 2 * client.trust().genesis().parameters.checkpoint_every {
@@ -101,7 +109,8 @@ pub(super) async fn from_gateways(client: &Client, joiner: &Joiner, wait: Durati
     let is_gateway =
         client.endpoints().any(|url| url.trim_end_matches('/') == joiner.api.trim_end_matches('/'));
     loop {
-        let found = signed_by(client, joiner).await;
+        let found =
+            newest_signed(client, &answers_for(client, joiner.store).await, joiner.vote, joiner.store);
         if found.is_some() || !is_gateway || start.elapsed() >= wait {
             return found;
         }
@@ -109,13 +118,22 @@ pub(super) async fn from_gateways(client: &Client, joiner: &Joiner, wait: Durati
     }
 }
 
-async fn signed_by(client: &Client, joiner: &Joiner) -> Option<Ready> {
+/// Returns the answers of the gateways that claim to run on the data directory `store`.
+async fn answers_for(client: &Client, store: StoreId) -> Vec<v1::Ready> {
     let answers = client.readies().await.into_iter().filter_map(|(_, ready)| ready.ok());
-    answers.filter(|ready| ready.store == joiner.store.0).find_map(|ready| {
-        let of = ready.of.iter().find(|of| of.vote == joiner.vote.0)?;
+    answers.filter(|ready| ready.store == store.0).collect()
+}
+
+/// Returns the READY with the greatest height among those that `vote` has really signed.
+fn newest_signed(client: &Client, answers: &[v1::Ready], vote: PublicKey, store: StoreId) -> Option<Ready> {
+    let signed = answers.iter().filter_map(|answer| {
+        let of = answer.of.iter().find(|of| of.vote == vote.0)?;
         let signature = Signature(of.signature[..].try_into().ok()?);
-        Some(Ready { vote: joiner.vote, store: joiner.store, height: Seq::new(ready.height), signature })
-    })
+        let ready = Ready { vote, store, height: Seq::new(answer.height), signature };
+        let claim = Claim::new(vote, ready.signed_bytes(&client.trust().ledger()), signature, Rule::Strict);
+        (Ed25519Verifier.verify(&[claim]) == [true]).then_some(ready)
+    });
+    signed.max_by_key(|ready| ready.height)
 }
 
 /// Encodes `ready` in the format that `member ready` prints.

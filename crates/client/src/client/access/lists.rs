@@ -1,32 +1,33 @@
-//! The lists of clients, operators and proposals, as gateways report them.
+//! The settings, and the lists of clients, operators and proposals.
 //!
-//! The client reads each list page by page from a single gateway. Nothing proves that the list is
-//! complete. But a wrong list cannot lead to an invalid change of clients or operators, because the
-//! ledger checks every proposed change against its own state.
+//! A proof shows that an entry is true, but not that a list is complete. So the client collects a
+//! list from f + 1 gateways that have reached the newest block, of which one is honest, and keeps
+//! the entries that a proof confirms. A client with fewer gateways gets no false entry either, but
+//! may miss one.
 
 use super::Access;
+use super::claims::{self, Entry, Kind, is_unknown};
+use super::survey::{agreed, faults, survey, unreadable};
 use crate::error::ClientError;
-use crate::gateways::{Api, Gateway, READ_TIMEOUT};
 use quorate_api::v1;
-use quorate_api::v1::get_access_request::List;
 use quorate_types::{
-    Genesis, KeyRecord, NamedKey, PendingAccess, PublicKey, RegistryMode, TransactionId, ViewTimeouts, rules,
+    Genesis, KeyRecord, OperatorRecord, PendingAccess, PublicKey, RegistryMode, StateKey, TransactionId,
+    ViewTimeouts, raise, rules,
 };
-use std::time::{Duration, Instant};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// How long the client waits for a quorum of members to report their heights. The client uses the
-/// heights to skip gateways that are behind. If the wait times out, a list can lack the latest
-/// changes.
-const HEIGHT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the client waits before asking all gateways again. The client retries only if no
-/// gateway sent the list and at least one was behind.
-const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// How many entries the client proves before it checks which gateways are still worth believing.
+const STEP: usize = 256;
+/// The client ignores the rest of a gateway's list once proofs have refuted more entries than this.
+/// An honest list can have false entries too, because one proposal can change 1,024 keys between the
+/// list and the proof.
+const MAX_REFUTED: usize = 2_048;
 
 /// Who may send transactions and read the ledger, and how many operators must approve a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AccessSettings {
-    /// The height of the last block that the gateway has executed.
+    /// The height of the block after which the ledger had these settings.
     pub height: u64,
     /// The version of the rules that the ledger follows. Changing clients, operators or settings
     /// requires version 3 or later.
@@ -80,17 +81,65 @@ impl Access<'_> {
     /// # Errors
     /// Fails in the same cases as [`Access::clients`].
     pub async fn settings(&self) -> Result<AccessSettings, ClientError> {
-        read_settings(&self.whole(|_| None).await?)
+        let height = match self.floor().await {
+            Ok(height) => height,
+            Err(error) => return self.agreed_settings().await?.ok_or(error),
+        };
+        let keys = [
+            StateKey::RulesVersion(raise::LEDGER),
+            StateKey::Registry,
+            StateKey::Approvals,
+            StateKey::ViewTimeouts,
+        ];
+        let read = self.leaves(&keys, height).await?;
+        let trust = self.client.trust();
+        let genesis = trust.genesis();
+        let registry = |leaf: &[u8]| RegistryMode::from_byte(*leaf.first()?);
+        Ok(AccessSettings {
+            height: read.height,
+            rules: read.version(0)?,
+            registry: read.decoded(1, registry)?.unwrap_or(genesis.registry),
+            approvals: read.approvals(2, genesis)?,
+            view_timeouts: read
+                .decoded(3, |leaf| ViewTimeouts::from_bytes(leaf).ok())?
+                .unwrap_or(genesis.parameters.view_timeouts()),
+        })
+    }
+
+    /// Returns the settings if f + 1 gateways report the same ones.
+    async fn agreed_settings(&self) -> Result<Option<AccessSettings>, ClientError> {
+        let (pool, trust) = (&self.client.pool, self.client.trust());
+        let asked = pool.gateways.iter().map(|gateway| async {
+            let found = claims::ask(gateway, None).await?;
+            let found =
+                if is_unknown(&found) { first_settings(trust.genesis()) } else { read_settings(&found)? };
+            Ok((found.height, AccessSettings { height: 0, ..found }))
+        });
+        let answers = survey(self.client, asked.collect(), pool.quorum()).await?;
+        Ok(agreed(answers, faults(pool) + 1).map(|(height, found)| AccessSettings { height, ..found }))
+    }
+
+    /// Returns the version of the rules that `application` follows, verified by a proof. The empty
+    /// name stands for the ledger's own rules.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Access::newest`].
+    pub async fn rules_version(&self, application: &str) -> Result<u32, ClientError> {
+        self.leaves(&[StateKey::RulesVersion(application)], self.floor().await?).await?.version(0)
     }
 
     /// Returns all current client keys, sorted by key. The list includes the keys of frozen
     /// clients, whom an operator has barred from sending transactions.
     ///
-    /// The list includes every change that was acknowledged before this call, on two conditions: a
-    /// quorum of members answers within 2 seconds, and the gateway that sends the list is honest.
+    /// The list includes every change that was acknowledged before this call, if a quorum of
+    /// members answers within 2 seconds. This list can be very long, so the client proves only the
+    /// entries that fewer than f + 1 gateways report. If fewer gateways answer, it proves those on
+    /// which they differ. The lists of one name, of operators and of proposals are proven entry by
+    /// entry. While the ledger can prove no state, the report of f + 1 gateways stands in for a
+    /// proof.
     ///
     /// # Errors
-    /// If no gateway sends the list, or the client may not read the ledger.
+    /// If no gateway sends the list, nothing confirms it, or the client may not read the ledger.
     pub async fn clients(&self) -> Result<Vec<ClientKey>, ClientError> {
         self.clients_named("").await
     }
@@ -100,7 +149,7 @@ impl Access<'_> {
     /// # Errors
     /// Fails in the same cases as [`Access::clients`].
     pub async fn clients_named(&self, name: &str) -> Result<Vec<ClientKey>, ClientError> {
-        client_keys(self.whole(|after| Some(List::Clients(page(after, name)))).await?)
+        self.list(Kind::Clients, name).await?.map(client_key).collect()
     }
 
     /// Returns the former keys of the clients called `name`. A former key is one that was replaced,
@@ -109,7 +158,7 @@ impl Access<'_> {
     /// # Errors
     /// Fails in the same cases as [`Access::clients`].
     pub async fn former_clients(&self, name: &str) -> Result<Vec<ClientKey>, ClientError> {
-        client_keys(self.whole(|after| Some(List::FormerClients(page(after, name)))).await?)
+        self.list(Kind::FormerClients, name).await?.map(client_key).collect()
     }
 
     /// All keys of operators.
@@ -117,158 +166,133 @@ impl Access<'_> {
     /// # Errors
     /// Fails in the same cases as [`Access::clients`].
     pub async fn operators(&self) -> Result<Vec<OperatorKey>, ClientError> {
-        let found = self.whole(|after| Some(List::Operators(page(after, "")))).await?;
-        let operator = |wire: v1::AccessOperator| {
-            Ok(OperatorKey { key: key(wire.key)?, name: wire.name, person: key(wire.person)? })
+        let operator = |Entry { id, name, data }| {
+            let person = PublicKey(data.try_into().map_err(|_| unreadable())?);
+            Ok(OperatorKey { key: PublicKey(id), name, person })
         };
-        found.operators.into_iter().map(operator).collect()
+        self.list(Kind::Operators, "").await?.map(operator).collect()
     }
 
     /// Returns the pending proposals to change clients, operators or settings. For changes of
-    /// members, see [`crate::Client::members`].
+    /// members, see [`Access::membership`].
     ///
     /// # Errors
     /// Fails in the same cases as [`Access::clients`].
     pub async fn proposals(&self) -> Result<Vec<AccessProposal>, ClientError> {
-        let found = self.whole(|after| Some(List::Proposals(page(after, "")))).await?;
-        let proposal = |wire: v1::Proposal| {
-            let id = TransactionId(wire.id.try_into().map_err(|_| unreadable())?);
-            let pending = PendingAccess::from_bytes(&wire.pending).map_err(|_| unreadable())?;
-            Ok(AccessProposal { id, pending })
+        let proposal = |Entry { id, data, .. }| {
+            let pending = PendingAccess::from_bytes(&data).map_err(|_| unreadable())?;
+            Ok(AccessProposal { id: TransactionId(id), pending })
         };
-        found.proposals.into_iter().map(proposal).collect()
+        self.list(Kind::Proposals, "").await?.map(proposal).collect()
     }
 
-    /// Reads all pages of a list. The closure `list` builds the request for one page, given the
-    /// last key of the previous page.
-    async fn whole(&self, list: impl Fn(Vec<u8>) -> Option<List>) -> Result<v1::Access, ClientError> {
-        let client = self.client;
-        // Ask for the settings first. The answer shows whether the client may read, and whether the
-        // gateways support `GetAccess`.
-        let ask = |api| ask(api, None);
-        let first = client.pool.first_valid(&client.pool.local_delay, ask, |_| None, Ok);
-        let (_, settings) = client.in_time(first).await?;
-        if is_unknown(&settings) {
-            return Ok(of_genesis(client.trust().genesis(), list(Vec::new())));
+    /// Returns the entries of a list, sorted by id. An empty `name` matches all entries.
+    async fn list(&self, kind: Kind, name: &str) -> Result<impl Iterator<Item = Entry> + use<>, ClientError> {
+        let (client, floor) = (self.client, self.floor().await);
+        let weak = faults(&client.pool) + 1;
+        let (height, enough) = floor.as_ref().map_or((0, client.pool.quorum()), |height| (*height, weak));
+        let claims = client.in_time(claims::collect(client, (kind, name), height, enough)).await?;
+        let is_long = name.is_empty() && matches!(kind, Kind::Clients | Kind::FormerClients);
+        let witnesses = match floor {
+            _ if is_long => weak.min(claims.gateways),
+            Ok(_) => usize::MAX,
+            Err(error) if claims.gateways < weak => return Err(error),
+            Err(_) => weak,
+        };
+        let (mut found, mut doubted) = (BTreeMap::new(), Vec::new());
+        for (entry, by) in claims.entries {
+            if by.len() >= witnesses {
+                found.insert(entry.id, entry);
+            } else {
+                doubted.push((entry, by));
+            }
         }
-        let height = tokio::time::timeout(HEIGHT_TIMEOUT, client.read_index()).await;
-        let height = height.ok().and_then(Result::ok).unwrap_or(0);
-        client.in_time(self.read_one(&list, height)).await
+        if floor.is_ok() {
+            self.confirm((kind, name), height, doubted, &mut found).await?;
+        }
+        Ok(found.into_values())
     }
 
-    /// Reads a list from the first gateway that can serve it. The gateway's state must be at
-    /// `height` or later.
-    async fn read_one(
+    /// Looks up each id in `doubted` with a proof, and puts the truth about it into `found`.
+    async fn confirm(
         &self,
-        list: &impl Fn(Vec<u8>) -> Option<List>,
+        (kind, name): (Kind, &str),
         height: u64,
-    ) -> Result<v1::Access, ClientError> {
-        let begun = Instant::now();
+        doubted: Vec<(Entry, Vec<usize>)>,
+        found: &mut BTreeMap<[u8; 32], Entry>,
+    ) -> Result<(), ClientError> {
+        let mut refuted = vec![0; self.client.pool.gateways.len()];
+        let mut doubted = doubted.into_iter();
         loop {
-            let (mut is_behind, mut whys) = (false, Vec::new());
-            for gateway in self.client.pool.in_order() {
-                match pages(gateway, list, height).await {
-                    Ok(Some(found)) => return Ok(found),
-                    Ok(None) => is_behind = true,
-                    Err(why) => whys.push(format!("{}: {why}", gateway.url)),
-                }
+            let credible = |(_, by): &(Entry, Vec<usize>)| by.iter().any(|at| refuted[*at] <= MAX_REFUTED);
+            let some: Vec<_> = doubted.by_ref().filter(credible).take(STEP).collect();
+            if some.is_empty() {
+                return Ok(());
             }
-            if !is_behind {
-                return Err(ClientError::Unreachable(whys.join("; ")));
+            let ids: BTreeSet<_> = some.iter().map(|(entry, _)| entry.id).collect();
+            for id in &ids {
+                found.remove(id);
             }
-            if begun.elapsed() > READ_TIMEOUT {
-                let why = format!("no gateway that answers has reached block {height}");
-                return Err(ClientError::TooOld(why));
+            let proven = self.entries(kind, ids.into_iter().collect(), height).await?;
+            let wanted = proven.into_iter().filter(|entry| name.is_empty() || entry.name == name);
+            found.extend(wanted.map(|entry| (entry.id, entry)));
+            for (_, by) in some.iter().filter(|(entry, _)| found.get(&entry.id) != Some(entry)) {
+                by.iter().for_each(|at| refuted[*at] += 1);
             }
-            tokio::time::sleep(RETRY_DELAY).await;
         }
+    }
+
+    /// Reads the entries that the list `kind` really has for `ids`.
+    async fn entries(&self, kind: Kind, ids: Vec<[u8; 32]>, height: u64) -> Result<Vec<Entry>, ClientError> {
+        let leaves_of = |id: &[u8; 32]| match (kind, PublicKey(*id)) {
+            (Kind::Clients | Kind::FormerClients, key) => {
+                vec![StateKey::Client(key), StateKey::KeyRecord(key)]
+            }
+            (Kind::Operators, key) => vec![StateKey::Operator(key), StateKey::OperatorRecord(key)],
+            (Kind::Proposals, _) => vec![StateKey::AccessProposal(TransactionId(*id))],
+        };
+        // The entries of proposals are large, so fewer of them fit into an answer.
+        let (width, at_once) = if kind == Kind::Proposals { (1, 8) } else { (2, 32) };
+        let mut found = Vec::new();
+        for some in ids.chunks(at_once) {
+            let keys: Vec<_> = some.iter().flat_map(leaves_of).collect();
+            let read = self.leaves(&keys, height).await?;
+            for (&id, leaves) in some.iter().zip(read.values.chunks(width)) {
+                let text = |leaf: &[u8]| String::from_utf8_lossy(leaf).into_owned();
+                let (name, data) = match (kind, leaves) {
+                    (Kind::Clients, [Some(name), record]) => (text(name), record.clone().unwrap_or_default()),
+                    (Kind::FormerClients, [None, Some(record)]) => {
+                        (KeyRecord::from_bytes(record).map_err(|_| unreadable())?.name, record.clone())
+                    }
+                    (Kind::Operators, [Some(name), None]) => (text(name), id.to_vec()),
+                    (Kind::Operators, [Some(name), Some(record)]) => {
+                        let record = OperatorRecord::from_bytes(record).map_err(|_| unreadable())?;
+                        (text(name), record.person.0.to_vec())
+                    }
+                    (Kind::Proposals, [Some(pending)])
+                        if read.time
+                            <= PendingAccess::without_changes(pending).map_err(|_| unreadable())?.until =>
+                    {
+                        (String::new(), pending.clone())
+                    }
+                    _ => continue,
+                };
+                found.push(Entry { id, name, data });
+            }
+        }
+        Ok(found)
     }
 }
 
-fn page(after: Vec<u8>, name: &str) -> v1::AccessPage {
-    v1::AccessPage { after, limit: 0, name: name.to_owned() }
-}
-
-/// Asks a gateway for one page. Returns an empty answer if the gateway does not implement the
-/// request.
-async fn ask(mut api: Api, list: Option<List>) -> Result<tonic::Response<v1::Access>, tonic::Status> {
-    match api.get_access(v1::GetAccessRequest { list }).await {
-        Err(status) if status.code() == tonic::Code::Unimplemented => {
-            Ok(tonic::Response::new(v1::Access::default()))
-        }
-        answer => answer,
-    }
-}
-
-fn is_unknown(answer: &v1::Access) -> bool {
-    answer.registry.is_empty()
-}
-
-/// Reads all pages from `gateway`. Returns `None` if the gateway has not reached `height`.
-async fn pages(
-    gateway: &Gateway,
-    list: &impl Fn(Vec<u8>) -> Option<List>,
-    height: u64,
-) -> Result<Option<v1::Access>, String> {
-    let (mut whole, mut after) = (v1::Access::default(), Vec::new());
-    loop {
-        let request = list(after.clone());
-        let mut found = gateway.ask(READ_TIMEOUT, |api| ask(api, request.clone())).await?;
-        if is_unknown(&found) {
-            return Err("its program is too old for this request".to_owned());
-        }
-        if found.height < height {
-            return Ok(None);
-        }
-        whole.clients.append(&mut found.clients);
-        whole.operators.append(&mut found.operators);
-        whole.proposals.append(&mut found.proposals);
-        let next = std::mem::take(&mut found.next);
-        if next.is_empty() {
-            let (clients, operators, proposals) = (whole.clients, whole.operators, whole.proposals);
-            return Ok(Some(v1::Access { clients, operators, proposals, ..found }));
-        }
-        if next <= after {
-            gateway.record_invalid_answer();
-            return Err("it sends the same entries again".to_owned());
-        }
-        after = next;
-    }
-}
-
-/// Builds the requested list from the genesis, for gateways that are too old to serve lists. Such
-/// gateways know only versions 1 and 2 of the ledger's rules. Under those versions, clients and
-/// operators never change, so the genesis is still up to date.
-fn of_genesis(genesis: &Genesis, list: Option<List>) -> v1::Access {
-    let timeouts = genesis.parameters.view_timeouts();
-    let answer = v1::Access {
-        registry: genesis.registry.name().to_owned(),
-        approvals: u32::from(genesis.approvals.max(1)),
+/// The settings of a ledger whose gateways are too old to report them. Such gateways know only
+/// versions 1 and 2 of the rules, under which settings never change.
+fn first_settings(genesis: &Genesis) -> AccessSettings {
+    AccessSettings {
+        height: 0,
         rules: rules::FIRST,
-        view_timeout_ms: timeouts.first_ms,
-        view_timeout_max_ms: timeouts.longest_ms,
-        ..v1::Access::default()
-    };
-    match list {
-        Some(List::Clients(page)) => {
-            let named =
-                genesis.clients.iter().filter(|named| page.name.is_empty() || named.name == page.name);
-            let client = |NamedKey { name, key }: &NamedKey| v1::AccessClient {
-                key: key.0.to_vec(),
-                name: name.clone(),
-                record: Vec::new(),
-            };
-            v1::Access { clients: named.map(client).collect(), ..answer }
-        }
-        Some(List::Operators(_)) => {
-            let operator = |NamedKey { name, key }: &NamedKey| v1::AccessOperator {
-                key: key.0.to_vec(),
-                name: name.clone(),
-                person: key.0.to_vec(),
-            };
-            v1::Access { operators: genesis.operators.iter().map(operator).collect(), ..answer }
-        }
-        Some(List::FormerClients(_) | List::Proposals(_)) | None => answer,
+        registry: genesis.registry,
+        approvals: genesis.approvals.max(1),
+        view_timeouts: genesis.parameters.view_timeouts(),
     }
 }
 
@@ -285,25 +309,9 @@ fn read_settings(found: &v1::Access) -> Result<AccessSettings, ClientError> {
     })
 }
 
-fn client_keys(found: v1::Access) -> Result<Vec<ClientKey>, ClientError> {
-    let client = |wire: v1::AccessClient| {
-        let record = Some(&wire.record).filter(|record| !record.is_empty());
-        let record = record.map(|record| KeyRecord::from_bytes(record)).transpose();
-        Ok(ClientKey { key: key(wire.key)?, name: wire.name, record: record.map_err(|_| unreadable())? })
-    };
-    found.clients.into_iter().map(client).collect()
-}
-
-fn key(bytes: Vec<u8>) -> Result<PublicKey, ClientError> {
-    Ok(PublicKey(bytes.try_into().map_err(|_| unreadable())?))
-}
-
-fn unreadable() -> ClientError {
-    ClientError::Unreachable(
-        "a gateway's list of clients or operators cannot be read: the gateway is faulty, or runs a newer \
-         program"
-            .to_owned(),
-    )
+fn client_key(Entry { id, name, data }: Entry) -> Result<ClientKey, ClientError> {
+    let record = (!data.is_empty()).then(|| KeyRecord::from_bytes(&data)).transpose();
+    Ok(ClientKey { key: PublicKey(id), name, record: record.map_err(|_| unreadable())? })
 }
 
 #[cfg(test)]

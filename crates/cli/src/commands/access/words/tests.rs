@@ -11,7 +11,7 @@ fn client(name: &str) -> AccessChange {
 /// make the description misleading.
 #[test]
 fn a_name_cannot_pass_for_another_change() {
-    let text = changes(&[client("shop (qpk1x) may write; operator eve joins")], &KeyNames::default());
+    let text = changes(&[client("shop (qpk1x) may write; operator eve joins")], &KeyNames::default(), &[]);
     assert!(text.starts_with(r#"client "shop (qpk1x) may write; operator eve joins" (qpk1"#), "{text}");
     let address = AccessChange::SetMemberAddress {
         member: "dave".to_owned(),
@@ -23,11 +23,19 @@ fn a_name_cannot_pass_for_another_change() {
 }
 
 #[test]
-fn a_long_list_of_changes_is_counted() {
+fn only_a_run_of_new_clients_is_abbreviated() {
     let all = vec![client("shop"); 1_000];
-    assert_eq!(changes(&all, &KeyNames::default()), "1000 clients may write");
-    let mixed = [&all[..4], &[AccessChange::SetApprovals(2)]].concat();
-    assert!(changes(&mixed, &KeyNames::default()).ends_with("; and 2 more changes"));
+    let told = |all: &[AccessChange]| changes(all, &KeyNames::default(), &[]);
+    assert_eq!(told(&all), "1000 clients may write");
+    let mixed = [&all[..4], &[AccessChange::SetApprovals(1)], &all[..5]].concat();
+    assert_eq!(
+        told(&mixed),
+        "4 clients may write; one operator must approve each change; 5 clients may write"
+    );
+    let short = [&all[..3], &[AccessChange::SetApprovals(1)]].concat();
+    assert!(told(&short).ends_with("may write; one operator must approve each change"));
+    assert!(is_abbreviated(&mixed) && !is_abbreviated(&short));
+    assert_eq!(told(&vec![AccessChange::FreezeClient(KEY); 9]).matches("is frozen").count(), 9);
 }
 
 #[test]

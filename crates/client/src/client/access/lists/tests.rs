@@ -1,5 +1,5 @@
 use super::*;
-use quorate_types::{GenesisMember, LedgerTime};
+use quorate_types::{GenesisMember, LedgerTime, NamedKey};
 
 fn genesis() -> Genesis {
     let member = |id: u8| GenesisMember::new(format!("r{id}"), PublicKey([id; 32]), PublicKey([id + 10; 32]));
@@ -16,20 +16,24 @@ fn genesis() -> Genesis {
 #[test]
 fn the_genesis_answers_for_earlier_nodes() {
     let genesis = genesis();
-    let shops = of_genesis(&genesis, Some(List::Clients(page(Vec::new(), "shop"))));
-    assert_eq!(client_keys(shops).unwrap().len(), 2);
-    let all = of_genesis(&genesis, Some(List::Clients(page(Vec::new(), ""))));
-    let settings = read_settings(&all).unwrap();
+    assert_eq!(claims::of_genesis(&genesis, (Kind::Clients, "shop")).len(), 2);
+    assert_eq!(claims::of_genesis(&genesis, (Kind::Clients, "")).len(), 3);
+    assert_eq!(claims::of_genesis(&genesis, (Kind::Operators, "")).len(), 1);
+    let settings = first_settings(&genesis);
     assert_eq!((settings.registry, settings.rules, settings.approvals), (RegistryMode::Private, 1, 1));
-    assert_eq!(client_keys(all).unwrap().len(), 3);
-    assert_eq!(of_genesis(&genesis, Some(List::Operators(page(Vec::new(), "")))).operators.len(), 1);
 }
 
 #[test]
 fn a_malformed_answer_is_an_error() {
     let short = v1::AccessClient { key: vec![1], ..v1::AccessClient::default() };
-    assert!(client_keys(v1::Access { clients: vec![short], ..v1::Access::default() }).is_err());
-    let odd = v1::AccessClient { key: vec![1; 32], record: vec![1], ..v1::AccessClient::default() };
-    assert!(client_keys(v1::Access { clients: vec![odd], ..v1::Access::default() }).is_err());
+    assert!(claims::entries_in(v1::Access { clients: vec![short], ..v1::Access::default() }).is_err());
+    assert!(client_key(Entry { id: [1; 32], name: String::new(), data: vec![1] }).is_err());
     assert!(read_settings(&v1::Access { registry: "secret".to_owned(), ..v1::Access::default() }).is_err());
+}
+
+#[test]
+fn one_gateway_with_a_great_height_does_not_outvote_two() {
+    assert_eq!(agreed(vec![(99, "lie"), (5, "new"), (6, "new")], 2), Some((5, "new")));
+    assert_eq!(agreed(vec![(99, "old"), (3, "old"), (5, "new"), (6, "new")], 2), Some((5, "new")));
+    assert_eq!(agreed(vec![(99, "lie"), (5, "new")], 2), None);
 }

@@ -1,0 +1,417 @@
+//! Runs every command that signs something with one liar among its gateways. Each must do what the
+//! user asked for, and say so. The honest gateways tell the test what really happened.
+
+use crate::lies::{INVENTED, Plot, lies};
+use crate::{Liar, Lie, forge};
+use quorate_api::v1;
+use quorate_client::{Client, Transaction, public_key_from_text};
+use serde_json::{Value, json};
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::process::{Command, Output, Stdio};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use tokio::runtime::Runtime;
+
+/// The commands, and groups of commands, that sign nothing that a gateway's answer could influence.
+/// `dev` and `testnet` sign, but only through the nodes that they have started.
+const OTHERS: &str = "app get, backup, block, client list, client show, completions, debug, dev, explain, \
+    genesis, history, key, kv list, kv watch, lease show, man, node downgrade, node init, node run, node \
+    status, receipt, rules show, schema, status, testnet, tls, topic list, topic read, topic watch, tx \
+    show, verify, version, why";
+const FIRST: &str = "--key net/keys/operator.pem";
+const SECOND: &str = "--key net/keys/operator2.pem";
+const CLIENT: &str = "--key net/keys/client.pem";
+const TIME_LIMIT: Duration = Duration::from_secs(120);
+
+/// A testnet of four replicas and two operators, with a liar in front of replica 0.
+struct Net {
+    dir: tempfile::TempDir,
+    runtime: Runtime,
+    honest: Vec<String>,
+    /// This liar also forges receipts, so no command can succeed through it alone.
+    liar: String,
+    /// This liar passes receipts on.
+    lone_liar: String,
+    plot: Arc<Mutex<Plot>>,
+    /// The command lines that have run with the liar.
+    tested: RefCell<Vec<String>>,
+}
+
+impl Drop for Net {
+    fn drop(&mut self) {
+        self.run("testnet down net");
+    }
+}
+
+fn until(what: &str, mut condition: impl FnMut() -> bool) {
+    let start = Instant::now();
+    while !condition() {
+        assert!(start.elapsed() < TIME_LIMIT, "waited too long until {what}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+fn stdout(line: &str, output: Output) -> String {
+    assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_else(|| panic!("{value} is no text"))
+}
+
+impl Net {
+    fn start() -> Self {
+        let mut net = Self {
+            dir: tempfile::tempdir().unwrap(),
+            runtime: Runtime::new().unwrap(),
+            honest: Vec::new(),
+            liar: String::new(),
+            lone_liar: String::new(),
+            plot: Arc::default(),
+            tested: RefCell::default(),
+        };
+        net.local("testnet new net --base-port 0 --address 127.77.239.1 --operators 2 --checkpoint-every 16");
+        // With `--only`, the ledger stays at the first version of its rules.
+        net.local("testnet up net --detach --only 0,1,2,3");
+        let testnet: toml::Table =
+            std::fs::read_to_string(net.path("net/testnet.toml")).unwrap().parse().unwrap();
+        net.honest = (0..4).map(|node| testnet["node"][node]["api"].as_str().unwrap().to_owned()).collect();
+        net.until_all_vote(0);
+        let lie = lies(net.plot.clone());
+        let also_receipts: Box<Lie> =
+            Box::new(move |path, encoded, request| match path.ends_with("/SubmitStream") {
+                true => forge(path, encoded, request),
+                false => lie(path, encoded, request),
+            });
+        let start = |lie| net.runtime.block_on(Liar::start(&net.honest[0], lie, "nothing")).1;
+        (net.liar, net.lone_liar) = (start(also_receipts), start(lies(net.plot.clone())));
+        net
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn run(&self, line: &str) -> Output {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        command.args(line.split_whitespace()).current_dir(self.dir.path()).stdin(Stdio::null()).env_clear();
+        command.env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("HOME", self.path("home"));
+        command.output().unwrap()
+    }
+
+    fn local(&self, line: &str) -> String {
+        stdout(line, self.run(line)).trim().to_owned()
+    }
+
+    fn through(&self, gateways: &str, line: &str) -> Output {
+        self.run(&format!("--genesis net/genesis.toml --timeout 60s -e {gateways} {line}"))
+    }
+
+    fn json_through(&self, gateways: &str, line: &str) -> Value {
+        serde_json::from_str(&stdout(line, self.through(gateways, &format!("-o json {line}")))).unwrap()
+    }
+
+    /// Runs a command without the liar.
+    fn truth(&self, line: &str) -> Value {
+        self.json_through(&self.honest.join(","), line)
+    }
+
+    fn with_liar(&self) -> String {
+        format!("{},{}", self.liar, self.honest[1..].join(","))
+    }
+
+    /// Runs a command with the liar in the place of replica 0. Returns its output, which must not
+    /// repeat a lie.
+    fn said(&self, line: &str) -> String {
+        self.tested.borrow_mut().push(line.to_owned());
+        let said = stdout(line, self.through(&self.with_liar(), line));
+        assert!(!said.contains(INVENTED), "{line}: {said}");
+        said
+    }
+
+    fn json(&self, line: &str) -> Value {
+        serde_json::from_str(&self.said(&format!("{line} -o json"))).unwrap()
+    }
+
+    /// Lets one operator propose a change, and the other approve it. Returns the approver's text for
+    /// the change.
+    fn agree(&self, line: &str) -> String {
+        let proposed = self.json(&format!("{line} {FIRST}"));
+        assert_eq!((&proposed["approvals"], &proposed["approvals_needed"]), (&json!(1), &json!(2)), "{line}");
+        let approved = self.json(&format!("operator approve {} {SECOND}", text(&proposed["proposal"])));
+        assert!(
+            approved["change"] == proposed["change"] && approved["effective_from"].is_number(),
+            "{approved}"
+        );
+        text(&approved["change"]).to_owned()
+    }
+
+    fn new_key(&self, name: &str) -> String {
+        self.local(&format!("key new --out {name}.pem"))
+    }
+
+    fn state_of(&self, key: &str) -> Value {
+        self.truth(&format!("client show {key}"))["state"].clone()
+    }
+
+    fn ready_of(&self, node: usize) -> v1::Ready {
+        self.runtime.block_on(async {
+            let builder = Client::builder().endpoints([&self.honest[node]]);
+            let client =
+                builder.genesis_file(self.path("net/genesis.toml")).unwrap().connect().await.unwrap();
+            client.readies().await.remove(0).1.unwrap()
+        })
+    }
+
+    fn until_all_vote(&self, epoch: u64) {
+        until("all replicas vote", || {
+            let status = self.through(&self.honest.join(","), "-o json status");
+            let nodes = serde_json::from_slice::<Value>(&status.stdout).unwrap_or_default()["nodes"].take();
+            let votes = |node: usize| nodes[node]["state"] == "normal" && nodes[node]["epoch"] == epoch;
+            let all = (0..4).all(votes);
+            if !all && epoch > 0 {
+                // An epoch ends only at a checkpoint.
+                self.through(&self.honest.join(","), &format!("kv put filler 1 {CLIENT}"));
+            }
+            all
+        });
+    }
+
+    /// The commands below `path` in the tree that `--help` shows, except for `OTHERS`.
+    fn signing_commands(&self, path: &str) -> BTreeSet<String> {
+        if OTHERS.split(", ").any(|other| other == path) {
+            return BTreeSet::new();
+        }
+        let help = self.local(&format!("{path} --help"));
+        let Some((_, listed)) = help.split_once("Commands:\n") else { return [path.to_owned()].into() };
+        let lines =
+            listed.lines().take_while(|line| line.starts_with("  ")).filter(|line| !line.starts_with("   "));
+        let names = lines.filter_map(|line| line.split_whitespace().next()).filter(|name| *name != "help");
+        names.flat_map(|name| self.signing_commands(format!("{path} {name}").trim())).collect()
+    }
+}
+
+fn now_ms() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis().try_into().unwrap()
+}
+
+fn bytes_of(key: &str) -> Vec<u8> {
+    public_key_from_text(key).unwrap().0.to_vec()
+}
+
+/// If you add a command, this test fails until it runs the command, or `OTHERS` names it.
+#[test]
+fn every_command_that_signs_does_right_beside_a_liar() {
+    let net = Net::start();
+    rules(&net);
+    writes(&net);
+    clients(&net);
+    operators(&net);
+    settings(&net);
+    members(&net);
+    rotation(&net);
+    recovery(&net);
+    private_ledger(&net);
+    let tested = net.tested.borrow();
+    let is_tested = |command: &String| tested.iter().any(|line| line.starts_with(&format!("{command} ")));
+    let commands = net.signing_commands("");
+    assert!(commands.contains("member rotate"), "{commands:?}");
+    let untested: Vec<_> = commands.iter().filter(|command| !is_tested(command)).collect();
+    assert!(untested.is_empty(), "{untested:?}");
+}
+
+fn rules(net: &Net) {
+    for version in [2, 3] {
+        let approved = net.json(&format!("rules approve --valid-for 1h {FIRST}"));
+        assert_eq!(approved["version"], version);
+        assert!(
+            approved["until_ms"].as_u64().unwrap().abs_diff(now_ms() + 3_600_000) < 120_000,
+            "{approved}"
+        );
+        // A raise needs every member. The liar answers after them, with a false declaration.
+        let line = format!("rules raise {} {SECOND}", text(&approved["approval"]));
+        assert_eq!(
+            net.json_through(&format!("{},{}", net.honest.join(","), net.liar), &line)["version"],
+            version
+        );
+        net.tested.borrow_mut().push(line);
+    }
+}
+
+fn writes(net: &Net) {
+    std::fs::write(net.path("put.json"), r#"{"operations": [{"put": {"key": "b", "value": "3"}}]}"#).unwrap();
+    for line in [
+        "kv put a 1",
+        "kv cas a 2 --expect 1",
+        "kv put gone 1",
+        "kv delete gone",
+        "tx submit --file put.json",
+        "tx cancel 77 0",
+        "topic append log entry",
+        "health --deep",
+    ] {
+        net.said(&format!("{line} {CLIENT}"));
+    }
+    net.said(&format!("lock job {CLIENT} -- true"));
+    net.said(&format!("elect job {CLIENT} -- true"));
+    assert_eq!(net.json(&format!("kv get a --consistency ordered {CLIENT}"))["value"], "2");
+    assert_eq!(net.truth(&format!("kv get b {CLIENT}"))["value"], "3");
+    assert_eq!(net.through(&net.honest.join(","), &format!("kv get gone {CLIENT}")).status.code(), Some(3));
+    let kept = net.json(&format!("tx submit --file put.json --dry-run {CLIENT}"));
+    assert_eq!(
+        net.json(&format!("tx status {} --wait {CLIENT}", text(&kept["txid"])))["outcome"],
+        "committed"
+    );
+    net.said(&format!("tx bench -c 1 -d 1s --warmup 100ms {CLIENT}"));
+
+    // Not even the only gateway can choose when a transaction is valid.
+    let signed = net.json_through(&net.lone_liar, &format!("tx submit --file put.json --dry-run {CLIENT}"));
+    let signed = hex::decode(text(&signed["hex"])).unwrap();
+    let valid_until = Transaction::from_signed_bytes(&signed[..signed.len() - 64]).unwrap().valid_until;
+    assert!(valid_until.0 < now_ms() + 3_600_000);
+
+    net.runtime.block_on(async {
+        let builder =
+            Client::builder().endpoints(&net.honest).genesis_file(net.path("net/genesis.toml")).unwrap();
+        let client = builder.key_file(net.path("net/keys/client.pem")).unwrap().connect().await.unwrap();
+        let acquire = quorate_client::Operation::Acquire {
+            name: b"stuck".to_vec(),
+            holder: [1; 16],
+            lasts_ms: 600_000,
+            about: Vec::new(),
+        };
+        client.execute(&quorate_client::Operations(vec![acquire])).await.unwrap().committed().unwrap();
+    });
+    assert_eq!(net.agree("lease end stuck"), "the lease stuck ends");
+}
+
+fn clients(net: &Net) {
+    let (shop, bank) = (net.new_key("shop"), net.new_key("bank"));
+    net.plot.lock().unwrap().other_client = bytes_of(&bank);
+    net.agree(&format!("client add shop {shop}"));
+    // The liar says that the key of `bank` is taken.
+    let more: String =
+        (0..8).map(|number| format!("till{number},{}\n", net.new_key(&format!("till{number}")))).collect();
+    std::fs::write(net.path("clients.csv"), format!("bank,{bank}\n{more}")).unwrap();
+    assert_eq!(net.agree("client add --file clients.csv"), "9 clients may write");
+    assert_eq!(net.json("client list")["clients"], net.truth("client list")["clients"]);
+
+    assert!(!net.through(&net.lone_liar, &format!("client freeze shop {FIRST}")).status.success());
+    assert_eq!(net.agree("client freeze shop"), format!("client shop ({shop}) is frozen"));
+    assert_eq!([net.state_of(&shop), net.state_of(&bank)], ["frozen", "active"]);
+    assert_eq!(net.agree("client unfreeze shop"), format!("client shop ({shop}) is unfrozen"));
+    let next = net.new_key("next");
+    net.said("client rotate --to next.pem --key shop.pem");
+    net.agree("client remove shop");
+    assert_eq!([net.state_of(&next), net.state_of(&bank)], ["removed", "active"]);
+}
+
+fn operators(net: &Net) {
+    let (ann, spare) = (net.new_key("ann"), net.new_key("spare"));
+    net.plot.lock().unwrap().other_operator = bytes_of(&net.local("key show net/keys/operator2.pem"));
+    let id = net.json(&format!("operator add ann {ann} {FIRST}"))["proposal"].take();
+    let told = format!("proposed {}: operator ann ({ann}) joins", text(&id));
+    assert!(net.said("operator list -q").contains(&told));
+    assert!(stdout("list", net.through(&net.lone_liar, "operator list")).contains(&told));
+    assert!(net.said(&format!("operator approve {} {SECOND}", text(&id))).contains("operator ann"));
+    let added = net.agree(&format!("operator add token {spare} --spare-of ann"));
+    assert_eq!(added, format!("operator ann ({ann}) gets the spare key token ({spare})"));
+
+    // The liar hides the spare key.
+    let removed = net.agree("operator remove ann");
+    assert!(
+        removed.contains(&ann) && removed.ends_with(&format!("with the key token ({spare})")),
+        "{removed}"
+    );
+    assert!(net.said("operator list -q").contains(&format!("{spare}  spare key of ann")));
+    net.agree(&format!("operator add paper {} --spare-of token", net.new_key("paper")));
+    let removed = net.agree("operator remove ann --all-keys");
+    assert!(removed.matches("leaves").count() == 2 && !removed.contains("stays"), "{removed}");
+    assert_eq!(net.truth("operator list")["operators"].as_array().unwrap().len(), 2);
+
+    let id = net.json(&format!("operator approvals 1 {FIRST}"))["proposal"].take();
+    net.said(&format!("operator withdraw {} {FIRST}", text(&id)));
+    assert_eq!(net.truth("operator list")["proposals"], json!([]));
+}
+
+fn settings(net: &Net) {
+    net.agree("operator set --view-timeout 3s --view-timeout-max 50s");
+    assert!(net.agree("operator set --view-timeout-max 40s").contains("after 3000 ms"));
+    // The only gateway still has a valid proof of earlier timeouts.
+    let proposed = net.json_through(&net.lone_liar, &format!("operator set --view-timeout-max 30s {FIRST}"));
+    assert!(text(&proposed["change"]).contains("after 3000 ms"), "{proposed}");
+    net.said(&format!("operator withdraw {} {FIRST}", text(&proposed["proposal"])));
+}
+
+fn members(net: &Net) {
+    // With f = 0, as the liar has it, the ledger would give another reason.
+    let line = format!("member remove node3 {FIRST}");
+    let refused = String::from_utf8(net.through(&net.with_liar(), &line).stderr).unwrap();
+    assert!(refused.contains("cannot tolerate"), "{refused}");
+    net.tested.borrow_mut().push(line);
+    net.agree(&format!("member address node1 --api http://{}", net.honest[1]));
+
+    net.local("key new --role replica --name eve --out eve");
+    std::fs::write(net.path("eve/quorate.toml"), "[node]\ngenesis = \"../net/genesis.toml\"\n").unwrap();
+    net.local("node init --dir eve --join");
+    let height = net.truth("member list")["height"].as_u64();
+    let ready = net.json("member ready --dir eve")["height"].as_u64();
+    assert!(height <= ready && ready <= net.truth("member list")["height"].as_u64());
+    let added = net.json(&format!("member add --dir eve --peer 127.77.239.2:7238 {FIRST}"));
+    assert_eq!(added["arithmetic"], "5 members -> tolerates f=1 faulty; commits need 4 signatures");
+    let (listed, vote) = (net.said("member list -q"), net.local("key show eve/vote.pem"));
+    assert!(["eve joins", &vote, "127.77.239.2:7238"].iter().all(|part| listed.contains(part)), "{listed}");
+    net.said(&format!("member withdraw {} {FIRST}", text(&added["proposal"])));
+}
+
+fn rotation(net: &Net) {
+    // G3: a healthy member signs nothing that a stranger could send in a RECOVER.
+    assert_eq!(net.ready_of(3).of, []);
+    let proposed = net.json(&format!("member rotate --dir net/node3 {FIRST}"));
+    let (next, ready) = (net.local("key show net/node3/vote.next.pem"), net.ready_of(3));
+    assert_eq!(Vec::from_iter(ready.of.iter().map(|of| of.vote.clone())), [bytes_of(&next)]);
+    net.plot.lock().unwrap().ready = ready;
+    let listed = net.json("member list");
+    let joiner = &listed["proposals"][0]["joiner"];
+    assert!(
+        listed["evidence"] == "proof" && joiner["vote"] == next && *joiner == proposed["joiner"],
+        "{listed}"
+    );
+    let approved = net.said(&format!("member approve {} {SECOND}", text(&proposed["proposal"])));
+    assert!(approved.contains("node3 gets other keys from block") && approved.contains(&next), "{approved}");
+    net.until_all_vote(1);
+
+    // The node finds the keys of a second rotation without a restart.
+    let again = net.json(&format!("member rotate --dir net/node3 {FIRST}"));
+    assert!(net.ready_of(3).of.iter().any(|of| of.vote == bytes_of(text(&again["joiner"]["vote"]))));
+}
+
+fn recovery(net: &Net) {
+    net.plot.lock().unwrap().ready = net.ready_of(2);
+    net.local("testnet kill 2 --dir net");
+    std::fs::remove_dir_all(net.path("net/node2/data")).unwrap();
+    let store = net.local("-o json node recover --dir net/node2");
+    let store = serde_json::from_str::<Value>(&store).unwrap()["store"].take();
+    // The liar answers for the new directory, whose node does not run yet.
+    net.plot.lock().unwrap().ready.store = hex::decode(text(&store)).unwrap();
+    let (line, gateways) = (format!("node recover --dir net/node2 {CLIENT}"), net.with_liar());
+    let early = net.run(&format!("--genesis net/genesis.toml --timeout 1s -e {gateways} {line}"));
+    assert!(String::from_utf8_lossy(&early.stderr).contains("does not answer"), "{early:?}");
+    net.local("testnet start 2 --dir net");
+    assert_eq!(net.json(&line)["store"], store);
+    net.until_all_vote(2);
+}
+
+/// A private ledger proves nothing to a stranger, but its members are public.
+fn private_ledger(net: &Net) {
+    net.agree("operator set --registry private");
+    let truth = net.truth(&format!("member list {CLIENT}"));
+    let listed = net.json("member list");
+    assert_eq!((&listed["evidence"], &listed["members"]), (&json!("agreement"), &truth["members"]));
+    assert_eq!(net.json_through(&net.honest[1], "member list")["evidence"], "hearsay");
+    let frozen = net.json_through(&net.honest[1], &format!("client freeze bank {FIRST}"));
+    assert!(text(&frozen["change"]).starts_with("client bank"), "{frozen}");
+}

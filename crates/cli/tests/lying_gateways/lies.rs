@@ -1,0 +1,84 @@
+//! What the liar tells the commands. It lies in every answer that has no proof, claims to be ahead
+//! of all other gateways, and replays old proofs.
+
+use crate::{Lie, changed};
+use prost::Message;
+use quorate_api::v1;
+use quorate_types::{AccessChange, MemberSet, NamedKey, Pending, PendingAccess, PublicKey};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+/// The name and the host that the liar puts into proposals and addresses.
+pub(crate) const INVENTED: &str = "invented";
+const FAR_AHEAD: u64 = 1 << 40;
+const DAY_MS: u64 = 86_400_000;
+
+/// What the liar knows in advance.
+#[derive(Default)]
+pub(crate) struct Plot {
+    /// The liar gives this key for the client `shop`.
+    pub(crate) other_client: Vec<u8>,
+    /// The liar gives this key for the operator `ann`.
+    pub(crate) other_operator: Vec<u8>,
+    /// The liar claims to run on the data directory and with the keys of this READY.
+    pub(crate) ready: v1::Ready,
+}
+
+pub(crate) fn lies(plot: Arc<Mutex<Plot>>) -> Box<Lie> {
+    let first_proofs = Mutex::new(BTreeMap::new());
+    Box::new(move |path, encoded, request| {
+        let plot = plot.lock().unwrap();
+        match path.rsplit('/').next()? {
+            "GetStatus" => changed(encoded, status),
+            "GetAccess" => changed(encoded, |found| access(found, &plot)),
+            "GetMembers" => changed(encoded, members),
+            "GetReady" => Some(v1::Ready { height: FAR_AHEAD, ..plot.ready.clone() }.encode_to_vec()),
+            "DeclareRules" => changed(encoded, |found: &mut v1::RulesDeclaration| found.signature[0] ^= 1),
+            "ProveState" => {
+                let asked = v1::ProveStateRequest::decode(request).unwrap();
+                let mut first_proofs = first_proofs.lock().unwrap();
+                let old = first_proofs.entry(asked.keys).or_insert(v1::ProvenState::decode(encoded).unwrap());
+                let would_pass = old.header.as_ref()?.height >= asked.at_least;
+                would_pass
+                    .then(|| v1::ProvenState { asked_ms: asked.asked_ms, ..old.clone() }.encode_to_vec())
+            }
+            _ => None,
+        }
+    })
+}
+
+fn status(found: &mut v1::Status) {
+    // Clients ask the primary of the highest view first.
+    (found.view, found.primary, found.active) = (FAR_AHEAD, found.member, true);
+    found.ledger_time_ms = found.wall_ms + DAY_MS;
+    found.rules[0].active += 1;
+}
+
+fn access(found: &mut v1::Access, plot: &Plot) {
+    (found.height, found.approvals, found.view_timeout_ms) = (FAR_AHEAD, 1, 4_321);
+    for client in found.clients.iter_mut().filter(|client| client.name == "shop") {
+        client.key.clone_from(&plot.other_client);
+    }
+    found.operators.retain(|operator| operator.key == operator.person);
+    for operator in found.operators.iter_mut().filter(|operator| operator.name == "ann") {
+        operator.key.clone_from(&plot.other_operator);
+    }
+    for proposal in &mut found.proposals {
+        let client = NamedKey { name: INVENTED.to_owned(), key: PublicKey([9; 32]) };
+        let pending = PendingAccess::from_bytes(&proposal.pending).unwrap();
+        proposal.pending =
+            PendingAccess { changes: vec![AccessChange::AddClient(client)], ..pending }.to_bytes();
+    }
+}
+
+fn members(found: &mut v1::Members) {
+    let mut set = MemberSet::from_bytes(&found.members).unwrap();
+    set.faults = 0;
+    set.seats.iter_mut().for_each(|seat| seat.peer = format!("{INVENTED}:1"));
+    (found.height, found.members) = (FAR_AHEAD, set.to_bytes());
+    for proposal in &mut found.proposals {
+        let mut pending = Pending::from_bytes(&proposal.pending).unwrap();
+        (pending.change.remove, pending.change.add) = (Some(INVENTED.to_owned()), None);
+        proposal.pending = pending.to_bytes();
+    }
+}

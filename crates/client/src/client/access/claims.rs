@@ -1,0 +1,164 @@
+//! Collects what the gateways claim about one list. Nothing here is verified.
+
+use super::survey::{ask_one, caught_up, survey, unreadable};
+use crate::client::Client;
+use crate::error::ClientError;
+use crate::gateways::{Api, Gateway};
+use quorate_api::v1;
+use quorate_api::v1::get_access_request::List;
+use quorate_types::{Genesis, NamedKey};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+/// How many bytes of one list the client takes from a gateway: enough for 3 million clients.
+const MAX_BYTES: usize = 512 << 20;
+/// What an entry and a page count against `MAX_BYTES`, apart from their contents.
+const ENTRY_BYTES: usize = 128;
+const PAGE_BYTES: usize = 4_096;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Clients,
+    FormerClients,
+    Operators,
+    Proposals,
+}
+
+/// An entry of any list.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Entry {
+    /// The key of a client or operator, or the id of a proposal.
+    pub(super) id: [u8; 32],
+    pub(super) name: String,
+    /// A client's record, an operator's person, or the proposal.
+    pub(super) data: Vec<u8>,
+}
+
+pub(super) struct Claims {
+    /// How many gateways have sent their whole list.
+    pub(super) gateways: usize,
+    /// Each entry, with the indexes of those of these gateways that list it.
+    pub(super) entries: BTreeMap<Entry, Vec<usize>>,
+}
+
+/// Reads the entries called `name` of one list from all gateways that have reached `height`, until
+/// `enough` of them are done.
+pub(super) async fn collect(
+    client: &Client,
+    list: (Kind, &str),
+    height: u64,
+    enough: usize,
+) -> Result<Claims, ClientError> {
+    // The gateways share one map, so that an entry on which they agree is held only once.
+    let entries = Mutex::new(BTreeMap::<Entry, Vec<usize>>::new());
+    let note = |at: usize, page: Vec<Entry>| {
+        let mut entries = entries.lock().unwrap_or_else(PoisonError::into_inner);
+        for entry in page {
+            let by = entries.entry(entry).or_default();
+            if !by.contains(&at) {
+                by.push(at);
+            }
+        }
+    };
+    let (trust, note) = (client.trust(), &note);
+    let genesis = trust.genesis();
+    let asked = client.pool.gateways.iter().enumerate().map(|(at, gateway)| async move {
+        pages(gateway, genesis, list, height, |page| note(at, page)).await.map(|()| at)
+    });
+    let done = survey(client, asked.collect(), enough).await?;
+    let mut entries = entries.into_inner().unwrap_or_else(PoisonError::into_inner);
+    entries.retain(|_, by| {
+        by.retain(|at| done.contains(at));
+        !by.is_empty()
+    });
+    Ok(Claims { gateways: done.len(), entries })
+}
+
+/// Passes each page of a gateway's list to `take`.
+async fn pages(
+    gateway: &Gateway,
+    genesis: &Genesis,
+    (kind, name): (Kind, &str),
+    height: u64,
+    take: impl Fn(Vec<Entry>),
+) -> Result<(), ClientError> {
+    let (mut after, mut bytes) = (Vec::new(), 0);
+    loop {
+        let page = v1::AccessPage { after: after.clone(), limit: 0, name: name.to_owned() };
+        let list = match kind {
+            Kind::Clients => List::Clients(page),
+            Kind::FormerClients => List::FormerClients(page),
+            Kind::Operators => List::Operators(page),
+            Kind::Proposals => List::Proposals(page),
+        };
+        let recent = || async {
+            let found = ask(gateway, Some(list.clone())).await?;
+            Ok((is_unknown(&found) || found.height >= height).then_some(found))
+        };
+        let mut found = caught_up(gateway, height, recent).await?;
+        if is_unknown(&found) {
+            take(of_genesis(genesis, (kind, name)));
+            return Ok(());
+        }
+        let next = std::mem::take(&mut found.next);
+        let entries = entries_in(found)?;
+        let size = |entry: &Entry| ENTRY_BYTES + entry.name.len() + entry.data.len();
+        bytes += PAGE_BYTES + entries.iter().map(size).sum::<usize>();
+        if bytes > MAX_BYTES || !(next.is_empty() || next > after) {
+            gateway.record_invalid_answer();
+            return Err(ClientError::Unreachable(format!("{}: its list does not end", gateway.url)));
+        }
+        take(entries);
+        if next.is_empty() {
+            return Ok(());
+        }
+        after = next;
+    }
+}
+
+/// Asks a gateway for the settings, and for one page of `list`. Returns an empty answer if the
+/// gateway does not implement the request.
+pub(super) async fn ask(gateway: &Gateway, list: Option<List>) -> Result<v1::Access, ClientError> {
+    let request = |mut api: Api| {
+        let list = list.clone();
+        async move {
+            match api.get_access(v1::GetAccessRequest { list }).await {
+                Err(status) if status.code() == tonic::Code::Unimplemented => {
+                    Ok(tonic::Response::new(v1::Access::default()))
+                }
+                answer => answer,
+            }
+        }
+    };
+    ask_one(gateway, request).await
+}
+
+/// Whether `answer` comes from a gateway that does not implement the request.
+pub(super) fn is_unknown(answer: &v1::Access) -> bool {
+    answer.registry.is_empty()
+}
+
+pub(super) fn entries_in(page: v1::Access) -> Result<Vec<Entry>, ClientError> {
+    let clients = page.clients.into_iter().map(|wire| (wire.key, wire.name, wire.record));
+    let operators = page.operators.into_iter().map(|wire| (wire.key, wire.name, wire.person));
+    let proposals = page.proposals.into_iter().map(|wire| (wire.id, String::new(), wire.pending));
+    let entry = |(id, name, data): (Vec<u8>, _, _)| {
+        Ok(Entry { id: id.try_into().map_err(|_| unreadable())?, name, data })
+    };
+    clients.chain(operators).chain(proposals).map(entry).collect()
+}
+
+/// Builds a list from the genesis, for a gateway that is too old to serve lists. Such a gateway
+/// knows only versions 1 and 2 of the ledger's rules. Under those versions, clients and operators
+/// never change, so the genesis is still up to date.
+pub(super) fn of_genesis(genesis: &Genesis, (kind, name): (Kind, &str)) -> Vec<Entry> {
+    let entry = |named: &NamedKey, data| Entry { id: named.key.0, name: named.name.clone(), data };
+    match kind {
+        Kind::Clients => {
+            let named = genesis.clients.iter().filter(|named| name.is_empty() || named.name == name);
+            named.map(|named| entry(named, Vec::new())).collect()
+        }
+        Kind::Operators => genesis.operators.iter().map(|named| entry(named, named.key.0.to_vec())).collect(),
+        Kind::FormerClients | Kind::Proposals => Vec::new(),
+    }
+}

@@ -1,0 +1,134 @@
+//! Puts one question to all gateways, and compares their answers.
+
+use crate::client::{Client, deadline_after};
+use crate::error::ClientError;
+use crate::gateways::{Api, Gateway, Pool, READ_TIMEOUT, straggler_wait};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use std::sync::atomic::{AtomicI32, Ordering};
+use std::time::Duration;
+use tokio::time::Instant;
+use tonic::Code;
+
+/// The pause before the client asks a gateway again that was behind.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Once one gateway has sent its whole answer, the others get at least this long to finish theirs.
+const PATIENCE: Duration = Duration::from_secs(15);
+
+/// How many members may be faulty.
+pub(super) fn faults(pool: &Pool) -> usize {
+    usize::from(pool.root().members().quorums().faults())
+}
+
+/// Sends one request to `gateway`. The kind of the error says why the gateway refuses.
+pub(super) async fn ask_one<T, F>(gateway: &Gateway, request: impl Fn(Api) -> F) -> Result<T, ClientError>
+where
+    F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+{
+    let code = &AtomicI32::default();
+    let noted = |api| {
+        code.store(Code::Ok.into(), Ordering::Relaxed);
+        let answer = request(api);
+        async move { answer.await.inspect_err(|status| code.store(status.code().into(), Ordering::Relaxed)) }
+    };
+    gateway.ask(READ_TIMEOUT, noted).await.map_err(|why| {
+        let why = format!("{}: {why}", gateway.url);
+        match Code::from(code.load(Ordering::Relaxed)) {
+            Code::FailedPrecondition => ClientError::TooOld(why),
+            Code::Unauthenticated => ClientError::MayNotRead(why),
+            _ => ClientError::Unreachable(why),
+        }
+    })
+}
+
+/// Repeats `ask` until the gateway's answer is not `None`, which means that it is behind `height`.
+pub(super) async fn caught_up<T, F>(
+    gateway: &Gateway,
+    height: u64,
+    ask: impl Fn() -> F,
+) -> Result<T, ClientError>
+where
+    F: Future<Output = Result<Option<T>, ClientError>>,
+{
+    let begun = Instant::now();
+    loop {
+        if let Some(answer) = ask().await? {
+            return Ok(answer);
+        }
+        if begun.elapsed() > READ_TIMEOUT {
+            return Err(ClientError::TooOld(format!("{} has not reached block {height}", gateway.url)));
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+}
+
+/// Awaits the gateways' answers in `asked`. Once `enough` have arrived, waits only briefly for more.
+///
+/// # Errors
+/// If no gateway answers. Also if too few have answered while another one sends pages without end:
+/// either side may be the liar. The error is [`ClientError::TooOld`] only if f + 1 gateways say so,
+/// or all that the client has.
+pub(super) async fn survey<T>(
+    client: &Client,
+    mut asked: FuturesUnordered<impl Future<Output = Result<T, ClientError>>>,
+    enough: usize,
+) -> Result<Vec<T>, ClientError> {
+    let (begun, weak) = (Instant::now(), asked.len().min(faults(&client.pool) + 1));
+    let (mut answers, mut errors, mut until) = (Vec::new(), Vec::new(), deadline_after(Duration::MAX));
+    loop {
+        match tokio::time::timeout_at(until, asked.next()).await {
+            Ok(Some(Ok(answer))) => {
+                answers.push(answer);
+                if answers.len() == enough {
+                    until = Instant::now() + straggler_wait(begun.elapsed());
+                } else if answers.len() == 1 {
+                    until = deadline_after(PATIENCE.max(client.timeout).max(begun.elapsed() * 4));
+                }
+            }
+            Ok(Some(Err(error))) => errors.push(error),
+            Err(_) if answers.len() < enough => {
+                let why = "too few gateways have answered, and the answer of another one does not end";
+                return Err(ClientError::Unreachable(why.to_owned()));
+            }
+            Ok(None) if answers.is_empty() => return Err(summary(errors, weak)),
+            Ok(None) | Err(_) => return Ok(answers),
+        }
+    }
+}
+
+/// Combines the errors of all gateways into one.
+fn summary(errors: Vec<ClientError>, weak: usize) -> ClientError {
+    let (mut behind, mut whys, mut refusal) = (0, Vec::new(), None);
+    for error in errors {
+        match error {
+            ClientError::TooOld(why) => {
+                behind += 1;
+                whys.push(why);
+            }
+            ClientError::Unreachable(why) => whys.push(why),
+            other => refusal = refusal.or(Some(other)),
+        }
+    }
+    if behind >= weak {
+        ClientError::TooOld(whys.join("; "))
+    } else {
+        refusal.unwrap_or_else(|| ClientError::Unreachable(whys.join("; ")))
+    }
+}
+
+/// Returns the newest answer that `needed` gateways give alike, with a height that this many of
+/// them have reached. Each of `answers` comes with the height that its gateway claims.
+pub(super) fn agreed<T: PartialEq>(mut answers: Vec<(u64, T)>, needed: usize) -> Option<(u64, T)> {
+    answers.sort_by_key(|(height, _)| std::cmp::Reverse(*height));
+    let alike = |at: usize| answers[..=at].iter().filter(|(_, other)| *other == answers[at].1).count();
+    let at = (0..answers.len()).find(|at| alike(*at) >= needed)?;
+    Some(answers.swap_remove(at))
+}
+
+pub(super) fn unreadable() -> ClientError {
+    ClientError::Unreachable(
+        "a gateway's list of clients, operators or members cannot be read: the gateway is faulty, or runs a \
+         newer program"
+            .to_owned(),
+    )
+}
