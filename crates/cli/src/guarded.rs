@@ -12,6 +12,7 @@ mod tree;
 use crate::failure::{Failure, Result};
 use crate::output::to_stderr;
 use crate::parent::die_with;
+use crate::process::read_text;
 use nix::sys::prctl::{set_child_subreaper, set_pdeathsig};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::{Pid, getpgid, getpgrp};
@@ -230,7 +231,7 @@ pub(crate) async fn end_rest(grace: Duration, spared: &[Pid]) {
 /// or a full pipe cannot block the guard.
 fn report(pid: Pid, why: &'static str) {
     std::thread::spawn(move || {
-        let name = std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
+        let name = read_text(format!("/proc/{pid}/comm")).unwrap_or_default();
         to_stderr(format_args!("quorate: process {pid} ({}) still runs: {why}", name.trim()));
     });
 }

@@ -2,10 +2,16 @@
 
 use std::path::Path;
 
+/// Reads a file in /proc. Its text need not be UTF-8: a program's name may hold any bytes, and Linux
+/// cuts it after 15 of them, even inside a character.
+pub(crate) fn read_text(path: impl AsRef<Path>) -> Option<String> {
+    Some(String::from_utf8_lossy(&std::fs::read(path).ok()?).into_owned())
+}
+
 /// When a process started, in clock ticks since boot. Pids are reused, but a pid and a start time
 /// together identify one process.
 pub(crate) fn start_time(pid: u32) -> Option<u64> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let stat = read_text(format!("/proc/{pid}/stat"))?;
     // The second field is the program's name in parentheses. The name itself may contain spaces and
     // parentheses, so count the fields after the last closing parenthesis.
     let rest = stat.rsplit_once(')')?.1;
@@ -15,7 +21,7 @@ pub(crate) fn start_time(pid: u32) -> Option<u64> {
 /// Describes the local process that listens on `port`. Returns `None` if /proc does not show the
 /// process to this user.
 pub(crate) fn holder_of_port(protocol: &str, port: u16) -> Option<String> {
-    let table = std::fs::read_to_string(format!("/proc/net/{protocol}")).ok()?;
+    let table = read_text(format!("/proc/net/{protocol}"))?;
     let wanted = format!(":{port:04X}");
     let inode = table.lines().skip(1).find_map(|line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
@@ -28,8 +34,7 @@ pub(crate) fn holder_of_port(protocol: &str, port: u16) -> Option<String> {
             continue;
         };
         if owns(&process.path(), &socket) {
-            let command = std::fs::read(process.path().join("cmdline")).unwrap_or_default();
-            let command = String::from_utf8_lossy(&command).replace('\0', " ");
+            let command = read_text(process.path().join("cmdline")).unwrap_or_default().replace('\0', " ");
             return Some(format!("process {pid} \"{}\" listens on it", command.trim()));
         }
     }

@@ -131,8 +131,8 @@ async fn terms(context: &Context, hold: &Hold, restart: bool) -> Result<u8> {
 }
 
 fn host() -> String {
-    std::fs::read_to_string("/proc/sys/kernel/hostname")
-        .map_or_else(|_| "?".to_owned(), |name| name.trim().to_owned())
+    crate::process::read_text("/proc/sys/kernel/hostname")
+        .map_or_else(|| "?".to_owned(), |name| name.trim().to_owned())
 }
 
 fn failure(error: LeaseError) -> Failure {

@@ -1,5 +1,6 @@
 //! Finds the descendants of a process by reading /proc.
 
+use crate::process::read_text;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
@@ -31,7 +32,7 @@ fn processes() -> Vec<Process> {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let stats = entries
         .filter(|entry| entry.file_name().as_encoded_bytes().first().is_some_and(u8::is_ascii_digit))
-        .filter_map(|entry| std::fs::read_to_string(entry.path().join("stat")).ok());
+        .filter_map(|entry| read_text(entry.path().join("stat")));
     stats.filter_map(|stat| parse(&stat)).collect()
 }
 
@@ -129,6 +130,27 @@ mod tests {
         assert_eq!(below(&all, 5), [7, 9, 2, 3]);
         assert_eq!(below(&all, 11), [0; 0]);
         assert_eq!(below(&without(all.to_vec(), &[Pid::from_raw(9)]), 5), [7]);
+    }
+
+    #[test]
+    fn a_process_whose_name_is_not_utf8_is_found_with_its_children() {
+        use std::io::{BufRead, BufReader};
+        use std::process::{Command, Stdio};
+        // The inner shell prints its pid, and both end when their input does.
+        let script = r"printf 'job\321' > /proc/$$/comm; sh -c 'echo $$; read line'; exit";
+        let mut shell = Command::new("sh");
+        let mut shell =
+            shell.args(["-c", script]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut inner = String::new();
+        BufReader::new(shell.stdout.take().unwrap()).read_line(&mut inner).unwrap();
+        let name = std::fs::read(format!("/proc/{}/comm", shell.id())).unwrap();
+        let found = below(&processes(), Pid::this().as_raw());
+        let started = crate::process::start_time(shell.id());
+        shell.wait().unwrap();
+        assert_eq!(name, b"job\xd1\n");
+        assert!(found.contains(&i32::try_from(shell.id()).unwrap()));
+        assert!(found.contains(&inner.trim().parse().unwrap()));
+        assert!(started.is_some());
     }
 
     #[test]

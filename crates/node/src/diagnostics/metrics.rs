@@ -454,7 +454,9 @@ fn number(count: usize) -> f64 {
 /// CPU seconds and resident bytes of this process, from /proc. Both are zero on systems without
 /// /proc.
 pub fn process_usage() -> (f64, i64) {
-    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    // Both files hold the program's name, which need not be UTF-8.
+    let read = |path| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
+    let stat = read("/proc/self/stat");
     // Spaces separate the fields of /proc/self/stat, but the program's name, which is in
     // parentheses, can contain spaces too. So count the fields from the last ')'. The 12th is then
     // the user CPU time (utime), and the 13th is the system CPU time (stime).
@@ -469,7 +471,7 @@ pub fn process_usage() -> (f64, i64) {
     // The kernel reports CPU time in ticks. A tick is 10 ms, because USER_HZ is 100 on all
     // supported Linux systems.
     let ticks = Duration::from_millis((field(11) + field(12)) * 10);
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let status = read("/proc/self/status");
     (ticks.as_secs_f64(), resident_bytes(&status))
 }
 
