@@ -78,6 +78,10 @@ fn topics_have_histories(net: &Net<'_>) {
         (vec![&json!("a")], vec![&json!("client")])
     );
     assert_eq!(rest["complete_from"], 0);
+    // The ledger allows an empty key or topic, so each has a history too.
+    for subject in [&["history", ""][..], &["history", "--topic", ""]] {
+        assert_eq!(net.json(subject)["writes"], json!([]));
+    }
 }
 
 /// Checks that commands still print a client's name beside its keys after an operator has removed

@@ -1,7 +1,7 @@
 //! `quorate history`: who wrote a key or a topic, and when.
 
 use crate::args::History;
-use crate::commands::checks::{has_keys, named};
+use crate::commands::checks::has_keys;
 use crate::commands::outcome::revision;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
@@ -128,7 +128,6 @@ async fn with_note<T>(context: &Context, next: impl Future<Output = T>) -> T {
 fn source(client: &Client, asked: &History) -> Result<(Vec<u8>, Source)> {
     if let Some(topic) = &asked.topic {
         let topic = topic.clone().into_vec();
-        named("topic", &topic)?;
         let mut history = client.topic(&topic[..]).history();
         if let Some(before) = asked.before {
             if before.index.is_some() {
@@ -143,7 +142,6 @@ fn source(client: &Client, asked: &History) -> Result<(Vec<u8>, Source)> {
         return Ok((topic, Source::Topic(history)));
     }
     let key = asked.name.clone().unwrap_or_default().into_vec();
-    named("key", &key)?;
     let mut history = client.kv().history(&key[..]);
     if let Some(before) = asked.before {
         history = history.before(before.number, before.index);
