@@ -525,12 +525,19 @@ class AsyncClient(Registry):
 
         why = "no gateway has answered"
         asked = [asyncio.ensure_future(ask(gateway)) for gateway in self.gateways]
+        # A receipt may take long to arrive. But once f + 1 gateways have none, a gateway that is
+        # still sending must finish by `end`, or it could hold this call.
+        end, lacking = asyncio.get_running_loop().time() + wait + 2 * REQUEST_TIMEOUT_S, 0
         try:
             for next_one in asyncio.as_completed(asked):
                 try:
-                    found = await next_one
+                    async with asyncio.timeout_at(end if lacking > self._trust.members.faults else None):
+                        found = await next_one
+                except TimeoutError:
+                    break
                 except (NoAnswer, ProofError) as error:
                     why = str(error)
+                    lacking += isinstance(error, NoAnswer) and error.code is None
                     continue
                 self.session.forget(txid)
                 return found

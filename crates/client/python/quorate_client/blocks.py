@@ -10,12 +10,15 @@ from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from itertools import chain
+from typing import TYPE_CHECKING
 
 import grpc
 
+from .breaks import Breaks
 from .errors import ClientError, QuorateError
-from .gateway import Gateway, NoAnswer
+from .feeds import Feeds
+from .gateway import NoAnswer
 from .layout import LayoutError
 from .transaction import (
     Append,
@@ -33,19 +36,15 @@ from .transaction import (
     operations,
     outputs,
 )
-from .trust import MAX_LINKED_WINDOWS, Header, ProofError
-from .wire import message
+from .trust import Header, ProofError
 
 if TYPE_CHECKING:
     from .reading import Reading
 
-# After this time without a block, the client asks the other gateways whether they have more blocks.
-_SILENCE_LIMIT_S = 2.0
+# How long a stream waits to learn which keys will expire.
+_EXPIRING_LIMIT_S = 2.0
 # The pause before all gateways are asked again.
 _RETRY_DELAY_S = 0.2
-# If a stream ends within this time after it was opened, the client assumes that the gateway has
-# failed.
-_SHORT_STREAM_S = 10.0
 # Errors for which retrying the same gateway is useless. For example, the gateway has pruned the
 # block, or the client's key has no right to read.
 _LASTING = (
@@ -114,22 +113,34 @@ class Block:
         Each item is a tuple: the transaction's position in the block, the transaction's id, the
         operation, and the operation's output.
         """
-        return list(self._committed)
+        return list(chain.from_iterable(self._by_transaction()))
 
     @cached_property
-    def _committed(self) -> list[tuple[int, bytes, Operation, Output]]:
-        """The cached result of `committed`."""
-        return list(self._decode())
+    def _decoded(self) -> dict[int, list[tuple[int, bytes, Operation, Output]]]:
+        """The results of `_decode` so far, by the position of the transaction."""
+        return {}
 
-    def _decode(self) -> Iterator[tuple[int, bytes, Operation, Output]]:
-        for index, (txid, signed, result) in enumerate(self.transactions):
-            if result.kind != "committed" or signed.transaction.app != "kv":
-                continue
-            try:
-                pairs = list(zip(operations(signed.transaction.payload), outputs(result.output), strict=True))
-            except (LayoutError, ValueError):
-                continue
-            yield from ((index, txid, operation, output) for operation, output in pairs)
+    def _by_transaction(self) -> Iterator[list[tuple[int, bytes, Operation, Output]]]:
+        """The items of `committed`, one transaction at a time. Decodes each transaction only once."""
+        for index in range(len(self.transactions)):
+            if index not in self._decoded:
+                self._decoded[index] = self._decode(index)
+            yield self._decoded[index]
+
+    def _decode(self, index: int) -> list[tuple[int, bytes, Operation, Output]]:
+        txid, signed, result = self.transactions[index]
+        if result.kind != "committed" or signed.transaction.app != "kv":
+            return []
+        try:
+            pairs = zip(operations(signed.transaction.payload), outputs(result.output), strict=True)
+            return [(index, txid, operation, output) for operation, output in pairs]
+        except (LayoutError, ValueError):
+            return []
+
+    def _with_expired(self, expired: tuple[Change, ...]) -> Block:
+        block = replace(self, expired=expired)
+        block._decoded.update(self._decoded)
+        return block
 
     def changes(self) -> list[Change]:
         """The keys that this block set or deleted, in order.
@@ -137,40 +148,50 @@ class Block:
         If a transaction changes a key several times, only the last change counts. Keys that
         expired are not in this list; see `expired`.
         """
-        found: list[Change] = []
-        for index, txid, operation, output in self._committed:
-            if isinstance(operation, (Put, PutIfAbsent, Cas)):
-                change = Change(operation.key, operation.value, txid, index)
-            elif isinstance(operation, Delete) and output == Done(True):
-                change = Change(operation.key, None, txid, index)
-            else:
-                continue
-            found = [one for one in found if (one.index, one.key) != (index, change.key)]
-            found.append(change)
-        return found
+        return list(chain.from_iterable(self._changes_under(b"")))
+
+    def _changes_under(self, prefix: bytes) -> Iterator[list[Change]]:
+        """The changes to keys that begin with `prefix`, one transaction at a time."""
+        for committed in self._by_transaction():
+            found: dict[bytes, Change] = {}
+            for index, txid, operation, output in committed:
+                value: bytes | None
+                if isinstance(operation, (Put, PutIfAbsent, Cas)):
+                    value = operation.value
+                elif isinstance(operation, Delete) and output == Done(True):
+                    value = None
+                else:
+                    continue
+                if operation.key.startswith(prefix):
+                    # Remove an earlier change first, so that the last one also decides the order.
+                    found.pop(operation.key, None)
+                    found[operation.key] = Change(operation.key, value, txid, index)
+            yield list(found.values())
 
     def appended(self) -> list[Entry]:
         """The entries that this block appended to topics, in order."""
         return [
             Entry(operation.topic, output.index, operation.entry, txid)
-            for _, txid, operation, output in self._committed
+            for _, txid, operation, output in self.committed()
             if isinstance(operation, Append) and isinstance(output, Appended)
         ]
 
 
 class _Expiries:
-    """The keys that will expire, as far as this client knows."""
+    """The keys that begin with `prefix` and will expire, as far as this client knows."""
 
-    def __init__(self) -> None:
+    def __init__(self, prefix: bytes = b"") -> None:
+        self.prefix = prefix
         self._due: dict[bytes, int] = {}
-        # A heap of expiry times. If a key's expiry time changes, the old entry stays in the heap.
-        # `follow` skips an old entry, which it recognises by comparing the entry's time with the
-        # key's current expiry time in `_due`.
+        # A heap of expiry times. If a key's expiry time changes, the old entry stays in the heap
+        # for a while. `follow` skips an old entry, which it recognises by comparing the entry's
+        # time with the key's current expiry time in `_due`.
         self._order: list[tuple[int, bytes]] = []
 
     def add(self, key: bytes, due_ms: int) -> None:
-        self._due[key] = due_ms
-        heapq.heappush(self._order, (due_ms, key))
+        if key.startswith(self.prefix):
+            self._due[key] = due_ms
+            heapq.heappush(self._order, (due_ms, key))
 
     def follow(self, block: Block) -> tuple[Change, ...]:
         """Applies `block`, the next block of the stream, to the expiry times. Returns the keys that
@@ -182,11 +203,15 @@ class _Expiries:
             if self._due.get(key) == due:
                 del self._due[key]
                 expired.append(Change(key, None, b"", -1, expired=True))
-        for _, _, operation, output in block._committed:
+        for _, _, operation, output in chain.from_iterable(block._by_transaction()):
             if isinstance(operation, Expire) and output == Done(True):
                 self.add(operation.key, time_ms + operation.lasts_ms)
             elif isinstance(operation, (Put, PutIfAbsent, Cas, Delete)):
                 self._due.pop(operation.key, None)
+        # An old entry may not be due for years, so rebuild the heap once most of its entries are old.
+        if len(self._order) > 2 * len(self._due):
+            self._order = [(due, key) for key, due in self._due.items()]
+            heapq.heapify(self._order)
         return tuple(expired)
 
 
@@ -194,23 +219,20 @@ class Blocks:
     """A stream of blocks without gaps or repetitions, whatever the gateways do. Use `async for`.
 
     The client checks that each block links to the previous one, and that a quorum signed the block
-    or a later one. If a wait is cancelled, no block is lost.
+    or a later one. If a wait is cancelled, no block is lost. If a gateway falls behind the others,
+    the client moves to a faster one within seconds.
     """
 
     def __init__(self, client: Reading, start: int, *, follows_expiries: bool = True) -> None:
         self._client = client
-        # The height of the next block for the caller, and the hash of the block before it.
-        self._next, self._parent = max(start, 1), b""
-        # Blocks that came without a certificate. The certificate of a later block will prove them.
-        self._unproven: list[Block] = []
+        self._start = max(start, 1)
+        self._feeds = Feeds(client, self._start)
         self._proven: deque[Block] = deque()
-        self._stream: Any = None
-        self._reading: asyncio.Future[Any] | None = None
-        self._gateway, self._opened, self._had_token = client.honest_first()[0], 0.0, False
+        self._breaks = Breaks()
         # A key that was set before the stream's first block can expire during the stream. To report
         # that expiry, the stream needs the key's expiry time. So `begin` fetches these times from
         # the ledger, unless `_knows_expiries` is true.
-        self._expiries, self._knows_expiries = _Expiries(), self._next == 1 or not follows_expiries
+        self._expiries, self._knows_expiries = _Expiries(), self._start == 1 or not follows_expiries
         self._asking: asyncio.Future[list[tuple[bytes, int]]] | None = None
         self._asking_until = 0.0
 
@@ -223,40 +245,32 @@ class Blocks:
         Raises `BlocksError` if no gateway sends the block. It is safe to retry after that error.
         """
         await self.begin()
-        failed: list[Gateway] = []
-        begun, may_return, is_removed = time.monotonic(), False, True
-        while not self._proven:
-            try:
-                await self._receive()
-                continue
-            except NoAnswer as error:
-                why = str(error)
-                may_return |= error.code not in _LASTING
-                is_removed &= error.code is grpc.StatusCode.OUT_OF_RANGE
-            except (ProofError, LayoutError) as error:
-                self._gateway.invalid_answers += 1
-                why, is_removed = f"{self._gateway.address}: {error}", False
-            # `close` also drops the blocks that no certificate has proven yet, since the failed
-            # gateway may have invented them.
-            self.close()
-            failed.append(self._gateway)
-            others = [gateway for gateway in self._client.honest_first() if gateway not in failed]
-            if not others:
-                # Nodes end all streams when the members change, and accept new streams a moment
-                # later. All gateways can therefore fail briefly at once, so the client retries
-                # until its timeout elapses.
-                if not may_return or time.monotonic() > begun + self._client.timeout:
-                    ended = BlocksError(f"no gateway sends block {self._next}: {why}")
-                    ended.is_removed = is_removed
-                    raise ended
-                await asyncio.sleep(_RETRY_DELAY_S)
-                failed.clear()
-                others, may_return, is_removed = self._client.honest_first(), False, True
-            self._gateway = others[0]
+        if not self._proven:
+            self._proven.extend(await self._receive())
+        # Decoding a full block takes long. Do it now, with breaks, while the block is still queued.
+        for _ in self._proven[0]._by_transaction():
+            await self._breaks.take()
         block = self._proven.popleft()
-        self._next, self._parent = block.header.height + 1, block.header.hash
         expired = self._expiries.follow(block)
-        return replace(block, expired=expired) if expired else block
+        return block._with_expired(expired) if expired else block
+
+    async def _receive(self) -> list[Block]:
+        """Waits for the next proven blocks."""
+        begun = time.monotonic()
+        while True:
+            failures: dict[str, NoAnswer | ProofError] = {}
+            if blocks := await self._feeds.receive(failures):
+                return blocks
+            # Nodes end all streams when the members change, and accept new streams a moment later.
+            # All gateways can therefore fail briefly at once, so the client retries until its
+            # timeout elapses.
+            whys = list(failures.values())
+            may_return = any(isinstance(why, NoAnswer) and why.code not in _LASTING for why in whys)
+            if not may_return or time.monotonic() > begun + self._client.timeout:
+                ended = BlocksError(f"no gateway sends block {self._feeds.height}: {whys[-1]}")
+                ended.is_removed = all(isinstance(why, NoAnswer) and why.code is grpc.StatusCode.OUT_OF_RANGE for why in whys)
+                raise ended
+            await asyncio.sleep(_RETRY_DELAY_S)
 
     async def begin(self) -> None:
         """Fetches the expiry times of the keys that were set before the stream's first block.
@@ -266,8 +280,8 @@ class Blocks:
         if self._knows_expiries:
             return
         if self._asking is None:
-            self._asking = asyncio.ensure_future(self._client.expiring(self._next))
-            self._asking_until = time.monotonic() + _SILENCE_LIMIT_S
+            self._asking = asyncio.ensure_future(self._client.expiring(self._start, self._expiries.prefix))
+            self._asking_until = time.monotonic() + _EXPIRING_LIMIT_S
         asking = self._asking
         # If the caller is cancelled here, the request continues in the background. The next call of
         # `begin` picks up the answer.
@@ -286,70 +300,7 @@ class Blocks:
         """Closes the stream. The next call of `anext` opens it again at the same block."""
         if self._asking is not None:
             self._asking.cancel()
-        if self._reading is not None:
-            self._reading.cancel()
-        if self._stream is not None:
-            self._stream.cancel()
-        self._stream = self._reading = None
-        self._unproven.clear()
-
-    async def _receive(self) -> None:
-        """Receives one block, if the gateway has a new one.
-
-        Raises `NoAnswer`, `ProofError` or `LayoutError` if the gateway has failed.
-        """
-        gateway = self._gateway
-        height, parent = self._next, self._parent
-        if self._unproven:
-            height, parent = self._unproven[-1].header.height + 1, self._unproven[-1].header.hash
-        if self._stream is None:
-            self._stream = gateway.stream("Subscribe", message("SubscribeRequest")(from_height=height))
-            self._opened = time.monotonic()
-            self._had_token = gateway.access is not None and gateway.access.is_needed
-        if self._reading is None:
-            self._reading = asyncio.ensure_future(self._stream.read())
-        # If the caller stops waiting, the read continues in the background. The next call of
-        # `_receive` picks up the block.
-        await asyncio.wait([self._reading], timeout=_SILENCE_LIMIT_S)
-        if not self._reading.done():
-            if await self._client.others_have(gateway, height):
-                raise NoAnswer(f"{gateway.address}: other gateways have more blocks")
-            return
-        if self._reading.cancelled():
-            raise NoAnswer(f"{gateway.address}: the connection was closed")
-        error = self._reading.exception()
-        if isinstance(error, grpc.aio.AioRpcError):
-            ended = NoAnswer(f"{gateway.address}: {error.details() or error.code()}")
-            ended.code = error.code()
-            if gateway.sends_token_next(ended, self._had_token):
-                return self.close()
-            return self._end(ended)
-        wire = self._reading.result()
-        if wire is grpc.aio.EOF:
-            return self._end(NoAnswer(f"{gateway.address}: it ended the stream"))
-        if wire is None:
-            raise ProofError("an answer that cannot be read")
-        block = await self._client.checked_block(gateway, wire, height)
-        if parent and parent != block.header.parent:
-            raise ProofError(f"its block {height} does not follow the previous one")
-        self._reading = None
-        self._unproven.append(block)
-        if block.signers:
-            self._proven.extend(self._unproven)
-            self._unproven.clear()
-        elif len(self._unproven) > MAX_LINKED_WINDOWS * self._client.trust.genesis.window:
-            raise ProofError("it sends blocks without certificates")
-
-    def _end(self, why: NoAnswer) -> None:
-        """Handles the end of a stream. Raises `why` if the stream ran for less than `_SHORT_STREAM_S`.
-
-        A stream that ran longer can end even if the gateway works correctly. For example, on a
-        private ledger a stream ends when its access token expires. The client then opens a new
-        stream at the same block.
-        """
-        if time.monotonic() < self._opened + _SHORT_STREAM_S:
-            raise why
-        self.close()
+        self._feeds.close()
 
 
 class Changes:
@@ -362,7 +313,11 @@ class Changes:
     def __init__(self, client: Reading, prefix: bytes, start: int | None) -> None:
         self._client, self._prefix, self._start = client, prefix, start
         self._blocks: Blocks | None = None
-        self._found: deque[tuple[int, Change]] = deque()
+        # The height of the current block, its changes that are ready for the caller, and the rest.
+        self._height = 0
+        self._found: deque[Change] = deque()
+        self._rest: Iterator[list[Change]] = iter(())
+        self._breaks = Breaks()
 
     def __aiter__(self) -> Changes:
         return self
@@ -372,17 +327,23 @@ class Changes:
         if self._blocks is None:
             start = (await self._client.block()).header.height + 1 if self._start is None else self._start
             self._blocks = self._client.blocks(start)
+            self._blocks._expiries = _Expiries(self._prefix)
             await self._blocks.begin()
         return self._blocks
 
     async def __anext__(self) -> tuple[int, Change]:
         """Waits for the next change. Raises the same exceptions as `Blocks`."""
         blocks = await self.begin()
-        while not self._found:
+        while True:
+            await self._breaks.take()
+            if self._found:
+                return self._height, self._found.popleft()
+            if (changes := next(self._rest, None)) is not None:
+                self._found.extend(changes)
+                continue
             block = await anext(blocks)
-            changes = (change for change in (*block.expired, *block.changes()) if change.key.startswith(self._prefix))
-            self._found.extend((block.header.height, change) for change in changes)
-        return self._found.popleft()
+            self._height, self._rest = block.header.height, block._changes_under(self._prefix)
+            self._found.extend(block.expired)
 
     def close(self) -> None:
         """Closes the stream."""

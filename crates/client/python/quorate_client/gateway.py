@@ -19,7 +19,13 @@ MIN_AVOIDANCE_S, MAX_AVOIDANCE_S = 0.05, 8.0
 # calls on a connection at a time. Without this limit, long-polling calls could take all 200 places
 # and block every other call.
 _WAITS_PER_CONNECTION = 100
-
+# The methods whose answers can be as large as other clients make them. Their timeout covers only the
+# wait until the answer begins. A faulty gateway can draw the rest out, so a caller must ask other
+# gateways meanwhile.
+_DOWNLOADS = ("GetBlock", "GetOutcome", "ProveState", "ReadLocal")
+# How long a block or another large answer may take to arrive. gRPC does not tell how much of a
+# message has arrived, so this limit must suit a slow link.
+DOWNLOAD_LIMIT_S = 300.0
 
 # The status codes that suggest that a gateway's machine or process is down.
 _SILENCE = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
@@ -34,8 +40,38 @@ class NoAnswer(QuorateError):
 @dataclass(eq=False)
 class _Connection:
     channel: grpc.aio.Channel
+    # Streams of blocks have connections of their own. Otherwise a large block would hold up other
+    # answers, such as the renewal of a lock.
+    for_streams: bool = False
+    # The number of answers that have begun to arrive, and are not complete yet.
+    downloads: int = 0
     # The number of open long-polling calls on this connection. Each awaits a block or an outcome.
     waits: int = 0
+
+    async def download(self, call: Any, timeout: float) -> Any:
+        """Returns the one answer of `call`. Raises `TimeoutError` if it does not begin within `timeout`.
+
+        `call` must be a streaming call, because only those report when the headers have arrived.
+        """
+        headers = asyncio.ensure_future(call.initial_metadata())
+        try:
+            await asyncio.wait([headers], timeout=timeout)
+            # On a slow link, the headers may be queued behind other answers.
+            while not headers.done() and self.downloads:
+                await asyncio.wait([headers], timeout=timeout)
+            if not headers.done():
+                raise TimeoutError
+            self.downloads += 1
+            try:
+                found = await call.read()
+                return found if found is not grpc.aio.EOF and await call.read() is grpc.aio.EOF else None
+            finally:
+                self.downloads -= 1
+        finally:
+            headers.cancel()
+            call.cancel()
+            # A traceback must not keep gRPC objects alive: see `Gateway._call`.
+            del self, call, headers
 
 
 @dataclass
@@ -72,14 +108,14 @@ class Gateway:
         self._is_closed = True
         await self.disconnect()
 
-    def _connection(self) -> _Connection:
+    def _connection(self, *, for_streams: bool = False) -> _Connection:
         """Returns a connection that has room for another long-polling call, and opens one if necessary."""
         if self._is_closed:
             raise ClientError("the client was closed")
         for one in self._connections:
-            if one.waits < _WAITS_PER_CONNECTION:
+            if one.for_streams == for_streams and one.waits < _WAITS_PER_CONNECTION:
                 return one
-        self._connections.append(_Connection(self.connect()))
+        self._connections.append(_Connection(self.connect(), for_streams))
         return self._connections[-1]
 
     def _metadata(self, method: str) -> tuple[tuple[str, str], ...]:
@@ -111,14 +147,22 @@ class Gateway:
         described = SERVICE.methods_by_name[method]
         answer = message(described.output_type.name)
         connection, waits = self._connection(), getattr(request, "wait_ms", 0) > 0
-        ask = connection.channel.unary_unary(
+        ask = (connection.channel.unary_stream if method in _DOWNLOADS else connection.channel.unary_unary)(
             f"/{SERVICE.full_name}/{method}",
             request_serializer=lambda one: one.SerializeToString(),
             response_deserializer=answer.FromString,
         )
         connection.waits += waits
         try:
-            found = await ask(request, timeout=timeout, metadata=self._metadata(method))
+            if method in _DOWNLOADS:
+                limit = timeout + DOWNLOAD_LIMIT_S
+                found = await connection.download(ask(request, timeout=limit, metadata=self._metadata(method)), timeout)
+            else:
+                found = await ask(request, timeout=timeout, metadata=self._metadata(method))
+        except TimeoutError:
+            failed = NoAnswer(f"{self.address}: Deadline Exceeded")
+            failed.code, self.silent = grpc.StatusCode.DEADLINE_EXCEEDED, True
+            raise failed from None
         except grpc.RpcError as error:
             failed = NoAnswer(f"{self.address}: {_describe(error)}")
             failed.code = error.code() if isinstance(error, grpc.aio.AioRpcError) else None
@@ -138,7 +182,7 @@ class Gateway:
     def stream(self, method: str, request: Any) -> Any:
         """Starts a streaming call and returns it. Await its `read()` to get the next answer."""
         described = SERVICE.methods_by_name[method]
-        connection = self._connection()
+        connection = self._connection(for_streams=True)
         ask = connection.channel.unary_stream(
             f"/{SERVICE.full_name}/{method}",
             request_serializer=lambda one: one.SerializeToString(),

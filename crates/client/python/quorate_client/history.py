@@ -28,6 +28,9 @@ if TYPE_CHECKING:
 _FIRST_RUN, _LONGEST_RUN = 16, 256
 # How many entries of a topic the client asks for at once.
 _PAGE = 64
+# How many receipts the client downloads at once. Receipts can be large, and on a slow link each must
+# still get enough of the bandwidth.
+_RECEIPTS_AT_ONCE = 8
 # How long a gateway may take to find the certificate of an old block.
 _RECEIPT_WAIT_S = 2.0
 _KINDS = {Put: "put", PutIfAbsent: "put-if-absent", Cas: "cas"}
@@ -260,11 +263,16 @@ class TopicHistory(History):
             # entries. The next attempt reads only the newer half of the page.
             self._page = (top - low) // 2
             return self._page > 0
-        outcomes = await asyncio.gather(*(self._client.outcome(txid, _RECEIPT_WAIT_S) for txid in dict.fromkeys(places)))
         entries: dict[int, PastWrite] = {}
-        for outcome in outcomes:
+        turn = asyncio.Semaphore(_RECEIPTS_AT_ONCE)
+
+        async def read(txid: bytes) -> None:
+            async with turn:
+                outcome = await self._client.outcome(txid, _RECEIPT_WAIT_S)
             if isinstance(outcome, Committed):
                 entries.update((one.place or 0, one) for one in appended(outcome, self._topic))
+
+        await asyncio.gather(*map(read, dict.fromkeys(places)))
         missing = [index for index in range(low, top) if index not in entries]
         if missing:
             raise ClientError(f"no gateway proves entry {missing[-1]} of the topic")

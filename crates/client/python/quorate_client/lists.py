@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections import deque
 from collections.abc import Awaitable, Callable
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -32,6 +33,8 @@ _PAGE_TIMEOUT_S = 5.0
 # If the gateways are behind, the client retries for up to `_BEHIND_LIMIT_S`, and pauses for
 # `_RETRY_DELAY_S` between attempts.
 _BEHIND_LIMIT_S, _RETRY_DELAY_S = 2.0, 0.05
+# If a gateway has not sent the whole list after this time, the next one is asked too.
+_PATIENCE_S = 2.0
 _Found = TypeVar("_Found")
 
 
@@ -39,26 +42,59 @@ class _BehindError(NoAnswer):
     """The gateway has not yet executed the block that the read requires."""
 
 
-async def _from_one(reading: Reading, ask: Callable[[Gateway], Awaitable[_Found]]) -> _Found:
-    """Asks one gateway after the other, until one sends a valid list."""
-    begun = time.monotonic()
-    while True:
-        is_behind, why = False, list[str]()
-        for gateway in reading.honest_first():
+async def _race(reading: Reading, ask: Callable[[Gateway], Awaitable[_Found]], errors: list[Exception]) -> _Found | None:
+    """Returns the first valid list. If no gateway sends one, returns `None`, and `errors` says why.
+
+    A list may take long, so the client does not interrupt a gateway that is sending one. It asks
+    another gateway too, after waits that double.
+    """
+
+    async def ask_after(pause: float, gateway: Gateway) -> _Found:
+        await asyncio.sleep(pause)
+        return await ask(gateway)
+
+    waiting = deque((0.0, gateway) for gateway in reading.honest_first())
+    asked: dict[asyncio.Future[_Found], Gateway] = {}
+    patience, behind_until = _PATIENCE_S, None
+    try:
+        while waiting or asked:
+            if waiting:
+                pause, gateway = waiting.popleft()
+                asked[asyncio.ensure_future(ask_after(pause, gateway))] = gateway
+            done, _ = await asyncio.wait(asked, timeout=patience, return_when=asyncio.FIRST_COMPLETED)
+            if not done:
+                patience *= 2
+                continue
+            task = done.pop()
+            gateway = asked.pop(task)
             try:
-                return await ask(gateway)
-            except _BehindError:
-                is_behind = True
+                return task.result()
+            except _BehindError as error:
+                behind_until = behind_until or time.monotonic() + _BEHIND_LIMIT_S
+                if time.monotonic() < behind_until:
+                    waiting.append((_RETRY_DELAY_S, gateway))
+                else:
+                    errors.append(error)
             except NoAnswer as error:
-                why.append(str(error))
+                errors.append(error)
             except (ProofError, LayoutError) as error:
                 gateway.invalid_answers += 1
-                why.append(f"{gateway.address}: {error}")
-        if not is_behind:
-            raise ClientError(f"no gateway sends the whole list: {'; '.join(why)}")
-        if time.monotonic() > begun + _BEHIND_LIMIT_S:
-            raise TooOldError("no gateway that answers has executed the last blocks yet")
-        await asyncio.sleep(_RETRY_DELAY_S)
+                errors.append(ProofError(f"{gateway.address}: {error}"))
+        return None
+    finally:
+        for task in asked:
+            task.cancel()
+        await asyncio.gather(*asked, return_exceptions=True)
+
+
+async def _from_one(reading: Reading, ask: Callable[[Gateway], Awaitable[_Found]]) -> _Found:
+    """Returns the first valid list that a gateway sends."""
+    errors: list[Exception] = []
+    if (found := await _race(reading, ask, errors)) is not None:
+        return found
+    if any(isinstance(error, _BehindError) for error in errors):
+        raise TooOldError("no gateway that answers has executed the last blocks yet")
+    raise ClientError(f"no gateway sends the whole list: {'; '.join(map(str, errors))}")
 
 
 async def _page(reading: Reading, gateway: Gateway, height: int, **query: Any) -> Any:
@@ -120,8 +156,8 @@ async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> 
     return await _from_one(reading, ask)
 
 
-async def read_expiring(reading: Reading, height: int) -> tuple[list[Any], int]:
-    """Lists the keys that have an expiry time, from a gateway that has executed block `height`.
+async def read_expiring(reading: Reading, height: int, prefix: bytes = b"") -> tuple[list[Any], int]:
+    """Lists the keys with `prefix` that have an expiry time, from a gateway that has executed block `height`.
 
     Returns the keys, and the gateway's ledger time at its last answer.
 
@@ -133,7 +169,7 @@ async def read_expiring(reading: Reading, height: int) -> tuple[list[Any], int]:
         after = b""
         while True:
             try:
-                answer = await _page(reading, gateway, height, kv_expiring={"after": after, "limit": _PAGE})
+                answer = await _page(reading, gateway, height, kv_expiring={"prefix": prefix, "after": after, "limit": _PAGE})
             except NoAnswer as error:
                 if error.code is grpc.StatusCode.INVALID_ARGUMENT:
                     return [], 0  # This version of the node does not know the request.
@@ -165,16 +201,11 @@ async def read_places(reading: Reading, topic: bytes, start: int, end: int) -> l
             found += [one.txid for one in answer.topic_entries]
         return found
 
-    why, lacks = list[str](), False
-    for gateway in reading.honest_first():
-        try:
-            return await ask(gateway)
-        except NoAnswer as error:
-            lacks |= error.code is grpc.StatusCode.NOT_FOUND
-            why.append(str(error))
-    if lacks:
-        return None
-    raise ClientError(f"no gateway answers: {'; '.join(why)}")
+    errors: list[Exception] = []
+    found = await _race(reading, ask, errors)
+    if found is not None or any(isinstance(error, NoAnswer) and error.code is grpc.StatusCode.NOT_FOUND for error in errors):
+        return found
+    raise ClientError(f"no gateway answers: {'; '.join(map(str, errors))}")
 
 
 async def read_access(reading: Reading, kind: str | None, name: str, height: int) -> list[Any]:

@@ -18,11 +18,13 @@ from weakref import WeakSet
 import grpc
 
 from .blocks import Block, Blocks, Changes, Entry
+from .breaks import Breaks
 from .checks import as_bytes, key_bytes, topic_bytes
 from .clocks import CLOCK_LIMIT_S, CLOCK_TOLERANCE_S, is_enough, reported_ledger_time, straggler_wait
 from .current import ReadBatcher
 from .errors import ClientError, InputError, TooOldError
 from .expiry import Expiry
+from .feeds import others_with
 from .gateway import Gateway, NoAnswer
 from .layout import LayoutError
 from .lists import read_all, read_expiring, read_topic, topic_key
@@ -30,11 +32,11 @@ from .merkle import root
 from .names import KEYS_AT_ONCE, name_leaves, names_in
 from .state import ProvenState, kv_key, session_key
 from .transaction import Result, SignedTransaction
-from .trust import ProofError, Trust
+from .trust import Header, ProofError, Trust
 from .values import Guarantee, LocalValue, ProvenValue, stored
 from .wire import certificate_from, handover_from, header_from, message, state_from, transaction_from
 
-# How long one gateway may take to answer.
+# How long one gateway may take to answer, or to begin an answer that can be large.
 REQUEST_TIMEOUT_S = 2.0
 # How long a gateway may delay a read while it waits for a block that is recent enough for that
 # read.
@@ -43,6 +45,8 @@ _BLOCK_WAIT_S = 0.5
 _HEDGE_DELAY_S = 0.3
 # The pause before all members are asked again, when too few have answered.
 _RETRY_DELAY_S = 0.05
+# The status codes with which a gateway says that it cannot or will not give an answer.
+_REFUSALS = (grpc.StatusCode.NOT_FOUND, grpc.StatusCode.UNAUTHENTICATED)
 _Found = TypeVar("_Found")
 
 
@@ -202,13 +206,17 @@ class Reading:
         """
         return sorted(self.gateways, key=lambda gateway: (gateway.invalid_answers, gateway.silent))
 
-    async def _first_valid(self, ask: Callable[[Gateway], Awaitable[_Found]]) -> _Found:
+    async def _first_valid(self, ask: Callable[[Gateway], Awaitable[_Found]], wait: float = 0.0) -> _Found:
         """Asks one gateway, and asks another whenever an answer is slow or invalid.
 
-        Returns the first answer that verifies.
+        Returns the first answer that verifies. `wait` is how long `ask` lets a gateway wait for a block.
+
+        Once all gateways have been asked and f + 1 have refused, the rest have little time to finish.
+        Otherwise a gateway that sends an endless answer could hold back the refusal.
         """
         why: Exception = ClientError("there is no gateway")
         others, asked = iter(self.honest_first()), dict[asyncio.Future[_Found], Gateway]()
+        refusals, end = 0, None
         try:
             while True:
                 another = next(others, None)
@@ -217,17 +225,23 @@ class Reading:
                 if not asked:
                     raise why
                 pause = None if another is None else _HEDGE_DELAY_S
+                if another is None and refusals > self._trust.members.faults:
+                    end = end or time.monotonic() + wait + REQUEST_TIMEOUT_S
+                    pause = max(end - time.monotonic(), 0)
                 done, late = await asyncio.wait(asked, timeout=pause, return_when=asyncio.FIRST_COMPLETED)
                 if not done:
                     for task in late:
                         asked[task].silent = True
+                    if end is not None:
+                        raise why
                 for task in done:
                     gateway = asked.pop(task)
                     try:
                         return task.result()
                     except TooOldError as error:
-                        why = error
+                        why, refusals = error, refusals + 1
                     except NoAnswer as error:
+                        refusals += error.code in _REFUSALS
                         # Do not overwrite a more informative error, such as one about an invalid
                         # answer.
                         if type(why) is ClientError:
@@ -502,7 +516,7 @@ class Reading:
                 raise ProofError("its block is older than asked for")
             return _Read(state, tuple(signers), answer.silent_ms)
 
-        return await self._first_valid(ask)
+        return await self._first_valid(ask, wait)
 
     async def block(self, height: int = 0) -> Block:
         """Reads one block, and checks its transactions, results and certificate.
@@ -539,13 +553,21 @@ class Reading:
         """
         return Changes(self, as_bytes(prefix, "the prefix"), start)
 
-    async def expiring(self, before: int) -> list[tuple[bytes, int]]:
-        """Returns the keys that were set before block `before`, and will expire in that block or
-        later. Each key comes with its expiry time.
+    async def expiring(self, before: int, prefix: bytes = b"") -> list[tuple[bytes, int]]:
+        """Returns the keys with `prefix` that were set before block `before`, and will expire in that
+        block or later. Each key comes with its expiry time.
         """
-        found, time_ms = await read_expiring(self, before - 1)
-        with contextlib.suppress(ClientError, ProofError):
-            time_ms = (await self.block(before - 1)).header.time_ms
+        found, time_ms = await read_expiring(self, before - 1, prefix)
+
+        async def block_time(gateway: Gateway) -> int:
+            # Leave out the outputs, which can be far larger than the rest of the block.
+            request = message("GetBlockRequest")(height=before - 1, without_outputs=True)
+            answer = await gateway.call("GetBlock", request, REQUEST_TIMEOUT_S)
+            return (await self._checked_header(gateway, answer, before - 1))[0].time_ms
+
+        if found:
+            with contextlib.suppress(ClientError, ProofError):
+                time_ms = await self._first_valid(block_time)
         # Remove duplicates: nodes of earlier versions list a key twice if its time to live was
         # shortened.
         times = {one.key: one.expires_ms for one in found if one.height < before and one.expires_ms > time_ms}
@@ -557,19 +579,27 @@ class Reading:
 
         If the client knows fewer than f + 1 other gateways, all of them must make that claim.
         """
-        found = await self.status()
-        others = [one for address, one in found.items() if address != gateway.address]
-        have = sum(1 for status in others if not isinstance(status, str) and status.certified >= height)
-        return have >= max(min(self._trust.members.faults + 1, len(others)), 1)
+        return bool(others_with(self, await self.status(), gateway, height))
 
-    async def checked_block(self, gateway: Gateway, answer: Any, height: int) -> Block:
-        """Verifies a block from a gateway. The block must be at `height`, unless that is 0."""
+    async def _checked_header(self, gateway: Gateway, answer: Any, height: int) -> tuple[Header, tuple[int, ...]]:
+        """Verifies the header of a block, and its certificate if it has one. Returns the header and the signers."""
         await self._learn(gateway, answer.header.epoch)
         header = header_from(answer.header)
         if header.ledger != self._trust.ledger or height not in (0, header.height):
             raise ProofError("it is another block than the requested one")
-        found = []
+        if not answer.HasField("certificate"):
+            return header, ()
+        certificate = certificate_from(answer.certificate)
+        if (certificate.height, certificate.header_hash) != (header.height, header.hash):
+            raise ProofError("the block's certificate is for another header")
+        return header, tuple(self._trust.signers(certificate))
+
+    async def checked_block(self, gateway: Gateway, answer: Any, height: int) -> Block:
+        """Verifies a block from a gateway. The block must be at `height`, unless that is 0."""
+        header, signers = await self._checked_header(gateway, answer, height)
+        found, breaks = [], Breaks()
         for included in answer.txs:
+            await breaks.take()
             signed = transaction_from(included.tx)
             found.append((signed.transaction.id, signed, Result.from_leaf(included.result)[1]))
         transactions = root([txid + signed.signature for txid, signed, _ in found])
@@ -578,13 +608,7 @@ class Reading:
             header.results_root,
         ):
             raise ProofError("the block's transactions are not those of its header")
-        signers: list[int] = []
-        if answer.HasField("certificate"):
-            certificate = certificate_from(answer.certificate)
-            if (certificate.height, certificate.header_hash) != (header.height, header.hash):
-                raise ProofError("the block's certificate is for another header")
-            signers = self._trust.signers(certificate)
-        return Block(header, tuple(found), tuple(signers))
+        return Block(header, tuple(found), signers)
 
     # The names that these methods had in the first release remain as aliases.
     _barrier, _first_that_holds = _read_index, _first_valid

@@ -44,6 +44,53 @@ def test_keys_expire_unless_they_are_set_again() -> None:
     assert expiries.follow(block(6, 501)) == gone(b"a")
 
 
+def test_expiries_keep_only_current_times_of_watched_keys() -> None:
+    expiries = _Expiries(b"w/")
+    for height in range(1, 200):
+        expiries.follow(block(height, height, Expire(b"w/a", 10_000), Expire(b"other%d" % height, 10_000)))
+        assert len(expiries._order) <= 2
+    assert expiries.follow(block(200, 10_198)) == ()
+    assert [change.key for change in expiries.follow(block(201, 10_199))] == [b"w/a"]
+
+
+def many_puts() -> Block:
+    one = block(1, 1, *(Put(b"%d" % key, b"") for key in range(1_024)))
+    return replace(one, transactions=one.transactions * 16)
+
+
+def test_changes_take_linear_time() -> None:
+    found, begun = many_puts(), time.thread_time()
+    assert len(found.committed()) == 16 * 1_024
+    decoded = time.thread_time()
+    assert len(found.changes()) == 16 * 1_024
+    assert time.thread_time() - decoded < 30 * (decoded - begun)
+
+
+def test_the_last_change_of_a_key_decides_its_place() -> None:
+    found = block(1, 1, Put(b"a", b"1"), Put(b"b", b"1"), Delete(b"a")).changes()
+    assert [(change.key, change.value) for change in found] == [(b"b", b"1"), (b"a", None)]
+
+
+def test_other_tasks_run_while_a_block_is_decoded(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("quorate_client.breaks._TURN_S", 0)
+    found = many_puts()
+
+    async def checked_block(*_: Any) -> Block:
+        return found
+
+    monkeypatch.setattr(Ledger, "checked_block", checked_block)
+
+    async def run() -> set[int]:
+        reading, decoded = asyncio.ensure_future(anext(blocks(Gateway(1)))), set()
+        while not reading.done():
+            decoded.add(len(found._decoded))
+            await asyncio.sleep(0)
+        assert reading.result() is found
+        return decoded
+
+    assert asyncio.run(run()) == set(range(17)), "another task had a turn after each transaction"
+
+
 class Gateway:
     """A fake gateway whose stream returns `answers` in order, raising any that is an exception."""
 
