@@ -5,6 +5,7 @@ mod clock;
 mod gateway;
 mod handshake;
 mod hedging;
+mod meter;
 mod pool;
 mod reason;
 mod trust;
@@ -13,8 +14,9 @@ pub(crate) use auth::{Api, Credentials};
 #[cfg(test)]
 pub(crate) use clock::Clock;
 pub(crate) use clock::wall_ms;
-pub(crate) use gateway::{Gateway, needs_token};
+pub(crate) use gateway::{Gateway, Limit, needs_token};
 pub(crate) use handshake::{HANDSHAKE_TIMEOUT, Handshake};
 pub(crate) use hedging::straggler_wait;
+pub(crate) use meter::Meter;
 pub(crate) use pool::{Pool, READ_TIMEOUT};
 pub(crate) use trust::{Trust, epoch_of};

@@ -5,6 +5,7 @@ mod blocks;
 mod changes;
 mod expiries;
 mod expiry;
+mod feed;
 mod linearizable;
 mod lists;
 mod proven;

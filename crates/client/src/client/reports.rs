@@ -79,7 +79,7 @@ impl Client {
     /// for the headers.
     pub async fn hashes_at(&self, height: u64) -> Vec<(String, Result<Digest, String>)> {
         let ask = |mut api: Api| async move {
-            api.get_block(v1::GetBlockRequest { height, ..Default::default() }).await
+            api.get_block(v1::GetBlockRequest { height, without_outputs: true }).await
         };
         let hash = |answer: v1::Block| {
             let header =

@@ -3,7 +3,7 @@
 use super::{Client, deadline_after};
 use crate::checks::check_application;
 use crate::error::ClientError;
-use crate::gateways::{Gateway, epoch_of};
+use crate::gateways::{Api, Gateway, Limit, epoch_of};
 use crate::read::read_expiry;
 use crate::submit::{Outcome, outcome_of, permanent_fault};
 use futures_util::StreamExt;
@@ -215,7 +215,17 @@ impl Client {
         let mut asked: FuturesUnordered<_> =
             self.pool.in_order().map(|gateway| self.ask_outcome(gateway, id, wait)).collect();
         let mut last = Err(ClientError::Unreachable("no gateway".to_owned()));
-        while let Some(answer) = asked.next().await {
+        // A receipt may take long to arrive. But once f + 1 gateways have none, a gateway that is
+        // still sending must finish by `end`, or it could hold this call.
+        let (end, mut lacking) = (deadline_after(wait) + 2 * ANSWER_MARGIN, 0);
+        loop {
+            let answer = if lacking < self.pool.weak_quorum() {
+                asked.next().await
+            } else {
+                tokio::time::timeout_at(end, asked.next()).await.unwrap_or(None)
+            };
+            let Some(answer) = answer else { break };
+            lacking += usize::from(answer.is_ok());
             match answer {
                 // Keep an earlier refusal, which is more informative than `Unknown`. For example,
                 // the refusal may say that a gateway has pruned the transaction's block.
@@ -275,12 +285,12 @@ impl Client {
         let wait_ms = u32::try_from(wait.as_millis()).unwrap_or(u32::MAX);
         let request = v1::GetOutcomeRequest { txid: id.0.to_vec(), wait_ms };
         let endpoint = &gateway.url;
-        let ask = || {
-            let (mut api, request) = (gateway.waiting_api(), request.clone());
+        let ask = |mut api: Api| {
+            let request = request.clone();
             async move { api.get_outcome(request).await }
         };
-        let answer = gateway.call(wait + ANSWER_MARGIN, ask).await;
-        let answer = answer.map_err(|_| ClientError::Unreachable(format!("{endpoint}: no answer")))?;
+        let answer = gateway.call_waiting(Limit::Stall(wait + ANSWER_MARGIN), ask).await;
+        let answer = answer.ok_or_else(|| ClientError::Unreachable(format!("{endpoint}: no answer")))?;
         let answer = answer
             .map_err(|status| ClientError::Unreachable(format!("{endpoint}: {}", status.message())))?
             .into_inner();

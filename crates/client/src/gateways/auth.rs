@@ -2,6 +2,7 @@
 //! that needs one.
 
 use super::clock::wall_ms;
+use super::meter::Metered;
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_proof::AccessToken;
@@ -13,10 +14,9 @@ use tonic::GrpcMethod;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
-use tonic::transport::Channel;
 
 /// A gRPC client for one node. It adds an access token to requests where needed.
-pub(crate) type Api = LedgerClient<InterceptedService<Channel, Credentials>>;
+pub(crate) type Api = LedgerClient<InterceptedService<Metered, Credentials>>;
 
 /// How long a token is valid. The client signs a new token halfway through this lifetime. The
 /// lifetime is short because a gateway can reuse the client's token to read the ledger. Even a

@@ -1,6 +1,7 @@
 //! One gateway: its connection, and how many invalid answers it has sent.
 
 use super::auth::{Api, Credentials};
+use super::meter::{Meter, Metered};
 use super::reason::reason;
 use crate::error::ClientError;
 use quorate_api::v1::ledger_client::LedgerClient;
@@ -9,7 +10,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::error::Elapsed;
 use tonic::transport::Channel;
 
 /// How long a connection may take to open.
@@ -68,6 +68,8 @@ pub(crate) struct Gateway {
     /// The connection for streams of blocks. It is opened on first use.
     streams: Channel,
     places: Arc<Semaphore>,
+    /// Each call whose answer can be large gets a sibling of this meter.
+    downloads: Meter,
     pub(crate) credentials: Credentials,
     invalid_answers: Arc<AtomicU32>,
 }
@@ -88,6 +90,7 @@ impl Gateway {
             waiting: endpoint.connect_lazy(),
             streams: endpoint.connect_lazy(),
             places: Arc::new(Semaphore::new(WAITING_PLACES)),
+            downloads: Meter::default(),
             credentials: credentials.clone(),
             invalid_answers: Arc::default(),
         })
@@ -95,22 +98,17 @@ impl Gateway {
 
     /// The API for short-lived calls.
     pub(crate) fn api(&self) -> Api {
-        self.api_on(&self.channel)
+        self.api_on(&self.channel, None)
     }
 
-    /// The API for calls that wait for a transaction's outcome. Each such call must hold a permit
-    /// from [`Gateway::waiting_place`].
-    pub(crate) fn waiting_api(&self) -> Api {
-        self.api_on(&self.waiting)
+    /// The API for streams of blocks. `meter` counts the bytes that arrive.
+    pub(crate) fn stream_api(&self, meter: &Meter) -> Api {
+        self.api_on(&self.streams, Some(meter))
     }
 
-    /// The API for streams of blocks.
-    pub(crate) fn stream_api(&self) -> Api {
-        self.api_on(&self.streams)
-    }
-
-    fn api_on(&self, channel: &Channel) -> Api {
-        LedgerClient::with_interceptor(channel.clone(), self.credentials.clone())
+    fn api_on(&self, channel: &Channel, meter: Option<&Meter>) -> Api {
+        let channel = Metered { channel: channel.clone(), meter: meter.cloned() };
+        LedgerClient::with_interceptor(channel, self.credentials.clone())
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
@@ -132,44 +130,105 @@ impl Gateway {
         self.invalid_answers.load(Ordering::Relaxed)
     }
 
-    /// Sends a request. If the gateway demands an access token, repeats the request once with a
-    /// token. Gateways start to demand tokens when operators make the ledger private.
+    /// Sends a request. Returns `None` if no answer comes in time. If the gateway demands an access
+    /// token, repeats the request once with a token. Gateways start to demand tokens when operators
+    /// make the ledger private.
     pub(crate) async fn call<T, F>(
         &self,
-        timeout: Duration,
-        request: impl Fn() -> F,
-    ) -> Result<Result<T, tonic::Status>, Elapsed>
+        limit: Limit,
+        request: impl Fn(Api) -> F,
+    ) -> Option<Result<T, tonic::Status>>
     where
         F: Future<Output = Result<T, tonic::Status>>,
     {
-        let had_token = self.credentials.are_sent();
-        let answer = tokio::time::timeout(timeout, request()).await;
-        match &answer {
-            Ok(Err(status)) if !had_token && needs_token(status) && self.credentials.send() => {
-                tokio::time::timeout(timeout, request()).await
+        self.call_on(&self.channel, limit, request).await
+    }
+
+    /// Like [`Gateway::call`], for a call that waits for a transaction's outcome. The caller must
+    /// hold a permit from [`Gateway::waiting_place`].
+    pub(crate) async fn call_waiting<T, F>(
+        &self,
+        limit: Limit,
+        request: impl Fn(Api) -> F,
+    ) -> Option<Result<T, tonic::Status>>
+    where
+        F: Future<Output = Result<T, tonic::Status>>,
+    {
+        self.call_on(&self.waiting, limit, request).await
+    }
+
+    async fn call_on<T, F>(
+        &self,
+        channel: &Channel,
+        limit: Limit,
+        request: impl Fn(Api) -> F,
+    ) -> Option<Result<T, tonic::Status>>
+    where
+        F: Future<Output = Result<T, tonic::Status>>,
+    {
+        loop {
+            let had_token = self.credentials.are_sent();
+            let answer = match limit {
+                Limit::Whole(time) => {
+                    tokio::time::timeout(time, request(self.api_on(channel, None))).await.ok()
+                }
+                Limit::Stall(time) => {
+                    let meter = self.downloads.sibling();
+                    meter.while_flowing(time, request(self.api_on(channel, Some(&meter)))).await
+                }
+            };
+            match answer {
+                Some(Err(status)) if !had_token && needs_token(&status) && self.credentials.send() => {}
+                answer => return answer,
             }
-            _ => answer,
         }
     }
 
     /// Sends a request, and repeats it once if the connection breaks. The retry is needed because
     /// nodes close all connections at the end of an epoch.
-    pub(crate) async fn ask<T, F>(&self, timeout: Duration, request: impl Fn(Api) -> F) -> Result<T, String>
+    pub(crate) async fn ask<T, F>(
+        &self,
+        limit: impl Into<Limit>,
+        request: impl Fn(Api) -> F,
+    ) -> Result<T, String>
     where
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
-        let mut attempts_left = 2;
+        let (limit, mut attempts_left) = (limit.into(), 2);
         loop {
             attempts_left -= 1;
-            match self.call(timeout, || request(self.api())).await {
-                Ok(Ok(answer)) => return Ok(answer.into_inner()),
-                Ok(Err(status)) if attempts_left > 0 && connection_broke(&status) => {
+            match self.call(limit, &request).await {
+                Some(Ok(answer)) => return Ok(answer.into_inner()),
+                Some(Err(status)) if attempts_left > 0 && connection_broke(&status) => {
                     tokio::time::sleep(RECONNECT_DELAY).await;
                 }
-                Ok(Err(status)) => return Err(reason(&self.url, &status)),
-                Err(_) => return Err(format!("no answer within {timeout:?}")),
+                Some(Err(status)) => return Err(reason(&self.url, &status)),
+                None => return Err(format!("no answer within {:?}", limit.time())),
             }
         }
+    }
+}
+
+/// How long a call may take.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Limit {
+    /// The whole answer must arrive within this time.
+    Whole(Duration),
+    /// The answer may stall for this time. A faulty gateway can draw such a call out, so the caller
+    /// must ask other gateways meanwhile.
+    Stall(Duration),
+}
+
+impl Limit {
+    fn time(self) -> Duration {
+        let (Self::Whole(time) | Self::Stall(time)) = self;
+        time
+    }
+}
+
+impl From<Duration> for Limit {
+    fn from(time: Duration) -> Self {
+        Self::Whole(time)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::auth::Api;
 use super::clock::Clock;
-use super::gateway::Gateway;
+use super::gateway::{Gateway, Limit};
 use super::hedging::HedgeDelay;
 use super::trust::Trust;
 use crate::error::ClientError;
@@ -13,7 +13,8 @@ use quorate_proof::TrustRoot;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long one gateway may take to answer a read.
+/// How long one gateway may take to answer a read. An answer that can be large may take longer, as
+/// long as it keeps arriving.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long `ask_all` waits for the gateways. If no gateway answers in time, `ask_all` keeps
 /// waiting for the first answer, up to [`READ_TIMEOUT`].
@@ -56,6 +57,11 @@ impl Pool {
         self.root().members().quorums().strong()
     }
 
+    /// How many gateways include at least one correct one: f + 1.
+    pub(crate) fn weak_quorum(&self) -> usize {
+        self.root().members().quorums().weak()
+    }
+
     /// All gateways: the preferred one first, and those that sent invalid answers last.
     pub(crate) fn in_order(&self) -> std::vec::IntoIter<&Gateway> {
         let count = self.gateways.len();
@@ -67,6 +73,9 @@ impl Pool {
 
     /// Sends a hedged request. Starts with one gateway, and asks another whenever an answer is slow
     /// or invalid. Returns the first valid answer with the address of the gateway that sent it.
+    ///
+    /// Once all gateways have been asked and f + 1 have refused, the rest have [`READ_TIMEOUT`] to
+    /// finish. Otherwise a gateway that sends an endless answer could hold back the refusal.
     pub(crate) async fn first_valid<W, T, F>(
         &self,
         delay: &HedgeDelay,
@@ -80,19 +89,29 @@ impl Pool {
         let mut others = self.in_order();
         let mut asked = FuturesUnordered::new();
         let mut last = ClientError::Unreachable(String::new());
+        let (mut refusals, mut end) = (0, None);
         loop {
             if asked.is_empty() {
                 let Some(next) = others.next() else { return Err(last) };
                 asked.push(self.ask_one(next, delay, &ask, &header, &check));
             }
+            if end.is_none() && refusals > 0 && others.len() == 0 && refusals >= self.weak_quorum() {
+                end = Some(Instant::now() + READ_TIMEOUT);
+            }
+            let pause = end.map_or_else(|| delay.get(), |end| end.saturating_duration_since(Instant::now()));
             tokio::select! {
                 Some(answer) = asked.next() => match answer {
                     Ok(found) => return Ok(found),
-                    Err(why) if is_more_useful(&why, &last) => last = why,
-                    Err(_) => {}
+                    Err(why) => {
+                        refusals += usize::from(is_refusal(&why));
+                        if is_more_useful(&why, &last) {
+                            last = why;
+                        }
+                    }
                 },
-                () = tokio::time::sleep(delay.get()), if others.len() > 0 => {
-                    asked.extend(others.next().map(|next| self.ask_one(next, delay, &ask, &header, &check)));
+                () = tokio::time::sleep(pause), if others.len() > 0 || end.is_some() => {
+                    let Some(next) = others.next() else { return Err(last) };
+                    asked.push(self.ask_one(next, delay, &ask, &header, &check));
                 }
             }
         }
@@ -110,8 +129,8 @@ impl Pool {
         F: Future<Output = Result<tonic::Response<W>, tonic::Status>>,
     {
         let (endpoint, start) = (gateway.url.clone(), Instant::now());
-        match gateway.call(READ_TIMEOUT, || ask(gateway.api())).await {
-            Ok(Ok(answer)) => {
+        match gateway.call(Limit::Stall(READ_TIMEOUT), ask).await {
+            Some(Ok(answer)) => {
                 let wire = answer.into_inner();
                 let epoch = header(&wire).map_or(0, |header| header.epoch);
                 self.trust.learn(&mut gateway.api(), epoch).await;
@@ -126,7 +145,7 @@ impl Pool {
                     }
                 }
             }
-            Ok(Err(status)) => {
+            Some(Err(status)) => {
                 let why = format!("{endpoint}: {}", status.message());
                 Err(match status.code() {
                     tonic::Code::FailedPrecondition => ClientError::TooOld(why),
@@ -135,7 +154,7 @@ impl Pool {
                     _ => ClientError::Unreachable(why),
                 })
             }
-            Err(_) => Err(ClientError::Unreachable(format!("{endpoint}: no answer"))),
+            None => Err(ClientError::Unreachable(format!("{endpoint}: no answer"))),
         }
     }
 
@@ -167,6 +186,11 @@ impl Pool {
     pub(crate) async fn statuses(&self) -> Vec<(String, Result<v1::Status, String>)> {
         self.ask_all(|mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await }).await
     }
+}
+
+/// Whether a gateway has said that it cannot or will not give the answer.
+fn is_refusal(error: &ClientError) -> bool {
+    matches!(error, ClientError::TooOld(_) | ClientError::NotFound(_) | ClientError::MayNotRead(_))
 }
 
 /// Whether the new `error` should replace the earlier error `last` as the one to report.

@@ -9,7 +9,7 @@ use super::{PastWrite, WriteKind};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::submit::Outcome;
-use futures_util::future::try_join_all;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use quorate_api::v1;
 use quorate_api::v1::read_local_request::{Query, TopicRead};
 use quorate_proof::VerifiedReceipt;
@@ -22,6 +22,9 @@ use std::time::Duration;
 
 /// How many entries the client asks for at once.
 const PAGE: u64 = 64;
+/// How many receipts the client downloads at once. Receipts can be large, and on a slow link each
+/// must still get enough of the bandwidth.
+const RECEIPTS_AT_ONCE: usize = 8;
 /// How long a gateway may take to find the certificate of an old block.
 const RECEIPT_WAIT: Duration = Duration::from_secs(2);
 
@@ -106,8 +109,9 @@ impl TopicHistory {
     async fn entries(&self, begin: u64, end: u64) -> Result<Vec<PastWrite>, ClientError> {
         for _ in 0..self.client.endpoints().count() {
             let (endpoint, places) = self.places(begin, end).await?;
-            let outcomes = ids(&places).into_iter().map(|id| self.client.outcome(id, RECEIPT_WAIT));
-            if let Some(found) = in_order(begin..end, try_join_all(outcomes).await?, &self.topic) {
+            let outcomes = stream::iter(ids(&places)).map(|id| self.client.outcome(id, RECEIPT_WAIT));
+            let outcomes = outcomes.buffer_unordered(RECEIPTS_AT_ONCE).try_collect().await?;
+            if let Some(found) = in_order(begin..end, outcomes, &self.topic) {
                 return Ok(found);
             }
             // The receipts show that this gateway listed the wrong transactions. From now on, ask

@@ -9,6 +9,7 @@ use quorate_types::{
     BlockCertificate, Digest, Header, Operation, OperationOutput, ReplicaId, SignedTransaction,
     TransactionId, TransactionResult,
 };
+use std::collections::HashSet;
 
 /// A block whose transactions and results match its header.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -111,21 +112,28 @@ impl VerifiedBlock {
     /// listed: a key's expiry time was set in an earlier block, so this block alone does not show
     /// which keys expired. Use [`crate::Kv::watch`] to see expiries too.
     pub fn changes(&self) -> Vec<Change> {
-        let mut changes: Vec<Change> = Vec::new();
+        self.changes_under(&[])
+    }
+
+    /// Like [`VerifiedBlock::changes`], but only for the keys that start with `prefix`.
+    pub(super) fn changes_under(&self, prefix: &[u8]) -> Vec<Change> {
+        let mut changes = Vec::new();
         for (index, id, operations) in self.committed() {
-            for (operation, output) in operations {
-                let (key, value) = match operation {
-                    Operation::Put { key, value }
-                    | Operation::PutIfAbsent { key, value }
-                    | Operation::Cas { key, value, .. } => (key, Some(value)),
-                    Operation::Delete { key } if output == (OperationOutput::Done { existed: true }) => {
-                        (key, None)
-                    }
-                    _ => continue,
-                };
-                changes.retain(|change| (change.index, &change.key) != (index, &key));
-                changes.push(Change { key, value, id, index });
-            }
+            let writes = operations.filter_map(|(operation, output)| match operation {
+                Operation::Put { key, value }
+                | Operation::PutIfAbsent { key, value }
+                | Operation::Cas { key, value, .. } => Some((key, Some(value))),
+                Operation::Delete { key } if output == (OperationOutput::Done { existed: true }) => {
+                    Some((key, None))
+                }
+                _ => None,
+            });
+            let writes: Vec<_> = writes.filter(|(key, _)| key.starts_with(prefix)).collect();
+            // Going backwards, the first write of a key is the one that counts.
+            let (first, mut seen) = (changes.len(), HashSet::new());
+            let last = writes.into_iter().rev().filter(|(key, _)| seen.insert(key.clone()));
+            changes.extend(last.map(|(key, value)| Change { key, value, id, index }));
+            changes[first..].reverse();
         }
         changes
     }

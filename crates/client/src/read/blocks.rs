@@ -1,63 +1,86 @@
 //! Streams all blocks of the ledger in order. The client verifies each block, so it can take the
 //! blocks from any gateway.
+//!
+//! A gateway that is slow on purpose looks just like a slow link with a large block. So the client
+//! does not interrupt a stream that is behind. It lets a second gateway race against the first, and
+//! keeps the one that delivers sooner.
 
 use super::block::VerifiedBlock;
+use super::feed::{Feed, Position, Received};
 use crate::error::ClientError;
-use crate::gateways::{Pool, needs_token};
+use crate::gateways::{Api, Pool};
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use futures_util::stream::{BoxStream, unfold};
 use quorate_api::v1;
-use quorate_types::Digest;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
-use tonic::Streaming;
+use tokio::task::JoinHandle;
+use tonic::{Code, Status};
 
-/// How long a stream may stay silent before the client asks the other gateways whether they have
-/// newer blocks.
-const SILENCE_LIMIT: Duration = Duration::from_secs(2);
-/// How long a gateway may take to open a stream.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// If a stream ends after running at least this long, the client does not count that as a failure,
-/// and reconnects to the same gateway. Streams can end for harmless reasons: the members change, or
-/// the stream's access token expires.
-const MIN_STREAM_TIME: Duration = Duration::from_secs(10);
+/// Each time the caller has waited this long for blocks in total, the client asks the other gateways
+/// how far they are. A block that arrives does not reset this time.
+const PERIOD: Duration = Duration::from_secs(2);
+/// A race costs bandwidth. So while a stream stays behind, the number of periods between two races
+/// doubles, up to this limit.
+const MAX_RACE_INTERVAL: u32 = 4;
 
 /// A stream of blocks without gaps or repetitions, whatever the gateways do.
 ///
 /// The client checks that each block links to the previous one. The client also checks that a
 /// quorum signed the block or a later one. [`crate::Client::blocks`] opens a stream.
+///
+/// A block may take as long as the link needs. If a gateway falls behind the others, the client
+/// moves to a faster one within seconds.
 #[derive(Debug)]
 pub struct Blocks {
     pool: Arc<Pool>,
-    /// The height of the next block to return to the caller.
-    next: u64,
-    /// The header hash of the block before `next`; `None` if the caller has received no block yet.
-    parent: Option<Digest>,
-    /// Blocks that came without a certificate. The certificate of a later block will prove them.
-    unproven: VecDeque<VerifiedBlock>,
+    /// Blocks that the caller has not taken yet.
     proven: VecDeque<VerifiedBlock>,
-    /// The index of the gateway that the blocks come from.
-    gateway: usize,
-    stream: Option<Streaming<v1::Block>>,
-    /// When `stream` was opened.
-    opened: Instant,
-    /// Whether the client sent an access token when it opened `stream`.
-    had_token: bool,
+    /// The position after the last proven block.
+    next: Position,
+    /// The open streams. The one that delivered the last block comes first.
+    feeds: Vec<Feed>,
+    /// The index of the gateway whose turn is next.
+    turn: usize,
+    /// How long the caller has waited in the current period.
+    waited: Duration,
+    /// Whether a block has arrived since the end of the last period.
+    has_advanced: bool,
+    /// The task that asks the gateways for their heights, between two periods.
+    heights: Option<JoinHandle<Vec<u64>>>,
+    /// How many periods lie between the last race and the next, and how many of them are left.
+    race_interval: u32,
+    next_race: u32,
+}
+
+/// The gateways that have failed to send the next block, by index.
+type Failures = BTreeMap<usize, Code>;
+
+/// Adds its own lifetime to a total, even if a future is cancelled.
+struct Stopwatch<'a>(&'a mut Duration, Instant);
+
+impl Drop for Stopwatch<'_> {
+    fn drop(&mut self) {
+        *self.0 += self.1.elapsed();
+    }
 }
 
 impl Blocks {
     pub(crate) fn new(pool: Arc<Pool>, from: u64) -> Self {
         Self {
-            gateway: pool.preferred,
+            turn: pool.preferred,
             pool,
-            next: from.max(1),
-            parent: None,
-            unproven: VecDeque::new(),
             proven: VecDeque::new(),
-            stream: None,
-            opened: Instant::now(),
-            had_token: false,
+            next: Position { height: from.max(1), parent: None },
+            feeds: Vec::new(),
+            waited: Duration::ZERO,
+            has_advanced: false,
+            heights: None,
+            race_interval: 1,
+            next_race: 0,
         }
     }
 
@@ -69,48 +92,48 @@ impl Blocks {
     /// ([`ClientError::NotFound`]), or the client may not read the ledger any more
     /// ([`ClientError::MayNotRead`]).
     pub async fn next(&mut self) -> Result<VerifiedBlock, ClientError> {
-        let (mut failed, mut removed, mut refused) = (0, 0, 0);
+        let mut failures = Failures::new();
         loop {
             if let Some(block) = self.proven.pop_front() {
-                self.next = block.header.height.get() + 1;
-                self.parent = Some(block.hash);
                 return Ok(block);
             }
-            let Err(status) = self.receive().await else { continue };
-            let credentials = &self.pool.gateways[self.gateway].credentials;
-            if !self.had_token && needs_token(&status) && credentials.send() {
-                self.stream = None;
-                continue;
+            if self.feeds.is_empty() {
+                self.open_next(|gateway| !failures.contains_key(&gateway));
             }
-            let is_fault = matches!(status.code(), tonic::Code::DataLoss | tonic::Code::Aborted);
-            if !is_fault && self.opened.elapsed() > MIN_STREAM_TIME {
-                self.stream = None;
-                continue;
-            }
-            failed += 1;
-            removed += usize::from(status.code() == tonic::Code::OutOfRange);
-            refused += usize::from(status.code() == tonic::Code::Unauthenticated);
-            let gateways = self.pool.gateways.len();
-            let why = format!("{}: {}", self.pool.gateways[self.gateway].url, status.message());
-            // Switch to the next gateway, and drop the blocks in `unproven`. No certificate covers
-            // them yet, so the failed gateway may have forged them.
-            (self.stream, self.gateway) = (None, (self.gateway + 1) % gateways);
-            self.unproven.clear();
-            // Among f + 1 gateways, at least one is correct. So if that many gateways deny access,
-            // this client really has no right to read blocks.
-            if refused >= self.pool.root().members().quorums().weak().min(gateways) {
-                return Err(ClientError::MayNotRead(why));
-            }
-            if failed == gateways {
-                let gone = removed == gateways;
-                return Err(if gone { ClientError::NotFound(why) } else { ClientError::Unreachable(why) });
+            let left = PERIOD.saturating_sub(self.waited);
+            let stopwatch = Stopwatch(&mut self.waited, Instant::now());
+            let (feeds, heights) = (&mut self.feeds, &mut self.heights);
+            let period = async {
+                match heights {
+                    Some(heights) => Some(heights.await.unwrap_or_default()),
+                    None => {
+                        tokio::time::sleep(left).await;
+                        None
+                    }
+                }
+            };
+            tokio::select! {
+                biased;
+                (at, received) = std::future::poll_fn(|context| poll_feeds(feeds, context)) => {
+                    drop(stopwatch);
+                    if let Err(status) = received.and_then(|blocks| self.accept(at, blocks)) {
+                        self.close(at, &status, &mut failures)?;
+                    }
+                }
+                heights = period => {
+                    drop(stopwatch);
+                    match heights {
+                        Some(heights) => self.compare(&heights, &mut failures)?,
+                        None => self.end_period(),
+                    }
+                }
             }
         }
     }
 
     /// The height of the next block.
     pub(super) fn height(&self) -> u64 {
-        self.next
+        self.proven.front().map_or(self.next.height, |block| block.header.height.get())
     }
 
     /// Converts `self` into a [`crate::Stream`], for programs that combine streams. The stream
@@ -131,69 +154,110 @@ impl Blocks {
         unfold(self, |mut blocks| async move { Some((blocks.next().await, blocks)) }).boxed()
     }
 
-    /// The height of the next block in the stream, and the hash of the block before it.
-    fn expected(&self) -> (u64, Option<Digest>) {
-        match self.unproven.back() {
-            Some(last) => (last.header.height.get() + 1, Some(last.hash)),
-            None => (self.next, self.parent),
+    /// Opens a stream at the next gateway in turn that `suits` and has no stream yet, if there is one.
+    fn open_next(&mut self, suits: impl Fn(usize) -> bool) {
+        let count = self.pool.gateways.len();
+        let is_free = |gateway| self.feeds.iter().all(|feed| feed.gateway != gateway);
+        let mut in_turn = (0..count).map(|step| (self.turn + step) % count);
+        if let Some(gateway) = in_turn.find(|gateway| suits(*gateway) && is_free(*gateway)) {
+            self.feeds.push(Feed::open(&self.pool, gateway, self.next));
+            self.turn = (gateway + 1) % count;
         }
     }
 
-    /// Receives one block from the current gateway. Fails if the gateway sends an invalid block, or
-    /// stays silent although other gateways have newer blocks.
-    async fn receive(&mut self) -> Result<(), tonic::Status> {
-        if self.stream.is_none() {
-            let request = v1::SubscribeRequest { from_height: self.expected().0, ..Default::default() };
-            let gateway = &self.pool.gateways[self.gateway];
-            let mut api = gateway.stream_api();
-            (self.opened, self.had_token) = (Instant::now(), gateway.credentials.are_sent());
-            let opened = tokio::time::timeout(OPEN_TIMEOUT, api.subscribe(request)).await;
-            let opened = opened.map_err(|_| tonic::Status::unavailable("no answer"))??;
-            self.stream = Some(opened.into_inner());
+    /// Takes those `blocks` from the stream `at` that no other stream has delivered yet.
+    fn accept(&mut self, at: usize, mut blocks: Vec<VerifiedBlock>) -> Result<(), Status> {
+        blocks.retain(|block| block.header.height.get() >= self.next.height);
+        let (Some(first), Some(last)) = (blocks.first(), blocks.last()) else { return Ok(()) };
+        self.next.links(first).map_err(Status::data_loss)?;
+        (self.next, self.has_advanced) = (Position::after(last), true);
+        self.proven.extend(blocks);
+        self.feeds.swap(0, at);
+        Ok(())
+    }
+
+    /// Closes the stream `at`, which has ended with `status`. Fails if no gateway will send the next
+    /// block.
+    fn close(&mut self, at: usize, status: &Status, failures: &mut Failures) -> Result<(), ClientError> {
+        let gateway = self.feeds[at].gateway;
+        if self.feeds[at].may_reopen(&self.pool, status) {
+            self.feeds[at] = Feed::open(&self.pool, gateway, self.next);
+            return Ok(());
         }
-        let stream = self.stream.as_mut().expect("the stream must be open");
-        match tokio::time::timeout(SILENCE_LIMIT, stream.message()).await {
-            Ok(Ok(Some(wire))) => self.take(wire).await.map_err(tonic::Status::data_loss),
-            Ok(Ok(None)) => Err(tonic::Status::unavailable("it ended the stream")),
-            Ok(Err(status)) => Err(status),
-            Err(_) if self.others_have_more().await => {
-                Err(tonic::Status::aborted("other gateways have more blocks"))
+        self.feeds.remove(at);
+        failures.insert(gateway, status.code());
+        // If the gateway was racing, it has shown nothing about the others.
+        self.next_race = 0;
+        let count = |code| failures.values().filter(|failure| **failure == code).count();
+        let gateways = self.pool.gateways.len();
+        let why = format!("{}: {}", self.pool.gateways[gateway].url, status.message());
+        // Among f + 1 gateways, at least one is correct. So if that many gateways deny access, this
+        // client really has no right to read blocks.
+        if count(Code::Unauthenticated) >= self.pool.weak_quorum().min(gateways) {
+            Err(ClientError::MayNotRead(why))
+        } else if count(Code::OutOfRange) == gateways {
+            Err(ClientError::NotFound(why))
+        } else if failures.len() == gateways {
+            Err(ClientError::Unreachable(why))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Ends the race if it has a winner, and asks the other gateways for their heights.
+    fn end_period(&mut self) {
+        if std::mem::take(&mut self.has_advanced) {
+            self.feeds.truncate(1);
+        }
+        self.next_race = self.next_race.saturating_sub(1);
+        self.heights = Some(tokio::spawn(heights(self.pool.clone(), self.feeds[0].gateway)));
+    }
+
+    /// Begins the next period. If f + 1 other gateways claim to have the next block, it exists,
+    /// because at least one of them is honest. Then one of them joins the race. If the client knows
+    /// fewer than f + 1 other gateways, all of them must make that claim.
+    fn compare(&mut self, heights: &[u64], failures: &mut Failures) -> Result<(), ClientError> {
+        (self.heights, self.waited) = (None, Duration::ZERO);
+        let next = self.next.height;
+        let needed = self.pool.weak_quorum().min(self.pool.gateways.len() - 1).max(1);
+        if heights.iter().filter(|height| **height >= next).count() < needed {
+            (self.race_interval, self.next_race) = (1, 0);
+            return Ok(());
+        }
+        for at in (0..self.feeds.len()).rev() {
+            if self.feeds[at].has_stalled(PERIOD) {
+                self.close(at, &Status::aborted("other gateways have more blocks"), failures)?;
             }
-            Err(_) => Ok(()),
         }
-    }
-
-    /// Whether f + 1 other gateways claim to have the next block. If they do, the block exists,
-    /// because at least one of them is honest. If the client knows fewer than f + 1 other gateways,
-    /// all of them must make that claim.
-    async fn others_have_more(&self) -> bool {
-        let expected = self.expected().0;
-        let all = self.pool.statuses().await;
-        let weak = self.pool.root().members().quorums().weak().min(all.len().saturating_sub(1));
-        let others = all.into_iter().enumerate().filter(|(index, _)| *index != self.gateway);
-        let more = others
-            .filter(|(_, (_, status))| status.as_ref().is_ok_and(|status| status.certified >= expected));
-        weak > 0 && more.count() >= weak
-    }
-
-    async fn take(&mut self, wire: v1::Block) -> Result<(), String> {
-        let epoch = wire.header.as_ref().map_or(0, |header| header.epoch);
-        let mut api = self.pool.gateways[self.gateway].api();
-        self.pool.trust.learn(&mut api, epoch).await;
-        let (height, parent) = self.expected();
-        let block = VerifiedBlock::from_wire(&self.pool, wire, height)?;
-        if parent.is_some_and(|parent| parent != block.header.parent) {
-            return Err(format!("its block {height} does not follow the previous one"));
-        }
-        let has_certificate = block.certificate.is_some();
-        self.unproven.push_back(block);
-        if has_certificate {
-            self.proven.append(&mut self.unproven);
-        } else if self.unproven.len() as u64 > self.pool.root().genesis().parameters.most_links() {
-            return Err("it sends blocks without certificates".to_owned());
+        if self.next_race == 0 {
+            self.open_next(|gateway| heights[gateway] >= next && !failures.contains_key(&gateway));
+            self.race_interval = (2 * self.race_interval).min(MAX_RACE_INTERVAL);
+            // Only what arrives from now on decides the race.
+            (self.next_race, self.has_advanced) = (self.race_interval, false);
         }
         Ok(())
     }
+}
+
+/// Returns what the first ready stream has received, with the index of that stream.
+fn poll_feeds(feeds: &mut [Feed], context: &mut Context<'_>) -> Poll<(usize, Received)> {
+    let mut polled =
+        feeds.iter_mut().enumerate().map(|(at, feed)| feed.poll(context).map(|found| (at, found)));
+    polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
+}
+
+/// The height of each gateway's newest certified block, as the gateway claims it. The height is 0
+/// for the gateway `except`, and for those that do not answer within a period.
+async fn heights(pool: Arc<Pool>, except: usize) -> Vec<u64> {
+    let pool = &pool;
+    let height = |at: usize| async move {
+        if at == except {
+            return 0;
+        }
+        let ask = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
+        pool.gateways[at].ask(PERIOD, ask).await.map_or(0, |status| status.certified)
+    };
+    join_all((0..pool.gateways.len()).map(height)).await
 }
 
 #[cfg(test)]

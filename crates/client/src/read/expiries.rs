@@ -75,7 +75,7 @@ impl Expiries {
                 }
             }
         }
-        changes.extend(block.changes().into_iter().filter(|change| change.key.starts_with(&self.prefix)));
+        changes.extend(block.changes_under(&self.prefix));
         changes
     }
 }

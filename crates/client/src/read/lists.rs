@@ -8,17 +8,18 @@
 use super::proven::{Freshness, read_keys, read_local};
 use crate::checks::MAX_KEYS;
 use crate::error::ClientError;
-use crate::gateways::{Api, Gateway, Pool, READ_TIMEOUT, wall_ms};
+use crate::gateways::{Api, Gateway, Limit, Pool, READ_TIMEOUT, wall_ms};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use quorate_api::v1::read_local_request::{KvExpiring, KvList, Query, TopicRead};
 use quorate_api::v1::{self, ReadLocalResponse};
 use quorate_crypto::sha256;
 use quorate_types::operation::StoredValue;
 use quorate_types::{PublicKey, StateKey, TopicLeaf, TransactionId, limits};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-/// The pause before the client asks all gateways again. The client retries only if no gateway sent
-/// the list and at least one gateway had not yet reached the required height.
+/// The pause before the client asks a gateway again that had not yet reached the required height.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// How many entries the client asks for at once.
@@ -152,29 +153,44 @@ pub(crate) async fn read_topic(
 
 /// Reads a whole list from the first gateway that can serve it. The gateway's state must be at
 /// `height` or later.
+///
+/// A list may take long, so the client does not interrupt a gateway that is sending one. It asks
+/// another gateway too, after waits that double.
 async fn read_list(pool: &Pool, list: &List<'_>, height: u64) -> Result<ReadLocalResponse, ClientError> {
-    let begun = Instant::now();
+    let mut waiting: VecDeque<_> = pool.in_order().map(|gateway| (gateway, Duration::ZERO)).collect();
+    let (mut asked, mut patience) = (FuturesUnordered::new(), READ_TIMEOUT);
+    let (mut behind_since, mut is_behind, mut whys) = (None, false, Vec::new());
     loop {
-        let (mut is_behind, mut whys) = (false, Vec::new());
-        for gateway in pool.in_order() {
-            match read_from(gateway, list, height).await {
-                Ok(answer) => return Ok(answer),
-                Err(Lack::Behind) => is_behind = true,
-                Err(Lack::Other(why)) => whys.push(format!("{}: {why}", gateway.url)),
-            }
-        }
-        if !is_behind {
-            let why = whys.join("; ");
-            return Err(match list {
-                List::Keys(_) => ClientError::Unreachable(why),
-                List::Topic(..) => ClientError::NotFound(format!("no gateway sends the whole topic: {why}")),
+        if let Some((gateway, pause)) = waiting.pop_front() {
+            asked.push(async move {
+                if !pause.is_zero() {
+                    tokio::time::sleep(pause).await;
+                }
+                (gateway, read_from(gateway, list, height).await)
             });
         }
-        if begun.elapsed() > READ_TIMEOUT {
-            return Err(ClientError::TooOld(format!("no gateway that answers has reached block {height}")));
+        match tokio::time::timeout(patience, asked.next()).await {
+            Ok(Some((_, Ok(answer)))) => return Ok(answer),
+            Ok(Some((gateway, Err(Lack::Behind)))) => {
+                if behind_since.get_or_insert_with(Instant::now).elapsed() > READ_TIMEOUT {
+                    is_behind = true;
+                } else {
+                    waiting.push_back((gateway, RETRY_DELAY));
+                }
+            }
+            Ok(Some((gateway, Err(Lack::Other(why))))) => whys.push(format!("{}: {why}", gateway.url)),
+            Ok(None) => break,
+            Err(_) => patience *= 2,
         }
-        tokio::time::sleep(RETRY_DELAY).await;
     }
+    if is_behind {
+        return Err(ClientError::TooOld(format!("no gateway that answers has reached block {height}")));
+    }
+    let why = whys.join("; ");
+    Err(match list {
+        List::Keys(_) => ClientError::Unreachable(why),
+        List::Topic(..) => ClientError::NotFound(format!("no gateway sends the whole topic: {why}")),
+    })
 }
 
 async fn read_from(gateway: &Gateway, list: &List<'_>, height: u64) -> Result<ReadLocalResponse, Lack> {
@@ -185,7 +201,7 @@ async fn read_from(gateway: &Gateway, list: &List<'_>, height: u64) -> Result<Re
             let request = request.clone();
             async move { api.read_local(request).await }
         };
-        let mut page = gateway.ask(READ_TIMEOUT, ask).await.map_err(Lack::Other)?;
+        let mut page = gateway.ask(Limit::Stall(READ_TIMEOUT), ask).await.map_err(Lack::Other)?;
         if page.height < height {
             return Err(Lack::Behind);
         }

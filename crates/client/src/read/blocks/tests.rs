@@ -1,15 +1,18 @@
 //! Tests how a client's stream of blocks behaves when a gateway omits, repeats or alters blocks.
 
+mod links;
+
 use super::*;
 use crate::gateways::{Clock, Credentials, Gateway, Trust};
 use crate::read::expiries::Expiries;
+use crate::read::feed::Chain;
 use quorate_api::{certificate_to, header_to, transaction_to};
 use quorate_crypto::{Ed25519Signer, MerkleTree, Signer, header_hash, members_hash, transaction_id};
 use quorate_proof::TrustRoot;
 use quorate_types::{
-    BlockCertificate, CertificateKind, Epoch, Genesis, GenesisMember, Header, LedgerTime, Number, Operation,
-    OperationOutput, Operations, RegistryMode, ReplicaId, Seq, SessionId, SignedTransaction, Statement,
-    Transaction, TransactionResult, operation,
+    BlockCertificate, CertificateKind, Digest, Epoch, Genesis, GenesisMember, Header, LedgerTime, Number,
+    Operation, OperationOutput, Operations, RegistryMode, ReplicaId, Seq, SessionId, SignedTransaction,
+    Statement, Transaction, TransactionResult, operation,
 };
 
 fn member(id: u8) -> Ed25519Signer {
@@ -82,32 +85,54 @@ fn put(key: &str, value: &str) -> (Operation, OperationOutput) {
     (operation, OperationOutput::Done { existed: false })
 }
 
-/// Creates a stream of blocks that starts at height 1. Nothing listens at the address of its only
-/// gateway; the tests supply the blocks directly.
-fn watcher(trust: TrustRoot) -> Blocks {
-    let gateway = Gateway::new("127.0.0.1:1", &quorate_api::Tls::default(), &Credentials::default());
-    let gateways = vec![gateway.expect("an address")];
-    Blocks::new(Arc::new(Pool::new(gateways, 0, Trust::new(trust), Clock::default())), 1)
+/// Verifies blocks from height 1 on, as if one gateway had sent them.
+struct Watcher {
+    pool: Pool,
+    chain: Chain,
+    proven: VecDeque<VerifiedBlock>,
 }
 
-#[tokio::test]
-async fn blocks_come_in_order_and_a_later_certificate_proves_those_before_it() {
+impl Watcher {
+    fn take(&mut self, wire: v1::Block) -> Result<(), String> {
+        self.proven.extend(self.chain.take(&self.pool, wire)?);
+        Ok(())
+    }
+
+    fn next(&mut self) -> Option<VerifiedBlock> {
+        self.proven.pop_front()
+    }
+}
+
+fn watcher(trust: TrustRoot) -> Watcher {
+    let chain = Chain::new(Position { height: 1, parent: None });
+    Watcher { pool: pool(trust, &[]), chain, proven: VecDeque::new() }
+}
+
+fn pool(trust: TrustRoot, addresses: &[String]) -> Pool {
+    let gateway = |address: &String| {
+        Gateway::new(address, &quorate_api::Tls::default(), &Credentials::default()).expect("an address")
+    };
+    Pool::new(addresses.iter().map(gateway).collect(), 0, Trust::new(trust), Clock::default())
+}
+
+#[test]
+fn blocks_come_in_order_and_a_later_certificate_proves_those_before_it() {
     let trust = trust_root();
     let mut blocks = ledger(&trust, (0..3).map(|_| vec![put("a", "1")]).collect());
     let mut watcher = watcher(trust);
     for block in &mut blocks[..2] {
         block.certificate = None;
-        watcher.take(block.clone()).await.unwrap();
+        watcher.take(block.clone()).unwrap();
         assert!(watcher.proven.is_empty(), "no certificate proves the block yet");
     }
-    watcher.take(blocks[2].clone()).await.unwrap();
+    watcher.take(blocks[2].clone()).unwrap();
     for height in 1..=3 {
-        assert_eq!(watcher.next().await.unwrap().header.height, Seq::new(height));
+        assert_eq!(watcher.next().unwrap().header.height, Seq::new(height));
     }
 }
 
-#[tokio::test]
-async fn a_missing_repeated_or_changed_block_is_refused() {
+#[test]
+fn a_missing_repeated_or_changed_block_is_refused() {
     let trust = trust_root();
     let good = ledger(&trust, (0..3).map(|_| vec![put("a", "1")]).collect());
     let mut other = ledger(&trust, (0..2).map(|_| vec![put("a", "2")]).collect());
@@ -121,31 +146,38 @@ async fn a_missing_repeated_or_changed_block_is_refused() {
     ];
     for (what, block) in cases {
         let mut watcher = watcher(trust.clone());
-        watcher.take(good[0].clone()).await.unwrap();
-        assert_eq!(watcher.next().await.unwrap().header.height, Seq::new(1));
-        assert!(watcher.take(block).await.is_err(), "{what}");
-        assert!(watcher.take(good[1].clone()).await.is_ok(), "the right block must be accepted after {what}");
+        watcher.take(good[0].clone()).unwrap();
+        assert_eq!(watcher.next().unwrap().header.height, Seq::new(1));
+        assert!(watcher.take(block).is_err(), "{what}");
+        assert!(watcher.take(good[1].clone()).is_ok(), "the right block must be accepted after {what}");
     }
 }
 
-/// A faulty gateway may send an invented block without a certificate. The client must discard that
-/// block when it switches gateways. Otherwise it would reject the next gateway's correct blocks,
-/// because they do not follow the invented one.
-#[tokio::test]
-async fn unproven_blocks_are_dropped_with_the_gateway_that_sent_them() {
+/// Listing the changes of a block takes about as long as decoding its operations, however many there
+/// are.
+#[cfg(target_os = "linux")]
+#[test]
+fn changes_take_linear_time() {
+    use nix::time::{ClockId, clock_gettime};
     let trust = trust_root();
-    let good = ledger(&trust, vec![vec![put("a", "1")]]);
-    let mut invented = ledger(&trust, vec![vec![put("a", "2")]]).remove(0);
-    invented.certificate = None;
-    let mut watcher = watcher(trust);
-    watcher.take(invented).await.unwrap();
-    assert!(watcher.next().await.is_err(), "nothing listens there");
-    watcher.take(good[0].clone()).await.unwrap();
-    assert_eq!(watcher.next().await.unwrap().changes()[0].value.as_deref(), Some(&b"1"[..]));
+    let puts = (0..1_024).map(|key| put(&key.to_string(), "")).collect();
+    let mut watcher = watcher(trust.clone());
+    watcher.take(ledger(&trust, vec![puts]).remove(0)).unwrap();
+    let mut block = watcher.next().unwrap();
+    block.transactions = vec![block.transactions[0].clone(); 50];
+    let cost = |work: &dyn Fn() -> usize| {
+        let now = || Duration::from(clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).unwrap());
+        let before = now();
+        assert_eq!(work(), 50 * 1_024);
+        now() - before
+    };
+    let decoding = cost(&|| block.committed().map(|(_, _, operations)| operations.count()).sum());
+    let listing = cost(&|| block.changes().len());
+    assert!(listing < 50 * decoding, "{listing:?} against {decoding:?}");
 }
 
-#[tokio::test]
-async fn changes_are_those_that_took_effect() {
+#[test]
+fn changes_are_those_that_took_effect() {
     let trust = trust_root();
     let delete =
         |key: &str, existed| (Operation::Delete { key: key.into() }, OperationOutput::Done { existed });
@@ -156,8 +188,8 @@ async fn changes_are_those_that_took_effect() {
     let applied =
         vec![put("a", "1"), put("b", "1"), put("a", "2"), delete("c", false), delete("d", true), append];
     let mut watcher = watcher(trust.clone());
-    watcher.take(ledger(&trust, vec![applied]).remove(0)).await.unwrap();
-    let block = watcher.next().await.unwrap();
+    watcher.take(ledger(&trust, vec![applied]).remove(0)).unwrap();
+    let block = watcher.next().unwrap();
     let changes: Vec<_> = block.changes().into_iter().map(|change| (change.key, change.value)).collect();
     let expected = [(b"b", Some(b"1".to_vec())), (b"a", Some(b"2".to_vec())), (b"d", None)];
     assert_eq!(changes, expected.map(|(key, value)| (key.to_vec(), value)));
@@ -167,16 +199,16 @@ async fn changes_are_those_that_took_effect() {
 
 /// A transaction of another application may happen to have a payload and an output that are valid
 /// for `kv`. The client must not report that transaction as a change to a key or topic.
-#[tokio::test]
-async fn transactions_of_other_applications_change_no_keys_and_topics() {
+#[test]
+fn transactions_of_other_applications_change_no_keys_and_topics() {
     let trust = trust_root();
     let append = (
         Operation::Append { topic: b"log".to_vec(), entry: b"entry".to_vec() },
         OperationOutput::Appended { index: 0 },
     );
     let mut watcher = watcher(trust.clone());
-    watcher.take(ledger(&trust, vec![vec![put("a", "1"), append]]).remove(0)).await.unwrap();
-    let mut block = watcher.next().await.unwrap();
+    watcher.take(ledger(&trust, vec![vec![put("a", "1"), append]]).remove(0)).unwrap();
+    let mut block = watcher.next().unwrap();
     assert_eq!((block.changes().len(), block.appended().len()), (1, 1));
     block.transactions[0].1.transaction.app = "own".to_owned();
     assert_eq!((block.changes().len(), block.appended().len()), (0, 0));
@@ -184,8 +216,8 @@ async fn transactions_of_other_applications_change_no_keys_and_topics() {
 
 /// A key expires in the first block whose time is at or after the key's expiry time. Setting the
 /// key again before then cancels the expiry.
-#[tokio::test]
-async fn a_key_that_expires_is_a_change() {
+#[test]
+fn a_key_that_expires_is_a_change() {
     let trust = trust_root();
     let expire = |key: &str, lasts_ms, existed| {
         (Operation::Expire { key: key.into(), lasts_ms }, OperationOutput::Done { existed })
@@ -200,8 +232,8 @@ async fn a_key_that_expires_is_a_change() {
     let mut watcher = watcher(trust.clone());
     let (mut expiries, mut found) = (Expiries::new(b"w/".to_vec()), Vec::new());
     for block in ledger(&trust, applied) {
-        watcher.take(block).await.unwrap();
-        let block = watcher.next().await.unwrap();
+        watcher.take(block).unwrap();
+        let block = watcher.next().unwrap();
         let changes = expiries.changes(&block).into_iter();
         found.push(changes.map(|change| (change.key.clone(), change.is_expiry())).collect::<Vec<_>>());
     }

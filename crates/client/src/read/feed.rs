@@ -1,0 +1,166 @@
+//! Receives a stream of blocks from one gateway, and verifies them.
+
+use super::block::VerifiedBlock;
+use crate::gateways::{Meter, Pool, needs_token};
+use quorate_api::v1;
+use quorate_types::Digest;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use tonic::Status;
+
+/// How long a gateway may take to open a stream.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
+/// If a stream ends after running at least this long, the client does not count that as a failure,
+/// and reconnects to the same gateway. Streams can end for harmless reasons: the members change, or
+/// the stream's access token expires.
+const MIN_STREAM_TIME: Duration = Duration::from_secs(10);
+/// The client gives up on a gateway that owes a block and sends next to nothing for this many
+/// periods in a row.
+const MAX_STALLS: u32 = 3;
+
+/// A place in the chain of blocks.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Position {
+    /// The height of the next block.
+    pub(super) height: u64,
+    /// The header hash of the block before it, if the client has seen that block.
+    pub(super) parent: Option<Digest>,
+}
+
+impl Position {
+    pub(super) fn after(block: &VerifiedBlock) -> Self {
+        Self { height: block.header.height.get() + 1, parent: Some(block.hash) }
+    }
+
+    /// Checks that `block` links to the block before this position.
+    pub(super) fn links(&self, block: &VerifiedBlock) -> Result<(), String> {
+        if self.parent.is_some_and(|parent| parent != block.header.parent) {
+            return Err(format!("its block {} does not follow the previous one", self.height));
+        }
+        Ok(())
+    }
+}
+
+/// The blocks that one gateway has sent. Each gateway has its own chain, because a gateway may have
+/// forged the blocks that no certificate covers yet.
+#[derive(Debug)]
+pub(super) struct Chain {
+    next: Position,
+    /// Blocks that came without a certificate. The certificate of a later block will prove them.
+    unproven: Vec<VerifiedBlock>,
+}
+
+impl Chain {
+    pub(super) fn new(next: Position) -> Self {
+        Self { next, unproven: Vec::new() }
+    }
+
+    /// Verifies the next block. Returns the blocks that its certificate proves, in order.
+    pub(super) fn take(&mut self, pool: &Pool, wire: v1::Block) -> Result<Vec<VerifiedBlock>, String> {
+        let block = VerifiedBlock::from_wire(pool, wire, self.next.height)?;
+        self.next.links(&block)?;
+        self.next = Position::after(&block);
+        let has_certificate = block.certificate.is_some();
+        self.unproven.push(block);
+        if has_certificate {
+            return Ok(std::mem::take(&mut self.unproven));
+        }
+        if self.unproven.len() as u64 > pool.root().genesis().parameters.most_links() {
+            return Err("it sends blocks without certificates".to_owned());
+        }
+        Ok(Vec::new())
+    }
+}
+
+/// Proven blocks in order, or the reason why no more will come.
+pub(super) type Received = Result<Vec<VerifiedBlock>, Status>;
+
+/// One gateway's stream of blocks. A task reads the stream, and ends when this value is dropped.
+#[derive(Debug)]
+pub(super) struct Feed {
+    /// The index of the gateway.
+    pub(super) gateway: usize,
+    received: mpsc::Receiver<Received>,
+    task: JoinHandle<()>,
+    meter: Meter,
+    opened: Instant,
+    /// Whether the client sent an access token when it opened the stream.
+    had_token: bool,
+    /// `Some` while the gateway owes a block that other gateways have. Counts the latest periods in
+    /// which the stream has stalled.
+    stalls: Option<u32>,
+}
+
+impl Feed {
+    pub(super) fn open(pool: &Arc<Pool>, gateway: usize, from: Position) -> Self {
+        let (sender, received) = mpsc::channel(1);
+        let had_token = pool.gateways[gateway].credentials.are_sent();
+        let (pool, meter) = (pool.clone(), Meter::default());
+        let counted = meter.clone();
+        let task = tokio::spawn(async move {
+            if let Err(status) = read(&pool, gateway, from, &counted, &sender).await {
+                let _ = sender.send(Err(status)).await;
+            }
+        });
+        Self { gateway, received, task, meter, opened: Instant::now(), had_token, stalls: None }
+    }
+
+    pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<Received> {
+        let received = std::task::ready!(self.received.poll_recv(context));
+        let received = received.unwrap_or_else(|| Err(Status::aborted("the stream was closed")));
+        if received.is_ok() {
+            self.stalls = None;
+        }
+        Poll::Ready(received)
+    }
+
+    /// Records that other gateways have the next block after another `period` of waiting. Returns
+    /// whether the client should give up on this gateway.
+    pub(super) fn has_stalled(&mut self, period: Duration) -> bool {
+        let has_flowed = self.meter.has_flowed(period);
+        let stalls = self.stalls.filter(|_| !has_flowed).map_or(0, |stalls| stalls + 1);
+        self.stalls = Some(stalls);
+        stalls >= MAX_STALLS
+    }
+
+    /// Whether the client should ask the same gateway again, after the stream ended with `status`.
+    pub(super) fn may_reopen(&self, pool: &Pool, status: &Status) -> bool {
+        if !self.had_token && needs_token(status) && pool.gateways[self.gateway].credentials.send() {
+            return true;
+        }
+        let is_fault = matches!(status.code(), tonic::Code::DataLoss | tonic::Code::Aborted);
+        !is_fault && self.stalls.is_none() && self.opened.elapsed() > MIN_STREAM_TIME
+    }
+}
+
+impl Drop for Feed {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// Passes the gateway's proven blocks to `to`, until the stream fails or the receiver is dropped.
+async fn read(
+    pool: &Pool,
+    gateway: usize,
+    from: Position,
+    meter: &Meter,
+    to: &mpsc::Sender<Received>,
+) -> Result<(), Status> {
+    let gateway = &pool.gateways[gateway];
+    let request = v1::SubscribeRequest { from_height: from.height, ..Default::default() };
+    let opened = tokio::time::timeout(OPEN_TIMEOUT, gateway.stream_api(meter).subscribe(request)).await;
+    let mut stream = opened.map_err(|_| Status::unavailable("no answer"))??.into_inner();
+    let mut chain = Chain::new(from);
+    while let Some(wire) = stream.message().await? {
+        pool.trust.learn(&mut gateway.api(), wire.header.as_ref().map_or(0, |header| header.epoch)).await;
+        let proven = chain.take(pool, wire).map_err(Status::data_loss)?;
+        if !proven.is_empty() && to.send(Ok(proven)).await.is_err() {
+            return Ok(());
+        }
+    }
+    Err(Status::unavailable("it ended the stream"))
+}
