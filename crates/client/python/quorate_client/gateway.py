@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
@@ -26,6 +27,10 @@ _DOWNLOADS = ("GetBlock", "GetOutcome", "ProveState", "ReadLocal")
 # How long a block or another large answer may take to arrive. gRPC does not tell how much of a
 # message has arrived, so this limit must suit a slow link.
 DOWNLOAD_LIMIT_S = 300.0
+# If the client abandons a download, the bytes that are under way may occupy a slow link for this long.
+_DRAIN_S = 30.0
+# After a complete download, the answer that was queued behind it needs a moment to begin.
+_GAP_S = 1.0
 
 # The status codes that suggest that a gateway's machine or process is down.
 _SILENCE = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
@@ -45,6 +50,8 @@ class _Connection:
     for_streams: bool = False
     # The number of answers that have begun to arrive, and are not complete yet.
     downloads: int = 0
+    # Until when an earlier download may hold up the next answer.
+    busy_until: float = 0.0
     # The number of open long-polling calls on this connection. Each awaits a block or an outcome.
     waits: int = 0
 
@@ -57,7 +64,7 @@ class _Connection:
         try:
             await asyncio.wait([headers], timeout=timeout)
             # On a slow link, the headers may be queued behind other answers.
-            while not headers.done() and self.downloads:
+            while not headers.done() and (self.downloads or time.monotonic() < self.busy_until):
                 await asyncio.wait([headers], timeout=timeout)
             if not headers.done():
                 raise TimeoutError
@@ -67,6 +74,8 @@ class _Connection:
                 return found if found is not grpc.aio.EOF and await call.read() is grpc.aio.EOF else None
             finally:
                 self.downloads -= 1
+                is_abandoned = call.cancelled() or not call.done()
+                self.busy_until = max(self.busy_until, time.monotonic() + (_DRAIN_S if is_abandoned else _GAP_S))
         finally:
             headers.cancel()
             call.cancel()

@@ -109,7 +109,7 @@ impl TopicHistory {
     async fn entries(&self, begin: u64, end: u64) -> Result<Vec<PastWrite>, ClientError> {
         for _ in 0..self.client.endpoints().count() {
             let (endpoint, places) = self.places(begin, end).await?;
-            let outcomes = stream::iter(ids(&places)).map(|id| self.client.outcome(id, RECEIPT_WAIT));
+            let outcomes = stream::iter(ids(&places)).map(|id| self.outcome(id));
             let outcomes = outcomes.buffer_unordered(RECEIPTS_AT_ONCE).try_collect().await?;
             if let Some(found) = in_order(begin..end, outcomes, &self.topic) {
                 return Ok(found);
@@ -120,6 +120,15 @@ impl TopicHistory {
         }
         let why = format!("no gateway sent proof of entries {begin} to {} of the topic", end - 1);
         Err(ClientError::Unreachable(why))
+    }
+
+    /// Fetches a receipt. All gateways send each receipt, so on a slow link the unwanted copies of
+    /// earlier ones can block every connection until it times out. A second attempt gets new ones.
+    async fn outcome(&self, id: TransactionId) -> Result<Outcome, ClientError> {
+        match self.client.outcome(id, RECEIPT_WAIT).await {
+            Err(ClientError::Unreachable(_)) => self.client.outcome(id, RECEIPT_WAIT).await,
+            outcome => outcome,
+        }
     }
 
     /// Asks a gateway which transactions appended the entries `begin..end`. Returns the address of
