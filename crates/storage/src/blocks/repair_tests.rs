@@ -272,6 +272,36 @@ fn d8_a_missing_or_short_file_costs_only_its_own_blocks() {
 }
 
 #[test]
+fn d8_a_store_with_damage_in_several_places_becomes_whole() {
+    let blocks = chain(TIP);
+    let peer = filled(&blocks, SMALL, 0);
+    for round in 0..400_u64 {
+        let mut random = quorate_crypto::sha256(&round.to_be_bytes()).0.into_iter().map(usize::from);
+        let mut below = |limit: usize| (random.next().unwrap() * 256 + random.next().unwrap()) % limit;
+        let file_bytes = [1, SMALL, ONE_FILE][below(3)];
+        let mut store = filled(&blocks, file_bytes, [0, 3][below(2)]);
+        store.seal(Seq::new([0, 7, DURABLE][below(3)])).unwrap();
+        let mut disk = store.disk.fork();
+        for _ in 0..3 {
+            let files = stored_files(&disk);
+            let Some((name, length @ 1..)) = files.get(below(files.len().max(1))).cloned() else { continue };
+            match below(5) {
+                0 => disk.remove(&name).unwrap(),
+                1 => disk.truncate(&name, below(length) as u64).and_then(|()| disk.sync(&name)).unwrap(),
+                2 => disk.misdirect(&name, below(length), below(length), 512),
+                _ => disk.flip(&name, below(length), 0),
+            }
+        }
+        println!("round {round}");
+        let mut replica = Replica::new(start(&disk, &blocks, file_bytes).unwrap(), &peer);
+        replica.repair(1).unwrap();
+        assert_eq!((lost(&replica.store, &blocks, 1), replica.store.damaged_files()), (vec![], vec![]));
+        audit::read_entries(&disk, LEDGER, |_, _| true).unwrap();
+        assert_eq!(lost(&Store::open(disk, LEDGER).unwrap(), &blocks, 1), []);
+    }
+}
+
+#[test]
 fn d8_damage_in_the_open_file_is_mended_while_the_store_runs() {
     let blocks = chain(TIP + 1);
     let (peer, store) = (filled(&blocks, SMALL, 0), filled(&blocks[..12], ONE_FILE, 0));
