@@ -45,7 +45,7 @@ pub use leaves::Changes;
 pub use machine::{LedgerError, Machine, add_applications, applications, built_in_applications};
 pub use namespace::Namespace;
 pub use program::{Program, UnknownRules, Versions};
-pub use snapshot::{KvPage, Snapshot};
+pub use snapshot::{KvPage, KvScan, Snapshot};
 pub use state::{SharedState, State};
 pub use store::{StateProof, StoredState};
 pub use test_ledger::TestLedger;

@@ -27,6 +27,22 @@ pub struct KvPage {
     pub more: bool,
 }
 
+/// The result of [`Snapshot::kv_scan`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KvScan {
+    /// The keys with their values, in order.
+    pub entries: Vec<(Vec<u8>, StoredValue)>,
+    /// The key after which the next scan begins. `None` at the end of the list.
+    pub next: Option<Vec<u8>>,
+}
+
+impl KvScan {
+    /// How many keys one scan examines at most.
+    pub const KEYS: usize = 2_048;
+    /// A scan ends once it has read this many bytes of leaves.
+    pub const BYTES: usize = 8 << 20;
+}
+
 impl Snapshot {
     /// The bytes of the leaf stored under `key`, if there is one.
     pub fn get(&self, key: &StateKey<'_>) -> io::Result<Option<Arc<[u8]>>> {
@@ -53,20 +69,55 @@ impl Snapshot {
         limit: usize,
         with_values: bool,
     ) -> io::Result<KvPage> {
-        let (mut entries, mut bytes) = (Vec::new(), 0);
-        for leaf in self.list(&StateKey::Kv(&[]), prefix, after) {
+        let found = self.scan(prefix, after, limit, with_values, |_, _| false)?;
+        Ok(KvPage { entries: found.entries, more: found.next.is_some() })
+    }
+
+    /// Like [`Snapshot::kv_page`], but within [`KvScan::KEYS`] and [`KvScan::BYTES`]. `limit` must
+    /// not be zero. Expired keys count, so a page can be empty although more keys follow.
+    /// Values count even if they are not wanted, because a key's revision and expiry time are
+    /// stored with its value, under one checksum.
+    pub fn kv_scan(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+        with_values: bool,
+    ) -> io::Result<KvScan> {
+        self.scan(prefix, after, limit, with_values, |keys, bytes| {
+            keys == KvScan::KEYS || bytes >= KvScan::BYTES
+        })
+    }
+
+    /// `is_enough` ends the scan early. It gets the numbers of keys and bytes read so far.
+    fn scan(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+        with_values: bool,
+        is_enough: impl Fn(usize, usize) -> bool,
+    ) -> io::Result<KvScan> {
+        let (mut entries, mut bytes, mut read, mut last) = (Vec::new(), 0, 0, Vec::new());
+        for (examined, leaf) in self.list(&StateKey::Kv(&[]), prefix, after).enumerate() {
             let (key, leaf) = leaf?;
-            let Some(mut stored) = self.unexpired(&leaf) else { continue };
-            if entries.len() == limit.min(limits::MAX_LIST_ENTRIES) || bytes >= limits::MAX_PAGE_BYTES {
-                return Ok(KvPage { entries, more: true });
+            if is_enough(examined, read) {
+                return Ok(KvScan { entries, next: Some(last) });
             }
-            if !with_values {
-                stored.value = Vec::new();
+            read += leaf.len();
+            if let Some(mut stored) = self.unexpired(&leaf) {
+                if entries.len() == limit.min(limits::MAX_LIST_ENTRIES) || bytes >= limits::MAX_PAGE_BYTES {
+                    return Ok(KvScan { entries, next: Some(last) });
+                }
+                if !with_values {
+                    stored.value = Vec::new();
+                }
+                bytes += key.len() + stored.value.len();
+                entries.push((key.clone(), stored));
             }
-            bytes += key.len() + stored.value.len();
-            entries.push((key, stored));
+            last = key;
         }
-        Ok(KvPage { entries, more: false })
+        Ok(KvScan { entries, next: None })
     }
 
     /// Looks up the append-only log named `topic`. Returns `None` if the log has no entries.
@@ -102,3 +153,6 @@ impl Snapshot {
         leaves.map(move |leaf| leaf.map(|(mut key, value)| (key.split_off(kind.len()), value)))
     }
 }
+
+#[cfg(test)]
+mod tests;

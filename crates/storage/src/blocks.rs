@@ -3,6 +3,7 @@
 
 pub mod audit;
 mod base;
+mod beginnings;
 mod dispute;
 mod draft;
 mod extending;
@@ -32,6 +33,7 @@ use std::io;
 use std::sync::Mutex;
 
 pub use base::{Base, read_base};
+pub use beginnings::ProvenHeader;
 pub use dispute::Disputed;
 pub(crate) use dispute::{abstain_up_to, read_disputed, replace_damaged_dispute};
 pub use extending::{Extended, extend};

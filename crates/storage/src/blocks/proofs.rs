@@ -13,7 +13,7 @@ const HEADER_BYTES: usize = 256;
 impl<D: Disk> BlockStore<D> {
     /// The first block at or above `height` that has a certificate of its own. `None` if the block
     /// at `height` is not stored.
-    fn next_certified(&self, height: Seq) -> io::Result<Option<Seq>> {
+    pub(super) fn next_certified(&self, height: Seq) -> io::Result<Option<Seq>> {
         if self.base.as_ref().is_some_and(|base| base.header.height == height) {
             return Ok(Some(height));
         }
